@@ -140,9 +140,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     const own: Partial<MemoryConfig> = {
       operators: [agent],
       listeners: options.onResolved === undefined ? [] : [agent],
+      // Whether conflicts that no rule resolves go to `onConflict`.
       handler: options.onConflict !== undefined,
+      // Who decides when hosts need a single answer: the coordination store (`register`), or each host for itself (`ledger`).
       arbiter: peers === 'machine' ? 'register' : 'ledger',
-      // Disable compaction with a shared store, because erasing from a compacted scope rewrites all of it there.
+      // Disable compaction with a shared store. An erasure from a compacted scope would have to rewrite the whole scope in that
+      // store.
       ...(link === null ? {} : { retention: Infinity }),
     };
     return new MemoryActor({
@@ -150,6 +153,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       keys: author,
       host,
       secret,
+      // Random bits that make the names of new logs unique.
       epochSeed: randomInt(2 ** 32),
       gate,
       config: { ...own, ...config },
@@ -157,6 +161,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       stored: records,
       relay: link?.turns,
       group,
+      // An offline actor contacts peers only on request.
       isOffline: peers === 'none' && options.bus === undefined,
     });
   };
@@ -188,9 +193,11 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       }),
       overlay: streams,
       telemetry: metrics,
+      // Keep no journal, because erased text would survive in its inputs.
       unjournaled: true,
       ...(options.bus === undefined ? {} : { bus: options.bus }),
       ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
+      // Wraps the SQLite store with the memory's record encoding and encryption, and lets the index see each commit.
       seal: (opening) => index.follow(store.over((file = opening))),
     });
   const host = await whenAvailable(open, options).catch((error: unknown) => {
@@ -198,13 +205,14 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     throw error;
   });
   opened.resolve(host);
-  // Runs the purge, once the host has closed. `exposed` means that an encrypted store still has records in plain text, in which
-  // case all keys are rotated.
+  // Runs the purge after the host has closed, if anything was erased. It also runs if an encrypted store still has records in
+  // plain text (`store.exposed`), and then rotates all keys.
   const settled = async (): Promise<void> => {
     await vectors.close();
     if (!hasErased() && !store.exposed) return;
     await purgeAndRotate(options, identity, keys, store.exposed).catch((error: unknown) => {
-      if ((error as { code?: string }).code !== 'busy') throw error; // the process that holds the store purges it on close
+      // Another process has opened the store, and purges it on close.
+      if ((error as { code?: string }).code !== 'busy') throw error;
     });
   };
   const linked = link?.wrap(host) ?? host;
@@ -234,8 +242,9 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   }
   if (hasErased()) scrubSoon(); // the last process may have been killed between an erasure and its scrub
   acceptStreams(client, streams);
-  // Sync with the agent's other running instances, except in a PBFT group. Its members do not trust each other, and any holder of
-  // the realm's key could claim to be an instance and receive this agent's private scope.
+  // Sync with the agent's other running instances, which are found through the coordination store. Members of a PBFT group skip
+  // this, because they do not trust each other: any holder of the realm's key could pose as an instance and receive this agent's
+  // private scope.
   if (host.register !== null && options.brief !== true && group?.protocol !== 'pbft')
     streams.onClose(await followInstances(client, host.register, records, options));
   ready.resolve(client);
@@ -262,13 +271,16 @@ function documentFolds({ yjs }: MemoryOptions): ReadonlyMap<string, CustomFold> 
 }
 
 /**
- * Returns a policy gate that follows the active policy, even one that is first activated later. A policy can only restrict the
- * access that a scope allows by itself. Effects are checked without their input, because the gate logs that input, and a logged
- * search query could reveal a memory after its erasure.
+ * Returns the memory's policy gate. It follows the state directory's active policy, even if none is active until later. A policy
+ * can only narrow the access that a scope gives.
+ *
+ * The gate gets effects without their input. It would log that input, and a logged search query could reveal a memory after its
+ * erasure.
  */
 function createPolicyCheck(home: string): Gate {
   const files = new PolicyFiles(home);
   const own = { name: `${memory.MEMORY_ROOM}.*`, principal: '*', verdict: 'allow', reason: 'own-work' } as const;
+  // The rules that permit the memory actor's own messages and effects.
   const ownWork = ruleGate([
     { ...own, kind: 'message' },
     { ...own, kind: 'effect' },

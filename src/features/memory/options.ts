@@ -20,7 +20,7 @@ export interface MemoryOptions {
   readonly home: string;
   /** The agent that reads and writes, as `agent:<realm>/<name>`. Default: the operating system's user. */
   readonly agent?: string;
-  /** The namespace of the host's and the default agent's address. Default: `memory`. */
+  /** The realm in the addresses of the host and of the default agent. Default: `memory`. */
   readonly realm?: string;
   /** A host name, for several memories in one state directory. `skein memory --host NAME` selects it. */
   readonly host?: string;
@@ -36,7 +36,10 @@ export interface MemoryOptions {
    * the same `realm.seed` in their state directory.
    */
   readonly nats?: string | NatsPlace;
-  /** How many replicas a read or a write waits for. A call that does not reach them rejects with `MemoryRefused`. Default: none. */
+  /**
+   * How many replicas a read or a write waits for. If too few respond in time, the call rejects with `MemoryRefused`. Default: it
+   * waits for none.
+   */
   readonly consistency?: Consistency;
   /**
    * Joins a group of replicas that must agree on a memory in the scope `universal` before it can be recalled. The group is
@@ -48,10 +51,13 @@ export interface MemoryOptions {
   readonly redis?: string;
   /** @internal Shared stores other than `redis`. */
   readonly shared?: Sharing;
-  /** @internal Lists a fleet's `ctx.learn` requests that are not stored yet. Default: reads those in the state directory. */
+  /**
+   * @internal Lists a fleet's `ctx.learn` requests that are not stored yet. By default, they are read from the state directory.
+   */
   readonly unlearned?: () => Promise<readonly PendingLearnRequest[]>;
   /** @internal The budget and the halt scopes that limit embedding requests. They are those of the fleet that owns the memory. */
   readonly embeddingLimits?: EmbeddingAccount & { readonly haltScopes: readonly string[] };
+  /** A message bus of your own, which also verifies incoming messages. Use it instead of `nats` and `peers`. */
   readonly bus?: Bus & Membership & { verify(envelope: Envelope, again: boolean): Refusal | null };
   /** Turns on semantic recall: a local model, an OpenAI-compatible endpoint or an AI SDK model. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;

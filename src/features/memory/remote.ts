@@ -16,7 +16,7 @@ import type { MemoryOptions } from './options.ts';
 
 const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
 const ANSWER_MS = 600_000; // an erasure rewrites files
-const PART_BYTES = 45_000; // stays below the socket's limit for one request in base64
+const PART_BYTES = 45_000; // even in base64, a part stays below the socket's limit for one request
 const UPLOAD_EXPIRY_MS = 60_000;
 
 /**
@@ -107,9 +107,10 @@ export function callMemory(
 }
 
 /**
- * Returns the command handlers with which the holder serves other processes. Besides the memory's methods, they accept
- * `identify`, which describes the holder, and `upload`, which carries one part of large arguments. In the call that follows an
- * upload, `part` is the number of parts.
+ * Returns the handler with which the holder serves other processes. Besides the memory's methods, it accepts two more:
+ * - `identify` describes the holder.
+ * - `upload` carries one piece of oversized arguments, as base64 in `part`. The actual call follows the last piece. It has the
+ * same `upload` id, and its `part` is the number of pieces.
  */
 export function memoryCommands(
   ready: Promise<Memory>,
@@ -135,6 +136,7 @@ export function memoryCommands(
           throw new MemoryRefused('denied', 'this memory is encrypted: set SKEIN_MEMORY_KEY to its passphrase');
         return { ok: true, answered: await call(request) };
       } catch (error) {
+        // A refusal travels as a successful reply, so that the caller can rethrow it with its `reason`.
         return error instanceof MemoryRefused
           ? { ok: true, refused: { reason: error.reason, message: error.message } }
           : { ok: false, detail: errorMessage(error) };
@@ -202,6 +204,7 @@ class Uploads {
 /** Converts the holder's answer to a result, or throws its error. A string `answer` describes why the socket gave no answer. */
 function parseCallResult(answer: Awaited<ReturnType<typeof askHost>>): CallResult {
   if (typeof answer === 'string') {
+    // These mean that the holder is gone.
     if (/^(does not exist|cannot be reached|ended before)/.test(answer)) return null;
     throw new MemoryRefused('unavailable', `the program that has this memory open ${answer.split(':')[0]}`);
   }

@@ -36,9 +36,7 @@ export interface MemoryCaller {
    * include the user's scope.
    */
   readonly user?: string | undefined;
-  /**
-   * @internal Used instead of `user` for a fleet's message, whose user id is already in its stored form (long ids are shortened).
-   */
+  /** @internal Replaces `user` for a fleet's message. It is the user's id in stored form, in which long ids are shortened. */
   readonly userKey?: string | undefined;
   /** The id of the operation that the request belongs to: 32 hexadecimal digits. */
   readonly correlation?: string;
@@ -72,6 +70,7 @@ export class MemoryRequests {
 
   async learn(content: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
     checkArgument('learn', 'caller', caller, aCaller);
+    // An end user's scope is an instance scope (see `forUser`).
     const request = (caller.user ?? caller.userKey) === undefined ? content : { ...content, scope: content?.scope ?? 'instance' };
     return this.requestFor(caller, memory.LearnIntent, request);
   }
@@ -123,8 +122,10 @@ export class MemoryRequests {
   }
 
   /**
-   * Sends a request and waits for the event that answers it. `getReplyKey` returns the key on which the event is matched, which
-   * defaults to the request's id.
+   * Sends a request and waits up to `within` milliseconds for the event that answers it.
+   *
+   * By default, the event is matched by the request's id. For events that lack that id, `getReplyKey` returns the key to match
+   * (see `replyKey`). It is called both before sending and with the actor's acceptance, because the key may depend on the latter.
    */
   async requestEvent<T>(
     contract: Contract,
@@ -182,8 +183,9 @@ export class MemoryRequests {
 
   #receive({ type, data, correlation }: Envelope): void {
     if (type === memory.ResolvedEvent.type) return this.#onResolved(data as memory.Resolved);
-    // A `HeardEvent` is a message from another agent. If it has a deadline (`until`), it is a question to answer, and `question`
-    // is its id. Otherwise it may be the answer to a question from this side.
+    // A `HeardEvent` is a message from another agent, and `question` is the id of the question that it concerns.
+    // - With a deadline (`until`), the other agent is asking, so reply.
+    // - Without one, it may be the answer that a local request is waiting for.
     if (type === memory.HeardEvent.type) {
       const { from, text, question, until } = data as memory.Heard;
       if (until !== null && question !== null && text !== null) {
@@ -201,8 +203,8 @@ export class MemoryRequests {
 }
 
 /**
- * Adds the caller's end user to a request. A request's `instance` normally names one running instance of an agent, which has a
- * scope of its own. An end user's scope is represented as a reserved instance that all agents share.
+ * Adds the caller's end user to a request, in its field `instance`. That field normally names one running instance of an agent,
+ * and so selects that instance's scope. End users reuse the mechanism: each has a reserved instance name, which all agents share.
  */
 function forUser<T>(request: T, caller: MemoryCaller): T {
   const user = caller.user === undefined ? caller.userKey : userKey(caller.user);

@@ -31,7 +31,7 @@ export interface SyncPeer {
 export type Sharing = (peer: SyncPeer) => {
   readonly scopes: readonly string[];
   readonly only: boolean;
-  /** By scope: the keys of other hosts that wrote to it. */
+  /** By scope: the public keys of its replicas and of the other hosts that wrote to it. */
   readonly authors?: Readonly<Record<string, readonly string[]>>;
   /** By scope: the region that it is restricted to, if any. */
   readonly regions?: Readonly<Record<string, string>>;
@@ -48,6 +48,7 @@ export function sharing(given: MemoryOptions): Sharing {
     const isPeerHost = ({ host: each }: { readonly host: string }): boolean => each === address;
     const roles = [...settings.values()].flatMap(({ members }) => members?.filter(isPeerHost) ?? []);
     const only = roles.some(({ role }) => role === 'relay');
+    // A partition of a scope, such as `collective/alpha|semantic`, follows the settings of its base scope.
     const all = [...settings].map(([name, own]) => [name, settings.get(baseScopeName(name)) ?? own] as const);
     const scopes = all.filter(([name, { members, replicas }]) => {
       const [kind] = name.split('/');
@@ -80,8 +81,10 @@ export function agreedScopes(
   theirs: Offered & Pick<SyncPeer, 'agent'>,
 ): readonly string[] {
   const wanted = mine.only ? mine.scopes : theirs.only ? theirs.scopes : [...mine.scopes, ...theirs.scopes];
-  // A private scope needs the consent of both sides, and a side consents by offering the scope. If the same agent operates both
-  // sides, two more cases count as consent: the scope is that agent's own, or the side gave an explicit list of scopes.
+  // A private scope needs the consent of both sides. A side consents if any of these holds:
+  // - It offers the scope.
+  // - The same agent operates both sides, and the scope is that agent's own.
+  // - The same agent operates both sides, and this side gave a list of scopes instead of rules.
   const consents = ({ scopes, isList = false, agent }: typeof mine, scope: string): boolean =>
     scopes.includes(scope) || (mine.agent === theirs.agent && (isList || !isOtherAgentsScope(agent, scope)));
   const isShared = (scope: string): boolean =>

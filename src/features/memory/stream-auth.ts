@@ -28,7 +28,7 @@ export class StreamAuth {
   readonly #agreement: KeyPair;
   readonly #trusted: readonly TrustedPeer[] | undefined;
 
-  /** Without `trusted`, every key is accepted, and so is a peer that cannot prove its key. */
+  /** `trusted` lists the peers to accept. If it is undefined, every peer is accepted, even one that cannot prove its key. */
   constructor(crypto: Crypto, keys: KeyPair, trusted: readonly TrustedPeer[] | undefined) {
     this.#crypto = crypto;
     this.#keys = keys;
@@ -38,8 +38,9 @@ export class StreamAuth {
   }
 
   /**
-   * Runs after the greetings. Returns a function that sends one authenticated value and receives the peer's, which is the last
-   * step of the handshake. Returns null if the peer's release does not support authentication.
+   * Exchanges and verifies the signatures, after the greetings. Returns a function for the last step of the handshake, which
+   * sends one tagged value and resolves with the peer's. Returns null if the peer runs an earlier release, which has no
+   * authentication.
    * @throws MemoryRefused if either side does not accept the other.
    */
   async authenticate(
@@ -61,6 +62,7 @@ export class StreamAuth {
     }
     const crypto = this.#crypto;
     const theirs = decodeHex(peer.ephemeral);
+    // Reject this side's own key, which an attacker could reflect back.
     const isUsable = theirs.length === 32 && hex(theirs) !== this.ephemeral;
     const secret = isUsable ? crypto.agree(this.#agreement.secretKey, theirs) : null;
     if (secret === null) throw denied('the peer sent an invalid session key');
@@ -71,6 +73,7 @@ export class StreamAuth {
     const tags = frameTags(keyFor(outgoing), keyFor(incoming));
     channel.authenticate(tags);
     channel.sendLine({ signature: hex(crypto.sign(this.#keys.secretKey, outgoing)) });
+    // Each side sends three lines of JSON: its greeting (0), its signature (1) and the tagged value (2).
     const { signature, untrusted } = Object(await channel.readLine(1)) as Record<string, unknown>;
     if (untrusted === true) throw denied('the peer does not trust this memory: give it the output of skein memory card');
     if (!crypto.verify(decodeHex(peer.key), incoming, decodeHex(signature)))

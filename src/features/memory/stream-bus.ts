@@ -50,7 +50,10 @@ export interface Connection {
 }
 
 export class StreamBus {
-  /** Whether no other host uses the underlying bus. Only then is a peer's address attached to that bus. */
+  /**
+   * Whether no other host uses the underlying bus. That is so if the memory has no peers, or if it was given a bus for one short
+   * task (`brief`). Only then is a peer's address attached to that bus.
+   */
   readonly #isPrivate: boolean;
   readonly #sinks: Map<string, FrameSink> = new Map();
   /** The messages that arrived over a stream. */
@@ -60,8 +63,8 @@ export class StreamBus {
   #base: (Bus & Membership) | null = null;
   #inbound: Bus | null = null;
   /**
-   * The host's clock minus `performance.now()`, as seen in outgoing messages. The host's clock never goes back, so it can be
-   * ahead of the wall clock.
+   * The host's clock minus `performance.now()`, estimated from the timestamps of outgoing messages. It is needed to timestamp
+   * incoming messages, because the host's clock never goes back and so can be ahead of the wall clock.
    */
   #hostOffset = -Infinity;
 
@@ -163,7 +166,10 @@ function sessionEvent(bytes: Uint8Array, source: string, audience: string, time:
   return makeEnvelope(memorySync.SessionEvent, { bytes: base64(bytes) }, headers);
 }
 
-/** Parses a CloudEvent and translates aliases. Returns null unless it is a valid event from the peer to this host. */
+/**
+ * Parses a CloudEvent. Returns null unless it is a valid event from the peer to this host. With `isAlias`, the peer has this
+ * host's address as its own and calls this host by an alias, so the source and the audience are rewritten to the local names.
+ */
 function readEvent(bytes: Uint8Array, { own, peer, isAlias }: Route): Envelope | null {
   const read = readCloudEvent(bytes, Date.now());
   if (!read.ok) return null;

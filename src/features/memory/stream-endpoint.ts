@@ -1,7 +1,10 @@
 /**
- * Connects a sync stream to an open memory. `connectPeer` does so for a memory in this process. If another program has the memory
- * open, `findServed` reaches it through two sockets. Method calls go over that program's command socket, where `syncCommands`
- * handles them. The frames of the remote peer go over a second, temporary socket that only the same user can reach.
+ * Connects a sync stream, and so a remote peer, to an open memory.
+ *
+ * - If the memory is open in this process, `connectPeer` connects it directly.
+ * - If another program has it open, `findServed` reaches it through two sockets. Method calls go over that program's command
+ * socket, where `syncCommands` handles them. The peer's frames go over a temporary socket, which only the same operating system
+ * user can reach.
  */
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { once } from 'node:events';
@@ -69,6 +72,7 @@ export function acceptStreams(opened: Memory, bus: StreamBus): void {
 export async function connectPeer(opened: Memory, route: Route, sink: FrameSink): Promise<Endpoint> {
   const connection = buses.get(opened)!.connect(route, sink);
   const report = (state: 'opened' | 'closed'): Promise<unknown> =>
+    // `govern` sends the request as the host's operator.
     opened.govern(memorySync.SyncIntent, { peer: route.peer, connection: state });
   await report('opened').catch((error: unknown) => {
     connection.close();
@@ -84,7 +88,10 @@ export async function connectPeer(opened: Memory, route: Route, sink: FrameSink)
   };
 }
 
-/** The commands with which a program lets `skein memory sync` and `serve` use its open memory. */
+/**
+ * Returns the command handlers through which `skein memory sync` and `skein memory serve` use this program's open memory. For an
+ * encrypted memory, each request must carry a hash of the passphrase (`proof`).
+ */
 export function syncCommands(ready: Promise<Memory>, passphrase: string, region: string | null): HostCommands {
   const call = async (method: unknown, args: readonly unknown[]): Promise<unknown> => {
     const opened = await ready;
@@ -112,6 +119,7 @@ export function syncCommands(ready: Promise<Memory>, passphrase: string, region:
 async function serveFrames(opened: Memory, path: string, route: Route): Promise<void> {
   const socket = connect({ path, allowHalfOpen: true });
   await once(socket, 'connect');
+  // 0: no lines of JSON precede the frames, because the handshake happens on the peer's own stream.
   const channel = new FramedStream({ readable: socket, writable: socket }, 0);
   const endpoint = await connectPeer(opened, route, channel).catch((error: unknown) => {
     socket.destroy();
@@ -131,6 +139,7 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
   const store = storePath(options);
   const proof = passphraseProof(resolvePassphrase(options));
+  // Asking for the region also shows whether any program serves the memory.
   const first = await askHost(store, { verb: COMMAND, method: 'region', proof }, DETECT_MS);
   if (typeof first === 'string' || !first.ok) return null;
   const call = async (method: string, ...args: readonly unknown[]): Promise<unknown> =>

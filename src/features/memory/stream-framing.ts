@@ -26,7 +26,10 @@ export interface ByteStream {
   readonly writable: Writable;
 }
 
-/** Authenticates the frames of both directions, in order. */
+/**
+ * Authenticates the frames of both directions, in order. `next` returns the tag for an outgoing frame, and `check` verifies that
+ * of an incoming one.
+ */
 export interface FrameTags {
   /** The length of a tag in bytes. */
   readonly bytes: number;
@@ -113,6 +116,7 @@ export class FramedStream {
   send(bytes: Uint8Array): void {
     if (!this.#stream.writable.writable) return;
     const tag = this.#tags?.next(bytes) ?? new Uint8Array(0);
+    // Encode the length as a varint: seven bits per byte, with the high bit set if more bytes follow.
     const length: number[] = [];
     for (let left = bytes.length + tag.length; ; left >>>= 7) {
       length.push(left > 127 ? (left & 127) | 128 : left);
@@ -132,6 +136,7 @@ export class FramedStream {
   /** Parses the buffered lines, and returns whether all have been read. */
   #readLines(): boolean {
     for (; this.#linesRead < this.#lines.length; this.#linesRead++) {
+      // 10 is a line feed. A line over the size limit falls through, fails to parse and aborts the stream.
       const end = this.#buffer.indexOf(10);
       if (end === -1 && this.#buffer.length <= (this.#linesRead === 0 ? FIRST_LINE_BYTES_MAX : LINE_BYTES_MAX)) return false;
       try {
@@ -158,13 +163,17 @@ export class FramedStream {
       const failure = this.#tags?.check(bytes, this.#buffer.subarray(at + bytes.length, at + length)) ?? null;
       if (failure !== null) return this.abort(failure);
       this.#buffer = this.#buffer.subarray(at + length);
+      // An unknown signal is treated as a heartbeat.
       if (bytes[0] === SIGNAL) this.onSignal(SIGNALS[bytes[1] ?? -1] ?? 'heartbeat', Buffer.from(bytes.subarray(2)).toString());
       else if (bytes.length > 0) this.onMessage(bytes);
     }
   }
 }
 
-/** Returns the length of a frame and the offset of its content. The offset is 0 if the length prefix is incomplete. */
+/**
+ * Returns the length of a frame and the offset of its content. The offset is 0 if the length prefix is incomplete. The length is
+ * Infinity if the prefix has more than four bytes.
+ */
 function readLength(bytes: Uint8Array): readonly [number, number] {
   let length = 0;
   for (let i = 0; i < bytes.length; i++) {

@@ -1,8 +1,10 @@
 /**
  * Syncs two memories over any byte stream: a pipe, a socket or `ssh`. In the handshake, each side sends a greeting, proves that
  * it holds its key, and lists the scopes that it offers. From then on the stream acts as a message bus between the two hosts, and
- * `Transfer` drives the sync. The agent name in an authenticated peer's greeting is taken on trust. Every operation also carries
- * its author's signature.
+ * `Transfer` drives the sync.
+ *
+ * Only the peer's key is proved: the agent name in its greeting is taken on trust. Each operation that it sends still carries its
+ * author's signature.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, statSync } from 'node:fs';
@@ -33,8 +35,10 @@ const PROTOCOL = 'skein-memory/6';
 const HANDSHAKE_MS = 120_000; // ssh may ask for a password first
 const KEY = /^[0-9a-f]{64}$/;
 /**
- * Replicas share a secret that salts the digests which they compare, and after a sync both keep the smaller of their two secrets.
- * If only trusted peers may get the secret, the greeting has this placeholder instead, and the real secret follows after
+ * Replicas compare digests that are salted with a shared secret. To arrive at the same secret, both keep the smaller of their two
+ * after a sync.
+ *
+ * If only trusted peers may learn the secret, the greeting has this placeholder instead, and the real secret follows after
  * authentication. The placeholder is the largest value, so no replica adopts it.
  */
 const WITHHELD = 'f'.repeat(64);
@@ -87,8 +91,8 @@ export interface SyncHooks {
   /**
    * The cards (see `Memory.card`) of the peers to accept. The peer must prove that it holds the key of one of them.
    *
-   * The default depends on the stream. On a socket to another machine without a verified TLS certificate, only the replicas and
-   * federation members that this memory knows are accepted. On other streams the default is `any`.
+   * The default is `any`, except on a socket to another machine without a verified TLS certificate. There, the default accepts
+   * only the replicas and federation members that this memory knows.
    */
   readonly trust?: readonly string[] | 'any';
   /** Called for each scope, and up to ten times a second while data is moving. */
@@ -127,6 +131,7 @@ export async function syncOverStream(
     checkOptions<SyncHooks>('syncOverStream', hooks, { onProgress: is.function, onSynced: is.function, trust: aTrust });
   }
   const { onProgress, onSynced, trust }: SyncHooks = typeof hooks === 'function' ? {} : hooks;
+  // Two lines of JSON precede the frames: the greeting and the offered scopes. Authentication adds a third.
   const channel = new FramedStream(stream, 2);
   const [{ StreamAuth }, { SyncTrace }, { trustedPeers }] = await Promise.all([
     import('./stream-auth.ts'),
@@ -162,6 +167,7 @@ export async function syncOverStream(
     transfer = new Transfer(channel, other.address, guarded('onProgress of syncOverStream', onProgress));
     if (other.secret < secret) shareSecret(checked.home, other.secret); // both replicas end up with the smaller secret
     if (served === null) {
+      // Open the memory for this sync only (`brief`), on a private bus and without NATS, so that it talks to this peer alone.
       const bus = { ...inProcessBus({ now: () => Date.now(), onUndelivered: () => {} }), verify: () => null };
       const { nats: _, ...offline } = checked;
       opened = await openMemory({ ...offline, ...(checked.nats === undefined ? {} : { peers: 'none' }), brief: true, bus });
@@ -232,6 +238,8 @@ async function handshake(
     const exchange = await auth.authenticate(channel, own, greeting);
     const other = isAlias ? { ...greeting, address: peerAlias(greeting) } : greeting;
     const mine: Offered = typeof scopes === 'function' ? scopes(other) : { scopes, only: false, isList: true };
+    // Swap the offered scopes: on a plain line if the peer is unauthenticated, and otherwise through `exchange`, with the real
+    // secret.
     if (exchange === null) channel.sendLine(mine);
     const theirs = (await (exchange?.({ ...mine, secret }) ?? channel.readLine(1))) as
       | (Offered & Pick<Greeting, 'secret'>)
@@ -302,12 +310,14 @@ async function addPeerAsReplica(
 ): Promise<readonly memorySync.Synced[]> {
   const { address, key, agent, region } = other;
   const known = new Set((await memory.federations()).map(({ id }) => `control/${id}`));
+  // Route the messages for the peer's agent to this peer.
   await memory.meet({ address, agent });
   const refused: memorySync.Synced[] = [];
   for (const scope of scopes) {
     // Access to the scopes of a known federation follows from its membership, so they need no replica entry.
     if (known.has(scope) || scope.startsWith('collective/')) continue;
-    // List the peer's key as an author too, because two peers with the same host name have the same address.
+    // `authors` are the keys of the hosts whose operations the peer will forward. It includes the peer's own key, because the
+    // address does not identify the peer: two peers with the same host name have the same address.
     const from = { authors: [key, ...(theirs.authors?.[scope] ?? [])], region: theirs.regions?.[scope] ?? null };
     // oxlint-disable-next-line no-await-in-loop -- each is one commit
     await memory.letHold(scope, { address, key, region }, from).catch((error: unknown) => {
@@ -341,9 +351,11 @@ async function withDiagnostics(
   return results.map((result) => {
     const { peer, scope, received, sent } = result;
     const withConflicts = { ...result, conflicts: openConflicts.filter((each) => each.scope === scope).length };
-    // A fork means that an author signed two different histories. `who` and `what` form a sentence about the problem.
+    // A fork means that an author signed two different histories. A problem reads as a sentence: `who` is the subject, and `what`
+    // the rest.
     const fork = problems.find((each) => each.scope === scope && each.kind === 'forked');
     if (fork !== undefined) return { ...withConflicts, outcome: 'unequal', detail: `${fork.who} ${fork.what}` };
+    // An empty `detail` means that the scope synced successfully.
     if (result.detail === '') return { ...withConflicts, outcome: received > 0 && sent > 0 ? 'merged' : 'clean' };
     const problem = problems.find((each) => each.scope === scope && each.who === peer);
     return problem === undefined ? withConflicts : { ...withConflicts, detail: `it ${problem.what}` };

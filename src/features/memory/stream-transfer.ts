@@ -49,8 +49,8 @@ export class Transfer implements FrameSink {
   readonly #done: PromiseWithResolvers<string> = Promise.withResolvers();
   readonly #heartbeat: NodeJS.Timeout;
   /**
-   * Checksums of the distinct messages so far. The sync is making progress while this set grows. A count of messages would not
-   * do, because a side that rejects data is sent the same bytes again.
+   * Checksums of the distinct messages so far. The sync is making progress while this set grows. Counting messages would not show
+   * that, because a side that rejects data is sent the same bytes again.
    */
   readonly #seen: Set<number> = new Set();
   #endpoint: Endpoint | null = null;
@@ -91,7 +91,9 @@ export class Transfer implements FrameSink {
     this.#trackProgress(bytes, 1);
   }
 
-  /** Resolves when the peer is ready too. */
+  /**
+   * Connects the local memory, and resolves when the peer is ready too. `scopes` is the number of scopes, for progress reports.
+   */
   async start(endpoint: Endpoint, scopes: number): Promise<void> {
     this.#endpoint = endpoint;
     this.#channel.signal('ready');
@@ -101,7 +103,7 @@ export class Transfer implements FrameSink {
 
   /**
    * Syncs the scopes in order. Received operations can cause new ones: an erasure, for example, also erases the memory's copies
-   * in other scopes. The pass over all scopes is therefore repeated until it transfers nothing.
+   * in other scopes. The pass over all scopes is therefore repeated until it transfers nothing, up to `PASSES_MAX` times.
    */
   async sync(scopes: readonly string[]): Promise<readonly memorySync.Synced[]> {
     const results = new Map<string, memorySync.Synced>();
@@ -133,7 +135,9 @@ export class Transfer implements FrameSink {
     return summary;
   }
 
-  /** Serves the asking side until it has finished or disconnected. */
+  /**
+   * Serves the asking side until it has finished or disconnected. `summary` provides the text that the peer's `finish` returns.
+   */
   async serve(summary: () => Promise<string>): Promise<void> {
     const { memory } = this.#endpoint!;
     const isComplete = await Promise.race([this.#done.promise.then(() => true), this.#channel.ended.then(() => false)]);
@@ -159,8 +163,8 @@ export class Transfer implements FrameSink {
       // oxlint-disable-next-line no-await-in-loop -- sequential retries
       const result = await this.#syncOnce(scope);
       const isEqual = result?.outcome === 'clean' || result?.outcome === 'merged';
-      // Also retry a federation's scope that was refused. A host that has just received its membership starts accepting the scope
-      // only a few turns later.
+      // Retry a scope that still differs. Also retry a federation's scope that was refused, because a host that has just received
+      // its membership needs a few turns before it accepts the scope.
       const mayChange = result?.outcome === 'unequal' || (!isEqual && scope.startsWith('collective/'));
       // oxlint-disable-next-line no-await-in-loop
       if (mayChange) await this.#quiesce();
@@ -192,7 +196,7 @@ export class Transfer implements FrameSink {
     }
   }
 
-  /** Waits until both sides have applied what they received. With `cut`, that includes any compaction in progress. */
+  /** Waits until both sides have applied what they received, and have finished any compaction in progress (`cut: true`). */
   async #settleBoth(): Promise<void> {
     const settled = new Promise<void>((resolve) => (this.#onSettled = resolve));
     this.#channel.signal('settle');

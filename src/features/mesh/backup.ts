@@ -1,7 +1,10 @@
 /**
- * Backs up a numbered mesh (one opened with `openMesh`) to one file, and restores it. The file holds the records that the root's
- * host committed (added agents, conflicts, quarantine, results), each agent's latency measurements, and a snapshot of the agents'
- * state. It is written atomically, and its first line has a SHA-256 that is verified before the rest is parsed.
+ * Backs up a numbered mesh (one opened with `openMesh`) to one file, and restores it. The file holds:
+ * - the stored records of the mesh's root: added agents, conflicts, quarantines and results
+ * - each agent's latency measurements
+ * - a snapshot of the agents' state
+ *
+ * It is written atomically. Its first line has a SHA-256 of the rest, which is verified before the rest is parsed.
  *
  * Throughout, `started` is the number of agents that the mesh was started with. A state directory keeps a separate store for each
  * such size.
@@ -97,6 +100,7 @@ export async function restoreBackup(file: string, home: string): Promise<Outcome
   mkdirSync(dirname(path), { recursive: true });
   for (const end of ['', '-wal', '-shm']) if (existsSync(path + end)) renameSync(path + end, `${path}.before${end}`);
   const host = { path, realm: MESH_REALM, host: meshHostName(0) };
+  // Lets the restored mesh report when its last backup was made.
   const backedUp = { room: 'mesh', table: 'backup', key: 'last', version: 1, value: String(at) };
   // Skip the records of the `host` actor, because its work in progress belongs to the incarnation that was backed up.
   await commitOnce(host, [...records.filter(({ room }) => room !== 'host'), backedUp], { restored: sha256 });

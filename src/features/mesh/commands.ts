@@ -65,8 +65,8 @@ export class Desk {
       });
       if (this.#history.length > HISTORY_MAX) this.#history.shift();
     }
-    // A job is a task for an external program or a person. Its result is real even if the mesh's agents are `synthetic`, which
-    // means that they run no user code.
+    // Mark the reply as `synthetic` if the mesh's agents run no user code. Replies about jobs are exempt: a job is a task for an
+    // external program or a person, so its result is always real.
     const isJobCommand = answer.jobs !== undefined || JOB_COMMANDS.has(request.verb);
     return { synthetic: this.#mesh.synthetic && !isJobCommand, ...answer };
   }
@@ -145,11 +145,15 @@ export class Desk {
     }
   }
 
+  /**
+   * Passes a sentence to the conversation. If there is a model, it first translates the sentence into tool calls (`calls`),
+   * unless the request already has them.
+   */
   async #runSentence(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (this.#model === undefined || request.calls !== undefined) return this.#conversation.say(request);
     const translated = await translateSentence(request.text ?? '', this.#model, { cwd: process.cwd(), env: process.env });
     if (translated.ok) return this.#conversation.say({ ...request, ...translated.value });
-    // A sentence with no calls is rejected, which cancels any plan that awaits confirmation.
+    // Cancel any plan that awaits confirmation, by passing the conversation a sentence without calls, which it rejects.
     await this.#conversation.say({ calls: [] });
     return refused(translated.problem.what, translated.problem.next);
   }

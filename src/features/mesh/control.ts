@@ -14,7 +14,10 @@ import { taskMs } from './live/timing.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 
 const ANSWER_MS_MAX = 90_000; // an operation may take a minute
-/** The commands that wait for the user's agent code, and so get a longer timeout: one task's time limit for each phase. */
+/**
+ * The commands that wait for the user's agent code. Their timeout is extended by one task's time limit for each phase that they
+ * may have.
+ */
 const SLOW_COMMANDS = ['delegate', 'say', 'ask', 'broadcast', 'calibrate'];
 /** The most phases that any delivery strategy has. */
 const PHASES_MAX = 5;
@@ -27,7 +30,10 @@ export interface MeshServer extends ControlServer {
   up(live: LiveMesh): void;
 }
 
-/** Answers requests until it is closed. Until `up` is called, it replies that the mesh is starting. */
+/**
+ * Opens the control socket, and answers requests until it is closed. Until `up` is called, it replies that the mesh is starting.
+ * `onDown` is called for the command `down`, which asks the mesh to stop.
+ */
 export async function serveMesh(place: string, onDown: () => void): Promise<MeshServer> {
   await closeOffered(place); // replaces a socket that `offerMesh` opened
   const began = performance.now();
@@ -52,8 +58,8 @@ export async function serveMesh(place: string, onDown: () => void): Promise<Mesh
 }
 
 /**
- * Serves a mesh that a program opened, so that the CLI can reach it, until that mesh is closed. Does nothing if a mesh is already
- * served for this directory.
+ * Opens the control socket for a mesh that a program opened with the API, so that the CLI can reach it. The socket closes with
+ * the mesh. Does nothing if a mesh is already served for this directory.
  */
 export async function offerMesh(place: string, live: LiveMesh): Promise<void> {
   if (meshIsLive(place)) return;

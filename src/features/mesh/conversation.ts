@@ -20,8 +20,10 @@ interface Pending {
   readonly steps: readonly Plan[];
   readonly until: number;
   /**
-   * Where the plan was shown, and so may be confirmed. It is null if a suggestion has replaced a plan that the operator asked
-   * for. A yes could then mean either plan, so it shows the plan again instead of running it.
+   * Where the plan was shown. It can be confirmed only there.
+   *
+   * Null means that this plan is a suggestion that has replaced a plan that the operator asked for. A yes could mean either of
+   * the two, so it only shows this plan again.
    */
   readonly seenIn: 'terminal' | 'console' | null;
   readonly isSuggestion: boolean;
@@ -83,8 +85,8 @@ export class Conversation {
   }
 
   /**
-   * Interprets a parsed sentence (`reading`). Returns the reply, or a function that runs the plan if it is confirmed or changes
-   * nothing.
+   * Interprets a parsed sentence (`reading`). If its plan is confirmed or changes nothing, returns a function that runs the plan.
+   * Otherwise returns the reply, which usually asks for confirmation.
    */
   async #interpret(
     text: string,
@@ -106,8 +108,10 @@ export class Conversation {
     const suggested = this.#unexpiredPending;
     const isConfirmed = reading.kind === 'yes' && pending?.seenIn === origin && planKey(steps) === planKey(pending.steps);
     const runsNow = isConfirmed || steps.every(({ isEmpty }) => isEmpty === true);
-    // Answering a question in this sentence may have produced a suggestion. Only one plan can be pending, so the suggestion is
-    // kept only if the sentence's own plan runs now and differs from it. All other offers are removed from the output.
+    // Answering a question in this sentence may have produced a suggestion, but only one plan can be pending.
+    // - If the sentence's own plan needs confirmation, that plan becomes pending, and the suggestion is dropped.
+    // - If the sentence's own plan runs now, the suggestion stays pending, unless it is the same plan.
+    // Only the offer of a suggestion that stays is shown.
     const isSuggesting = runsNow && suggested !== null && planKey(suggested.steps) !== planKey(steps);
     const offer = isSuggesting ? answers.flatMap(({ says }) => says).findLast(isOffer) : undefined;
     const shown = answers.map((answer) => ({ ...answer, says: answer.says.filter((line) => line === offer || !isOffer(line)) }));
@@ -124,7 +128,7 @@ export class Conversation {
     return { ok: true, says, next: DO_IT };
   }
 
-  /** Answers the questions that come before any change, and plans the rest. */
+  /** Answers the questions that precede the first change, and turns the remaining calls into the steps of a plan. */
   async #prepare(calls: readonly Call[]): Promise<{ readonly answers: MeshCommandReply[]; readonly steps: readonly Plan[] }> {
     const answers: MeshCommandReply[] = [];
     const steps: Plan[] = [];
@@ -146,6 +150,7 @@ export class Conversation {
       // agents is the exception: it is answered now, because it explains why the change is needed.
       if (steps.length > 0 && call.tool !== 'stuck') {
         const says = `show ${call.tool.replace('_', ' ')}${targets.length === 0 ? '' : ` of ${targets.join(', ')}`}`;
+        // The step changes nothing, so it needs no confirmation (`isEmpty`) and adds nothing to the plan's key.
         steps.push({ says, key: '', targets, isEmpty: true, act });
         this.about(targets);
         continue;
@@ -199,6 +204,7 @@ export class Conversation {
 
   #suggest(plan: Plan): Line {
     const replaced = this.#unexpiredPending;
+    // If this displaces a plan that the operator asked for, directly or through earlier suggestions, a yes is ambiguous.
     const seenIn = replaced !== null && (!replaced.isSuggestion || replaced.seenIn === null) ? null : 'terminal';
     this.#pending = { steps: [plan], until: Date.now() + REMEMBERED_MS, seenIn, isSuggestion: true };
     return { text: `to ${plan.says}, run: ${DO_IT}` };
@@ -221,6 +227,7 @@ function isOffer({ text }: Line): boolean {
   return text.endsWith(DO_IT);
 }
 
+/** Returns a key that is equal for two plans exactly if they run the same commands. */
 function planKey(steps: readonly Plan[]): string {
   return steps.map(({ key }) => key).join('');
 }

@@ -2,8 +2,9 @@
  * Syncs a memory replica with one shared store, such as Redis or PostgreSQL. The store holds the replicas' logs as versioned
  * rows. Each *round* pulls the rows that changed, and then pushes what the store lacks.
  *
- * A *claim* pairs a new memory's id with the idempotency key of the request that created it. The store accepts each key once. If
- * two replicas handled the same request, the replica whose claim loses erases its duplicate.
+ * Two replicas may handle the same request, and each create a memory for it. To keep only one, a new memory is pushed with a
+ * *claim*, which pairs its id with the request's idempotency key. The store accepts one claim for each key, and the replica that
+ * loses erases its duplicate.
  */
 import type { RowsHead } from '../../../core/contracts/memory-rows.ts';
 import { BadRow, type Outgoing, RelayIndex } from '../core/relay-index.ts';
@@ -116,8 +117,10 @@ export class Exchange {
       })),
     );
     const { id, version } = this.#head;
-    // One memory for each idempotency key. If local memories share a key, nothing is written until the duplicates are erased.
+    // Choose one memory for each idempotency key. If local memories share a key, nothing is written until the duplicates are
+    // erased.
     const winners = new Map(claims.map(([memory, key]) => [key, memory]));
+    // Rows that replace a whole scope (`isExclusive`) are written only if the store is still at the version that was read.
     const isWritten =
       winners.size === claims.length &&
       (await store.write({ id, version: outgoing.isExclusive ? version : null, rows, claims: winners }));
@@ -141,9 +144,11 @@ export class Exchange {
   }
 
   /**
-   * Settles the claim of the memory `id` on the idempotency key `key`. The winner is the memory that the store has under that key
-   * or, if there is none, the memory that this replica chose (`local`). If `id` is not the winner, it is erased. The claim stays
-   * only if it wins and still has to be written.
+   * Settles the claim of the memory `id` on the idempotency key `key`. `local` is the memory that this replica chose for that
+   * key.
+   * - The store has `id` under the key: the claim has succeeded, and is dropped.
+   * - The store lacks the key, and `id` is `local`: the claim stays, for the next push.
+   * - Otherwise `id` is a duplicate: it is erased, and its claim is dropped.
    */
   async #settleClaim(id: string, key: string, local: string): Promise<void> {
     const stored = await this.store.rows.claimed(key);

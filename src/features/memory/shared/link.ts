@@ -44,8 +44,8 @@ export class StoreLink {
     this.turns = new TurnRunner(host, sharing.isAuthoritative);
     const discard = async (id: string): Promise<void> => {
       const opened = await host;
-      // Erase a memory that another replica also stored under the same idempotency key. If a policy forbids the erasure, the
-      // duplicate stays.
+      // Erase a duplicate: a memory whose idempotency key belongs to another memory. `copies: false` keeps any copies that
+      // sharing or promoting made of it. If a policy forbids the erasure, the duplicate stays.
       await opened.say(memory.EraseIntent, { id, copies: false, reason: 'duplicate' }, { source: opened.address });
       await settled();
     };
@@ -95,8 +95,10 @@ export class StoreLink {
   }
 
   /**
-   * Sends a request to the memory actor when the stores are authoritative. A read syncs first, and a write syncs afterwards. If a
-   * store already has a memory under a learn request's idempotency key, that memory's id is returned.
+   * Sends a request to the memory actor when the stores are authoritative.
+   * - A read syncs first.
+   * - A learn request syncs afterwards. If the first store has a memory under its idempotency key, that memory's id is returned.
+   * - Any other request syncs both before and afterwards.
    */
   async #sendWithSync<T>(
     host: OpenHost,
@@ -115,11 +117,13 @@ export class StoreLink {
     // The request may refer to a memory that another replica has just stored.
     if (contract.type !== memory.LearnIntent.type) await this.sync();
     const existingId = await findIdByKey();
+    // `token` identifies the write, so that a later recall can wait for it.
     if (existingId !== null) return { ok: true, id: existingId, token: existingId };
     const answer = (await host.say(contract, data, headers)) as unknown as memory.MemoryAnswer;
     if (!answer.ok) return answer;
     for (const exchange of this.#exchanges) exchange.changed();
     await this.sync();
+    // Another replica may have stored the same key first, in which case its memory wins.
     const id = await findIdByKey();
     return id === null ? answer : { ...answer, id, token: id };
   }

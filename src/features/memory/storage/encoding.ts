@@ -1,14 +1,13 @@
 /**
  * The stored encoding of a memory's records. Records are encoded after the host commits them and before they are encrypted, so
- * the actor and its readers see only decoded records.
+ * the actor and its readers see only decoded records. Two kinds of record are encoded:
  *
- *   table             encoding                                       notes
- *   engram, summary   {"sum":<CRC-32 of the key and the rest>,...}   memory entries (`engram`) omit fields with default values
- *   seen              [until, id, scope]                             an idempotency record; only those of successful writes
+ * - Memory entries and scope summaries become `{"sum":<CRC-32 of the key and the rest>,...}`. They need the checksum because they
+ * are read without verifying the signed logs that they derive from. Entries also omit the fields that have default values.
+ * - The host caches its reply for each idempotency key in `KEYS_TABLE`. The reply to a successful write is shortened to
+ * `[until, id, scope]`, where `until` is the record's expiry.
  *
- * The `seen` table (`KEYS_TABLE`) holds the host's cached reply for each idempotency key. Entries and scope summaries have a
- * checksum, because they are read without verifying the signed logs that they derive from. In records of version 1, neither
- * encoding is used.
+ * Records of version 1 use neither encoding.
  */
 import { crc32 } from 'node:zlib';
 import { host, memory } from '../../../core/contracts/index.ts';
@@ -70,6 +69,7 @@ export function encodeRecord(write: RecordWrite): RecordWrite {
     return id === undefined ? write : { ...write, value: `[${until},"${id}","${scope}"]` };
   }
   if (!hasChecksum(write)) return write;
+  // Drop the opening brace, so that `sum` can be inserted as the first field.
   const rest = (table === memory.ENGRAM_TABLE ? withoutDefaults(key, value) : value).slice(1);
   return { ...write, value: `{"sum":${crc32(key + rest)},${rest}` };
 }

@@ -58,8 +58,8 @@ export interface MemoryEntry {
   /** The other concurrent revisions, if a conflict is open. Each is imported as a memory of its own. */
   readonly otherVersions?: readonly string[];
   /**
-   * The deduplication key, if the exporting memory had itself imported this entry. With it, an import of the entry's original
-   * source is also recognized as a duplicate.
+   * Set if the exporting memory had itself imported this entry: the deduplication key of that import. It lets a later import of
+   * the original source be recognized as a duplicate.
    */
   readonly importKey?: string;
 }
@@ -88,6 +88,7 @@ const aTime = is.rule(
   (value) => parseEntryTime(value) !== null,
 );
 export const aTag: OptionRule = text(128);
+/** Validates a scope's name with the schema of a learn request, using a dummy text. */
 export const aScope: OptionRule = is.rule('agent, instance, universal or the full name of a scope', (scope) =>
   memory.LearnIntent.check({ text: 'x', scope }),
 );
@@ -132,8 +133,8 @@ const FIELDS: OptionRules<MemoryEntry> = {
 const anEntry = is.shape<MemoryEntry>(FIELDS);
 
 /**
- * Validates `value` and returns the entries to store, or an error message. `warn` is called for anything that is not stored as
- * given.
+ * Validates `value` and returns the entries to store, or an error message. The first entry is `value` itself, followed by one for
+ * each of its `otherVersions`. `warn` is called for anything that is not stored as given.
  */
 export function checkEntry(value: unknown, warn: (message: string) => void): readonly CheckedEntry[] | string {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
@@ -166,6 +167,7 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
     ...Object.fromEntries(times),
     ...(status === undefined ? {} : { status: status === 'verified' ? 'reported' : status }),
   } as Omit<memory.ImportRequest, 'key'>;
+  // The other versions are plain text, without the subject, relation and object of a fact.
   const { subject: _subject, relation: _relation, object: _object, ...plain } = content;
   const others = otherVersions.map((other) => ({ ...plain, text: other }));
   return [
@@ -201,7 +203,8 @@ function deriveImportKey(content: Omit<memory.ImportRequest, 'key'>): string {
 
 /**
  * Converts a stored memory to an export entry, without the fields that have default values. `place` is the scope's name in the
- * export. If `hasRevisions` is true, the memory's other `values` are exported as `otherVersions`.
+ * export. `record.values` lists the concurrent values in an open conflict. If `hasRevisions` is true, all but the first are
+ * exported as `otherVersions`.
  */
 export function toExportEntry(
   record: memory.EngramRecord,

@@ -2,9 +2,11 @@
  * Imports memories from files, folders, streams and entries. It validates the entries, stores them in batches, and then adds the
  * references between them. A source that can be read twice is validated completely before anything is stored.
  *
+ * Each entry has an import `key`, by which a repeated import recognizes it.
+ *
  * A *note* is a Markdown file, and each of its paragraphs becomes one memory. When a note is imported again, the paragraphs that
- * it no longer has are *ended*: their `validTo` is set to the present. To find them, a paragraph's import key contains hashes of
- * its file and of the imported path (see `note-keys.ts`).
+ * it no longer has are *ended*: their `validTo` is set to the present. So that they can be found, a paragraph's key contains two
+ * *source hashes*: one of its file's path, and one of the path that the caller gave. `sourcesIn` extracts them.
  */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
@@ -33,8 +35,8 @@ export interface ImportOptions {
   /** Added to every new memory. */
   readonly tags?: readonly string[];
   /**
-   * When Markdown files are imported again, keeps the earlier paragraphs that those files no longer have. By default their
-   * validity ends.
+   * When Markdown files are imported again, keeps the paragraphs that have since been removed from them. By default, the validity
+   * of those paragraphs ends.
    */
   readonly append?: boolean;
 }
@@ -155,11 +157,11 @@ class Import {
   #chars = 0;
   /** Maps the ids in the source to the ids of the stored memories. */
   readonly #ids = new Map<string, string>();
-  /** The hash of each file and folder that notes were read from, by path. */
+  /** The source hash of each file and folder that notes were read from, by path. */
   readonly #sourceHashes = new Map<string, string>();
   /**
-   * The memories of this import, by id. The value is the origin (`file:line`) for a note's paragraph, and an empty string for any
-   * other entry.
+   * The memories of this import, new or already stored, by id. For a note's paragraph, the value is its origin (`file:line`). For
+   * any other entry, it is an empty string.
    */
   readonly #importedOrigins = new Map<string, string>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
@@ -182,7 +184,8 @@ class Import {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
     for (const { id, request } of checked) {
       const placed = { scope: scope ?? request.scope ?? defaultScope, tags: [...new Set([...(request.tags ?? []), ...tags])] };
-      // An item that `export` wrote into a Markdown file has its own id, scope or key, and does not count as a paragraph.
+      // An entry that `export` wrote into a Markdown file does not count as a paragraph. It is recognized by having an id, a
+      // scope or source hashes already.
       const isParagraph =
         each.isNote === true && id === null && request.scope === undefined && sourcesIn(request.key).length === 0;
       const key = isParagraph
@@ -195,8 +198,9 @@ class Import {
   }
 
   /**
-   * Completes the import: stores the last batch, ends the removed paragraphs, and adds the references, translated to the ids of
-   * the stored memories. `roots` are the paths whose notes replace their earlier import.
+   * Completes the import. It stores the last batch and ends the removed paragraphs. It then adds the references, with the
+   * source's ids translated to those of the stored memories. `roots` are the imported paths in which to look for removed
+   * paragraphs.
    */
   async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
@@ -223,8 +227,9 @@ class Import {
   }
 
   /**
-   * Ends the previously imported paragraphs that these paths no longer have, and returns their number. Paragraphs from earlier
-   * releases have no path hashes in their keys, so `compareEarlierNotes` judges those.
+   * Ends the previously imported paragraphs that these paths no longer have, and returns their number. Paragraphs that an earlier
+   * release imported have no source hashes. `compareEarlierNotes` finds which of those are `outdated`, and names the files for
+   * which it cannot tell (`doubtful`).
    */
   async #endRemoved(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;

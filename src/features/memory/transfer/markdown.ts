@@ -38,8 +38,8 @@ interface FrontMatter {
 }
 
 /**
- * Yields a note's entries, and modifies `lines` while doing so. `name` is the file's path relative to the imported folder, or
- * null for a stream.
+ * Yields a note's entries, and modifies `lines` while doing so. Entries that `export` wrote into the note come first. `name` is
+ * the file's path relative to the imported folder, or null for a stream.
  */
 export function* readNote(lines: string[], name: string | null): Generator<ReadResult, void> {
   yield* takeExportedItems(lines);
@@ -64,6 +64,7 @@ export function* readNote(lines: string[], name: string | null): Generator<ReadR
     while (path.join(' > ').length > PREFIX_CHARS_MAX) path.shift();
     const tags = [...new Set([...noteTags, ...extractHashtags(block.text)])];
     for (const part of splitLongText(block.text, memory.TEXT_CHARS_MAX - PREFIX_CHARS_MAX - 2)) {
+      // Code, tables, quotations and numbered lists must start on a line of their own.
       const separator = /^(```|~~~|[|>]|\d+[.)] | {4}|\t)/.test(part) ? ':\n' : ': ';
       const text = path.length === 0 ? part : `${path.join(' > ')}${separator}${part}`;
       yield { line: block.line, value: { text, tags, at, origin: name === null ? null : `${name}:${block.line}` } };
@@ -92,10 +93,12 @@ function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[]
     blocks.push({ line, text, headings: outline.map((each) => each.text) });
     return blocks.at(-1)!;
   };
+  // Appends text to the preceding paragraph, or makes it a block of its own if there is none.
   const attach = (line: number, text: string): void => {
     if (paragraph === null) add(line, text);
     else if (text !== '') paragraph.text += `\n${text}`;
   };
+  // Removes the headings of this level and deeper from `outline`.
   const closeSections = (level: number): void => {
     const last = outline.at(-1);
     // A heading with nothing under it becomes an entry of its own.
@@ -113,6 +116,7 @@ function splitIntoBlocks(root: Node, lines: readonly string[]): readonly Block[]
     const text = source(from, to);
     if (node.type === 'heading' && text.length <= PREFIX_CHARS_MAX) {
       closeSections(node.level);
+      // A heading is either one line with `#` marks, or text followed by an underline.
       const words = from === to ? text.replace(/^\s*#+\s*/, '').replace(/\s+#+$/, '') : source(from, to - 1);
       outline.push({ level: node.level, text: words.trim().replace(/:$/, ''), line: from, firstBlock: blocks.length });
       paragraph = null;
@@ -143,7 +147,7 @@ function isLeadIn(text: string): boolean {
   return text.length <= LEAD_IN_CHARS_MAX && /[:：][*_]*$/.test(text);
 }
 
-/** Removes the bullet, and as much indentation from the lines below it. */
+/** Removes a list item's bullet, and removes the bullet's width of indentation from the item's other lines. */
 function withoutMarker(item: string): string {
   const [marker = ''] = /^\s*[-*+][ \t]*/.exec(item) ?? [];
   return item
@@ -159,11 +163,14 @@ function childNodes(parent: Node): readonly Node[] {
 }
 
 function extractHashtags(text: string): readonly string[] {
+  // Ignore code: inline, fenced and indented.
   const prose = text.replaceAll(/(`+|~~~+).*?(\1|(?!.))|^( {4}|\t)(?!\s*[-*+] )[^\n]*/gms, '');
   return [...prose.matchAll(HASHTAG)].map(([, tag]) => tag!).filter((tag) => tag.length <= TAG_CHARS_MAX);
 }
 
-/** Splits a long text at a line end or a space where there is one. */
+/**
+ * Splits a text into parts of at most `max` characters, preferably at a line end or a space, and never inside a surrogate pair.
+ */
 function splitLongText(text: string, max: number): readonly string[] {
   const parts: string[] = [];
   let rest = text;

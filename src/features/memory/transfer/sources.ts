@@ -11,7 +11,7 @@ import { decodeLines, UnreadableText } from './lines.ts';
  */
 export type Located = ReadResult & { readonly file: string | null; readonly isNote?: boolean };
 
-/** Whether the path can be read twice. A pipe cannot. */
+/** Whether the path can be read twice. A pipe cannot. A missing path counts as rereadable, so that validation reports it. */
 export function isRereadable(path: string): boolean {
   const found = existsSync(path) ? statSync(path) : null;
   return found === null || found.isFile() || found.isDirectory();

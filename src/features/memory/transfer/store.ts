@@ -32,7 +32,7 @@ const NO_OPERATORS: ReadonlySet<string> = new Set();
 
 /**
  * The result for one imported entry. `known` means that the store already had the entry. `differs` means that the store has an
- * entry with the same key but other content.
+ * entry with the same key but other content. `refused` is the reason why it was not stored.
  */
 export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
 
@@ -64,8 +64,8 @@ export class TransferStore {
   readonly #client: Client;
   readonly #isAgreedOnly: boolean;
   /**
-   * The deduplication index, which maps `<scope> <key>` to a memory id. It is built when an import starts, and dropped soon after
-   * the last import ends.
+   * The deduplication index, which maps `<scope> <key>` to a memory id. Each memory is listed under a hash of its content and, if
+   * it was imported, under its import key. The index is built when an import starts, and dropped soon after the last import ends.
    */
   readonly #idsByKey = new Map<string, string>();
   /** The ids of the imports for which `#idsByKey` is up to date. */
@@ -106,7 +106,10 @@ export class TransferStore {
     return batch;
   }
 
-  /** Returns one page of the entries that `agent` has imported into a scope and that are still valid, with their import keys. */
+  /**
+   * Returns one page of the entries that `agent` has imported into a scope, with their import keys. Entries whose validity has
+   * ended are left out.
+   */
   async importedNotes(agent: string, scope: string, after: string): Promise<NotesPage> {
     for (const [name, value] of Object.entries({ agent, scope, after })) checkArgument('importedNotes', name, value, is.string);
     this.#checkOpen();
@@ -122,12 +125,16 @@ export class TransferStore {
   }
 
   /**
-   * Returns the scopes that `agent` exports. These are the `named` scopes if any are given. Otherwise they are all scopes that
-   * the agent may read, that are not end-to-end encrypted and that have no region restriction. The rest are listed in `withheld`.
+   * Returns the scopes that `agent` exports. If `named` is given, these are the named scopes. Otherwise they are all scopes,
+   * except the following, which are listed in `withheld`:
+   * - those that the agent may not read
+   * - those that are end-to-end encrypted
+   * - those that are restricted to a region
    */
   async exportScopes(agent: string, named: readonly string[] | null): Promise<ExportScopes> {
     await this.#client.settled();
     const requester = parseRequester(agent, undefined, NO_OPERATORS);
+    // `control/` scopes hold the membership of federations, and are never exported.
     const all = [...new Set((await this.#client.scopes()).map(baseScopeName))].filter((name) => !name.startsWith('control/'));
     const wanted = named?.flatMap((name) => {
       const found = all.filter((each) => each === resolveScopeName(name, requester) || each.startsWith(`collective/${name}~`));
@@ -143,7 +150,7 @@ export class TransferStore {
         if (settings.region !== null) return `restricted to region ${settings.region}`;
       }
       try {
-        // A scope that a policy forbids recalling is not exported either.
+        // A trial recall checks the policy: a scope that may not be recalled is not exported either.
         await this.#client.recall({ scopes: [scope], limit: 1 });
         return null;
       } catch (error) {
@@ -176,7 +183,8 @@ export class TransferStore {
       const record = value as unknown as memory.EngramRecord;
       if (!scopes.includes(baseScopeName(record.scope)) || !isExported(record)) continue;
       if (this.#isAgreedOnly && record.proposed) continue;
-      // A `contested` memory has an open conflict. Its other values are exported only if they are its own concurrent revisions.
+      // A `contested` memory has an open conflict. Its other values are exported only if they are revisions of this same memory.
+      // That always holds for plain text, which has no `object`. For a fact, it has to be looked up.
       const hasRevisions = record.contested && (record.object === null || (revised ??= this.#revisedFacts()).has(key));
       // A `REPLACES` link belongs to a consensus proposal, and means nothing elsewhere.
       const links = record.links.filter(({ kind }) => kind !== REPLACES);
@@ -206,8 +214,10 @@ export class TransferStore {
   }
 
   /**
-   * Stores one batch. A request with `into` updates that memory: it ends its validity or adds references. Any other request
-   * creates a memory, unless it duplicates a stored memory or an earlier entry of the batch.
+   * Stores one batch. There are three kinds of request:
+   * - With `into` and `validTo`, it ends the validity of the memory `into`.
+   * - With only `into`, it adds references to that memory.
+   * - Any other request creates a memory, unless it duplicates a stored memory or an earlier entry of the batch.
    */
   async #storeBatch(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const pending = new Map<string, Promise<Stored>>();
@@ -234,8 +244,8 @@ export class TransferStore {
 
   #find(scope: string, keys: readonly string[]): memory.EngramRecord | null {
     for (const key of keys) {
-      // Read the record, since it may have been erased. A key with a dot is an exported id, which may also be the id of a local
-      // memory.
+      // Only memory ids contain a dot. Such a key is also tried as a local id, in case this memory exported the entry. The record
+      // is then read, because it may have been erased since it was indexed.
       const id = this.#idsByKey.get(`${scope} ${key}`) ?? (key.includes('.') ? key : null);
       const record = id === null ? null : this.#records.engram(id);
       if (record !== null && baseScopeName(record.scope) === scope) return record;
@@ -248,6 +258,7 @@ export class TransferStore {
     const record = this.#records.engram(id);
     if (record?.imported === undefined || record.author !== agent) return { id, state: 'known' };
     const original = origin === undefined ? null : this.#records.engram(origin);
+    // Prefix the original's id with its scope, unless the original is missing or in an instance scope.
     const full = original === null || original.scope.startsWith('instance/') ? origin : `${original.scope}#${original.id}`;
     const missing = {
       links: links.filter(({ kind, to }) => !record.links.some((each) => each.kind === kind && each.to === to)),
@@ -304,7 +315,8 @@ function isExported({ type, relation }: memory.EngramRecord): boolean {
 
 /**
  * Returns a scope's name in the export. `path` is the exporting agent's name. That agent's own scopes become just `agent` or
- * `instance`, so that another agent can import them as its own.
+ * `instance`, so that another agent can import them as its own. A scope whose instance name is stored as a hash keeps its full
+ * name.
  */
 function exportedScopeName(scope: string, path: string): Pick<MemoryEntry, 'scope' | 'instance'> {
   if (scope === `agent/${path}`) return { scope: 'agent' };

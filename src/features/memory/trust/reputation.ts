@@ -1,12 +1,14 @@
 /**
- * Scores the reliability of authors. A *claim* is a memory that an author wrote, and a *verdict* (`Evidence`) is another agent's
- * finding that the claim is true or false. A score depends only on the set of verdicts and the time, so replicas with the same
- * verdicts agree, whatever their order of arrival (up to `VERDICTS_MAX` verdicts). Old verdicts decay, and the score returns to
- * its initial value.
+ * Scores the reliability of the authors of memories. In this file, a *claim* is a memory that an author wrote, and a *verdict*
+ * (`Evidence`) is another agent's finding that the claim is true or false.
  *
  *   score = initial + sum over verdicts of decay^age x (boost or -penalty)      clamped to 0..1000
  *
- * Age is counted in whole *buckets*: time intervals of a configured length, such as a day.
+ * Age is counted in whole *buckets*: time intervals of a configured length, such as a day. As verdicts age, the score returns to
+ * its initial value.
+ *
+ * A score depends only on the set of verdicts and the time. Replicas with the same verdicts therefore agree, whatever their order
+ * of arrival, as long as there are at most `VERDICTS_MAX`.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
@@ -42,11 +44,11 @@ interface Counter {
  * Verdicts on one's own claims are ignored, and only a rater's latest verdict on a claim counts.
  */
 export class Reputation {
-  /** Verdicts by id, grouped by rater, author and claim. */
+  /** Groups of verdicts, each a map by verdict id. A group holds one rater's verdicts on one claim of one author. */
   readonly #verdicts: LargeMap<string, Map<string, Evidence>> = new LargeMap();
   /** For each verdict id: the key of its group in `#verdicts` (`claim`), and its arrival number (`turn`). */
   readonly #groupByVerdict: LargeMap<string, { readonly claim: string; readonly turn: number }> = new LargeMap();
-  /** Verdict ids by arrival number, starting at `#oldest`. */
+  /** Verdict ids by arrival number, for dropping the oldest. No number in it is below `#oldest`. */
   readonly #idsByArrival: LargeMap<number, string> = new LargeMap();
   #oldest = 0;
   #next = 0;

@@ -31,7 +31,7 @@ export class AdminCommands {
 
   /**
    * Restarts the target's offline agents, reloads its quarantined agents and closes its circuit breakers, and waits for the
-   * result. `ills` counts how many of each there are.
+   * result. `ills` returns how many of each remain to be healed: `restart`, `reload` and `breakers`.
    */
   async heal(target: string, plan: boolean): Promise<MeshCommandReply> {
     const agents = this.#mesh.agentsOf(target);
@@ -108,8 +108,8 @@ export class AdminCommands {
     const haltId = command === 'thaw' ? this.#mesh.heldBy(target) : null;
     if (haltId !== null)
       return refused(`${target} is stopped by ${haltId}; end that with: skein resume ${haltId}`, 'skein halt --list');
-    // A thaw ends only a freeze of exactly its target. Refuse it if the target's agents are frozen under another name, such as
-    // their sector, because they would stay frozen.
+    // A thaw ends only a freeze of exactly its target. If the target's agents are frozen only under another name, such as their
+    // sector, they would stay frozen, so refuse. `covered` has a 1 for each agent that those other freezes cover.
     const others = command === 'thaw' && target !== 'mesh' ? frozen.filter((each) => each !== target) : [];
     const covered = frozen.includes(target) || others.length === 0 ? null : this.#mesh.frozenOf(others);
     if (covered !== null && agents.some((agent) => covered[agent] === 1))
@@ -142,7 +142,7 @@ export class AdminCommands {
     const noticedMs = await waitUntil(() => countLost(this.#mesh, agents) > 0);
     const backMs = await waitUntil(() => countLost(this.#mesh, agents) === 0);
     const remaining = countLost(this.#mesh, agents);
-    // Only a user's module has no known work time; its state is lost with the thread.
+    // `usualMs` is null exactly if the agents run the user's module. A module's state is lost with its thread.
     const runsModule = usualMs(this.#mesh.work) === null;
     await this.#mesh.catchUp();
     return {
@@ -205,6 +205,7 @@ export class AdminCommands {
 
   async add({ count: agents = 1_000, target, existing = false }: MeshCommandRequest, plan: boolean): Promise<MeshCommandReply> {
     const agentClass = (target?.startsWith('class/') === true ? target.slice(6) : 'A') as mesh.Operate['agent_class'];
+    // A cluster has 30 agents.
     const clusters = Math.ceil(agents / 30);
     if (plan)
       return {
@@ -277,8 +278,8 @@ export class AdminCommands {
   }
 
   /**
-   * Measures all agents' latency again. It also unfreezes the target's latency estimates, which freeze when a whole cluster
-   * changes speed at once.
+   * Measures all agents' latency again. It also lets the target's latency estimates be updated again. The mesh stops updating
+   * (freezes) a cluster's estimates when all its agents change speed at once.
    */
   async calibrate(target: string): Promise<MeshCommandReply> {
     const done = (await this.#mesh.operate({ action: 'calibrate', target })) as { clusters?: number };

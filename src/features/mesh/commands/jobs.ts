@@ -1,7 +1,9 @@
 /**
  * The mesh commands for *jobs*, which are long-running tasks: an external program that an agent runs, or a question that waits
- * for a person. It also has the commands that set which people are on call for such questions. A reply's `says` are its output
- * lines, `next` suggests a follow-up command, and `jobs` lists the jobs that the caller should keep polling.
+ * for a person. The commands that put people on call for such questions are here too.
+ *
+ * In a reply, `says` has the output lines, `next` suggests a follow-up command, and `jobs` lists the jobs that the caller should
+ * keep polling.
  */
 import { HUMAN, type OnCallPerson, SKILLS } from '../core/index.ts';
 import { jobLines, refused, formatClockTime } from '../format.ts';
@@ -62,7 +64,10 @@ export class JobCommands {
     return { ok: true, says: [...none, ...peopleLines(people, Date.now())], data: people };
   }
 
-  /** Shows one job. If it was a finished stage of a pipeline, the reply continues with the next stage. */
+  /**
+   * Shows one job. A job can be one stage of a pipeline, which passes a task from agent to agent. Once such a job has ended, the
+   * reply also has the next stage's jobs or, if there are none, the pipeline's result.
+   */
   async show(number: number): Promise<MeshCommandReply> {
     const job = await this.#mesh.job(number);
     if (job === null) return refused(`job ${number} does not exist`, 'skein mesh jobs');
@@ -98,6 +103,7 @@ export class JobCommands {
    * the person approves in advance.
    */
   async onCall({ name = '', windows = [], capability, consents = [] }: MeshCommandRequest): Promise<MeshCommandReply> {
+    // `judgment` is the default capability of a person.
     const capabilities =
       capability === undefined ? ['judgment', ...consents] : [...new Set([...capability.split(','), ...consents])];
     const done = (await this.#mesh.onCall({ name, windows: [...windows], capabilities, consents: [...consents] })) as {

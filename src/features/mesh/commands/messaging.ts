@@ -33,8 +33,8 @@ export class MessagingCommands {
       return refused('broadcast needs a message', "skein broadcast 'market closed early today'");
     const where = this.#parseTarget(request.target);
     if (where === null) return unknownTarget(request.target!);
-    // Broadcasts to all agents are delivered in order, so this one would have to wait for the target time of a pending one. Their
-    // operation ids start with `sync-`.
+    // Broadcasts to all agents are delivered in order, so a new one would have to wait for the target time of any pending one. A
+    // pending one is recognized by its operation id, which starts with `sync-`.
     const pendingBroadcast = (await this.#mesh.status()).underWay.find(({ operation }) => operation.startsWith('sync-'));
     if (where === undefined && pendingBroadcast !== undefined && pendingBroadcast.target > Date.now() + QUEUE_MS_MAX)
       return refused(
@@ -45,7 +45,7 @@ export class MessagingCommands {
     const { strategy } = request;
     const isOrdered = strategy === 'wave' || strategy === 'priority-first';
     const says = isOrdered ? cascadeLines(outcome.result, 'received it', strategy) : arrivalLines(outcome);
-    // If the broadcast went to all agents, also report how many of them still lack a broadcast (`behind`).
+    // If the broadcast went to all agents, also report how many agents have still not received every broadcast (`behind`).
     const isForEveryone = where === undefined && !(isOrdered && stoppedAfter(outcome.result, strategy) !== null);
     const answer = this.#reply(outcome, [...says, ...(isForEveryone ? behindLines(this.#mesh.behind) : [])], request);
     if (where === undefined || outcome.result.status !== 'PARTIAL') return answer;
@@ -62,8 +62,8 @@ export class MessagingCommands {
   }
 
   /**
-   * Builds the reply. If a cascade stopped early, the reply names the last phase, and any sectors that did not respond in the
-   * first phase (`#0`).
+   * Builds the reply. If a cascade stopped early, the reply names the last phase that ran. `FAILED_AT_SECTOR` means that the
+   * first phase failed, so the reply then also names the sectors that did not respond in it. That phase's id is `<operation>#0`.
    */
   #reply(outcome: Told, says: readonly Line[], { strategy, target = 'mesh' }: MeshCommandRequest): MeshCommandReply {
     const answer = operationReply(outcome, says);
@@ -117,7 +117,13 @@ export class MessagingCommands {
     return this.#reply(outcome, says, request);
   }
 
-  /** Gives a task to all selected agents in a cascade, to a pipeline of agents, to a person, or by default to one agent. */
+  /**
+   * Delegates a task. The first case that applies decides who gets it:
+   * - With a cascade strategy, all selected agents.
+   * - With the strategy `pipeline`, one agent for each stage.
+   * - With a capability that people provide, a person.
+   * - Otherwise, one agent.
+   */
   async delegate(request: MeshCommandRequest): Promise<MeshCommandReply> {
     if (request.text === undefined || request.text === '')
       return refused('delegate needs a task', "skein delegate 'analyse Q3' --capability reasoning");
@@ -137,7 +143,7 @@ export class MessagingCommands {
     const delegated = await this.#mesh.delegate(text, operationOptions(request, where));
     if (delegated.jobs.length > 0) return this.#jobs.startedJobs(delegated);
     const [answer] = delegated.result.answers;
-    const agent = delegated.picture?.agents[0] ?? answer?.example; // `picture`, the operation's timing details, may no longer be kept
+    const agent = delegated.picture?.agents[0] ?? answer?.example; // `picture` has the timings, but may have expired
     const says: Line[] = [];
     if (agent !== undefined)
       says.push({
@@ -203,7 +209,10 @@ export class MessagingCommands {
   }
 }
 
-/** Rejects a strategy for an external program, because it would start thousands of processes, one per agent. */
+/**
+ * Rejects a cascade strategy for a capability that runs an external program, because it would start one process for each of
+ * thousands of agents.
+ */
 function rejectStrategyForPrograms(capability: string): MeshCommandReply {
   const why = `${capability} runs an external program, which cannot be started for every agent: use --sample instead of --strategy`;
   return refused(why, `skein ask "..." --capability ${capability} --sample 3`);

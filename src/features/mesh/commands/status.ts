@@ -1,10 +1,12 @@
 /**
  * The read-only commands of a running mesh: the status of the mesh and its parts, top, KPIs, conflicts and the daily check. A
- * reply's `says` are its output lines, and `next` suggests a follow-up command. An *escalated* conflict is an open one that is
+ * reply's `says` are its output lines, and `next` suggests a follow-up command.
+ *
+ * A *conflict* is a mismatch between what an agent received and what it already knows. It is *escalated* if it is open and either
  * critical or overdue.
  *
- * An operator may follow up in natural language, such as "heal it". The status commands therefore tell the `Conversation` what
- * they were `about`, and may offer an action that the operator can confirm.
+ * An operator may follow up in natural language, such as "heal it". The status commands therefore call `Conversation.about` to
+ * set what "it" refers to, and may suggest an action that the operator can confirm.
  */
 import { type ConflictType, INCIDENTS_MAX, type Job, STRATEGY } from '../core/index.ts';
 import { contextText } from '../io/index.ts';
@@ -38,7 +40,7 @@ import { countLost } from './replies.ts';
 const CONFLICT_TYPES = Object.keys(STRATEGY) as readonly ConflictType[];
 /** The text of the operations that only measure latency. */
 const MEASUREMENT_TEXT = 'measure';
-/** How long after an operation's target time its last commit reports have arrived. */
+/** How long after an operation's target time all its commit reports can be assumed to have arrived. */
 const SETTLED_MS = 300;
 /** An agent is slow if its impedance exceeds the mesh's mean both by this factor and by `SLOW_MS`. */
 const SLOW_FACTOR = 2;
@@ -163,6 +165,7 @@ export class StatusCommands {
   /** The data for `skein top`. `inHand` is the work in progress. */
   async top(): Promise<MeshCommandReply> {
     const [figures, inHand, status] = [await this.#mesh.figures(), await this.#mesh.inHand(10), await this.#mesh.status()];
+    // In the timings of an operation, `offUs` has percentiles of the commits' offsets from the target time, in microseconds.
     const shown = this.#lastOperation();
     const last =
       shown === null
@@ -300,7 +303,7 @@ export class StatusCommands {
       ...kpis.rows
         .filter(({ name }) => /predictions|active|outage|people/.test(name))
         .map(({ name, label = name, value, target, met }) => {
-          // The prediction figures are reset when the process restarts. The other figures are stored.
+          // Figures about predictions cover only the time since start-up, because unlike the others they are not stored.
           const since = name.startsWith('predictions') && met !== null ? ' since start-up' : '';
           return checklistLine(met !== false, `${label}: ${value}${since}${met === false ? `, target ${target}` : ''}`);
         }),

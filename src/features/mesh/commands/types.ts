@@ -48,7 +48,7 @@ export interface MeshCommandRequest {
   readonly existing?: boolean;
   /** Describe the effect without applying it. */
   readonly plan?: boolean;
-  /** For a command in natural language: allows it to stop work, but not to lift a restriction. The web console sets it. */
+  /** For a command in natural language: the command may stop work, but may not lift a restriction. The web console sets this. */
   readonly tightens?: boolean;
   /**
    * For a command in natural language: the tool calls into which a model translated it. They are used instead of the built-in
@@ -62,8 +62,8 @@ export interface MeshCommandRequest {
   /** How many agents are enough: a share above 0 and up to 1, or a count. */
   readonly quorum?: AskOptions['quorum'];
   /**
-   * For a question that the user's module answers: repeats the slowest calls on standby agents. This declares that the question
-   * is idempotent.
+   * For a question that the user's module answers: repeats the slowest calls on other agents. Setting it declares that the
+   * question is safe to ask twice.
    */
   readonly hedge?: boolean;
   /** The number of a job: a long-running task of an external program or a person. */
@@ -103,8 +103,8 @@ export interface MeshTop {
   readonly asked: readonly Job[];
   readonly sectors: readonly SectorHealth[];
   /**
-   * The last finished operation. `at` is its target time and `told` the number of invited agents. `inWindow` agents committed
-   * within `windowMs` of the target time.
+   * The last finished operation. `at` is its target time, and `told` is the number of invited agents. `inWindow` is the number of
+   * agents that committed within `windowMs` of the target time.
    */
   readonly last: {
     readonly verb: string;

@@ -1,8 +1,8 @@
 /**
  * Measures how well a mesh coordinator predicts the time that its agents need to prepare for an operation. A prediction *holds*
- * if the agent is ready in time. There are three metrics: the prediction error, the warm-up of a new agent, and the recovery
- * after a change in latency. The observations of each operation are added when it ends. The counts start at zero when the
- * coordinator starts.
+ * if the agent is ready in time. `Accuracy` has the three metrics: precision (`near`), the warm-up of a new agent (`coldStart`),
+ * and the time to adapt after a change in latency (`recovery`). The observations of each operation are added when it ends. The
+ * counts start at zero when the coordinator starts.
  */
 
 import { SETTLED_AFTER } from './registry.ts';
@@ -14,8 +14,8 @@ export interface Accuracy {
   /** How many observations of an agent are needed before 95 % of its predictions hold. */
   readonly coldStart: number | null;
   /**
-   * The longest run of consecutive rounds in which the share of late agents was more than one percentage point above the planned
-   * share. A round is one large operation, or several small ones.
+   * The most consecutive rounds that were missed. A round is one large operation, or several small ones. It is missed if the
+   * share of late agents exceeds the planned share by more than one percentage point.
    */
   readonly recovery: number | null;
 }
@@ -42,7 +42,10 @@ export class AccuracyCounts {
   readonly #near: Count = { held: 0, of: 0 };
   /** The predictions for new agents, indexed by the number of earlier observations of the agent. */
   readonly #byObservationCount: readonly Count[] = Array.from({ length: COLD_COUNTS }, () => ({ held: 0, of: 0 }));
-  /** The current round. `tau` sums the planned probabilities in thousandths, which gives the expected number of ready agents. */
+  /**
+   * The counts of the current round. `tau` is the sum of the agents' planned probabilities of being ready, in thousandths, so
+   * `tau / 1000` is the expected number of ready agents.
+   */
   readonly #round = { held: 0, of: 0, tau: 0 };
   #rounds = 0;
   #missedRounds = 0;
@@ -90,7 +93,7 @@ export class AccuracyCounts {
   }
 
   read(): Accuracy {
-    // Find the smallest number of earlier observations from which on 95 % of the predictions held.
+    // Find the smallest n such that 95 % of the predictions held for agents with at least n earlier observations.
     let coldStart = this.#byObservationCount.findLastIndex(({ of }) => of >= SAMPLES_MIN) + 1;
     const isKnown = coldStart > 0;
     for (let from = coldStart - 1, held = 0, of = 0; from >= 0; from--) {

@@ -42,7 +42,7 @@ export interface SimulatedWork {
   backUs: number;
   /** The offset of its commit from T. */
   gateUs: number;
-  /** Why the agent cannot take part, or null. An agent with a conflict does not commit. */
+  /** Why the agent cannot carry out the instruction, or null if it can. An agent with a conflict does not commit. */
   conflict: Omit<mesh.Conflict, 'agent'> | null;
   answer: string | null;
 }
@@ -88,7 +88,8 @@ interface Participant {
 interface ActiveOperation {
   readonly order: mesh.Prepare;
   /**
-   * The participants, keyed by `owner * 2^20 + agent`. `echoes` has their copies for a second coordinator, under the same keys.
+   * The participants, keyed by `owner * 2^20 + agent`. A second coordinator may instruct the same participant; `echoes` then has
+   * a copy under the same key, for reporting to that coordinator.
    */
   readonly seats: Map<number, Participant>;
   readonly echoes: Map<number, Participant>;
@@ -129,6 +130,7 @@ export class AgentActor implements Actor {
     this.#model = crew;
     this.#agents = this.#places.agentsOn(this.#host);
     this.#beats = layout.regions.map(() => ({ at: 0, heard: 0 }));
+    // 65,535 stands for "not reported yet", so the first heartbeat includes every agent.
     this.#reportedDepth = new Uint16Array(this.#agents.length).fill(65_535);
     this.#reportedContext = new Uint32Array(this.#agents.length);
   }
@@ -137,6 +139,7 @@ export class AgentActor implements Actor {
     for (const { value } of records) this.#adopt(value as readonly number[]);
     for (const beat of this.#beats) beat.heard = now;
     this.#sequence = now; // keeps the sequence increasing across restarts
+    // The timer `state` sends the heartbeat. Its start is staggered across hosts.
     out.timer('state', now + 1 + (this.#host % 100));
   }
 
@@ -219,6 +222,7 @@ export class AgentActor implements Actor {
         running.seats.set(key, participant);
         running.ready.add(Math.ceil(participant.readyAt + work.backUs / 1_000), participant);
         if (work.conflict !== null) conflicts.push({ agent, ...work.conflict });
+        // T has already passed, so the agent commits as soon as it is ready.
         else if (running.hasCommitted) this.#commit(running, participant);
       }
     for (let from = 0; from < conflicts.length; from += 256) {
@@ -248,7 +252,10 @@ export class AgentActor implements Actor {
     out.timer(operation, Math.max(now, next));
   }
 
-  /** Handles an instruction that arrived from both coordinators of a cluster. The agent acts once and reports to both. */
+  /**
+   * Handles a repeated instruction. Each cluster also has a backup coordinator, so the repeat may come from another coordinator.
+   * The agent then acts only once, but reports to both.
+   */
   #addEcho(running: ActiveOperation, key: number, participant: Participant, coordinator: string, now: Millis): void {
     if (participant.coordinator === coordinator || running.echoes.has(key)) return;
     const echo: Participant = { ...participant, coordinator, isEcho: true };
@@ -271,7 +278,7 @@ export class AgentActor implements Actor {
     out: Effects,
   ): void {
     const running = this.#operations.get(operation);
-    // Too late; the coordinator does not count commits that carry an old `epoch`.
+    // The change came too late. If it moved T, the coordinator ignores the commits, because they carry the old `epoch`.
     if (running === undefined || running.hasCommitted) return;
     if (action === 'ABORT') {
       this.#operations.delete(operation);
@@ -289,8 +296,8 @@ export class AgentActor implements Actor {
   }
 
   /**
-   * Resends the commit reports for the given slots (`owners`), in case the first reports were lost. Slots that have no live
-   * participant here are reported in `nothing`.
+   * Resends the commit reports for the given slots (`owners`), in case the first reports were lost. The reply's field `nothing`
+   * lists the slots that have no live participant here.
    */
   #recount({ operation, owners }: mesh.Recount, source: string, now: Millis, out: Effects): void {
     const running = this.#operations.get(operation);
@@ -349,6 +356,7 @@ export class AgentActor implements Actor {
 
   #sendHeartbeat(now: Millis, out: Effects): void {
     const agents = this.#agents;
+    // `alive` has one bit for each agent. `rows` has only the agents whose queue depth or context has changed.
     const alive = new Uint8Array(Math.ceil(agents.length / 8));
     const rows = { index: [] as number[], depth: [] as number[], age_ms: [] as number[], context: [] as number[] };
     for (let i = 0; i < agents.length; i++) {
@@ -401,6 +409,7 @@ export class AgentActor implements Actor {
     out.send({ contract: mesh.RestoredEvent, data, audience: hostPart(source), subject: id });
   }
 
+  /** Replaces the list of this host's agents. */
   #adopt(runs: readonly number[]): void {
     const agents: number[] = [];
     for (let run = 0; run < runs.length; run += 2) for (let i = 0; i < runs[run + 1]!; i++) agents.push(runs[run]! + i);

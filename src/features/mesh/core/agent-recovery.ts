@@ -21,7 +21,7 @@ const SCAN_AGENTS = 8_192;
 const SPIKE_MS = 100; // smaller increases are normal on a busy machine
 /** A cluster has a spike if at least this many of its agents are slow. */
 const SPIKING_MIN = 5;
-/** More spiking clusters than this mean that the machine is busy. */
+/** If more clusters than this have a spike, the cause is assumed to be a busy machine. */
 const SPIKES_AT_ONCE = 10;
 /**
  * It is an incident if a sector loses at least `GONE_MIN` agents and `GONE_SHARE` of its agents within one scan. Losing 1 % is
@@ -56,8 +56,8 @@ export class AgentRecovery {
   }
 
   /**
-   * Scans one batch of agents, and sets the timer `look` for the next. After the last batch, it reports the incidents, replaces
-   * leads and requests the restarts that are due.
+   * Scans one batch of agents, and sets the timer `look` for the next batch. After the last batch, it reports the incidents,
+   * replaces leads and requests the restarts that are due.
    */
   scan(now: number, random: Random, out: Effects): void {
     const { recovery, places } = this.#region;
@@ -78,6 +78,7 @@ export class AgentRecovery {
         );
       }
     recovery.storeCounts(out);
+    // Here a cascade is a failure that spreads through a sector. Opening the sector's breaker isolates it.
     const cascade = recovery.detectCascade(now);
     if (cascade !== null) {
       this.#region.breakers.trip('sector', cascade.sector, now);
@@ -87,11 +88,13 @@ export class AgentRecovery {
     }
     if (recovery.open > 0 || this.#region.outages.open.length > 0) this.#hosts.checkOutages(now, out);
     this.#replaceLeads(out);
+    // `escalate` lists the agents whose restart has just failed for the second time.
     const { agents, escalate } = recovery.due(now, random);
     const restartable = agents.filter(
       (agent) =>
         !this.#region.quarantined.has(agent) && !this.#hosts.views[places.hostOf(places.topology.clusterOf[agent]!)]!.isLost,
     );
+    // `false` means no reload: an agent that turns out to be running is left alone.
     this.#restores.request(restartable, false, now, out);
     if (escalate.length > 0)
       this.#region.reportIncident(
@@ -119,6 +122,7 @@ export class AgentRecovery {
         if (recovery.open > 0) recovery.markRecovered(agent, now);
         if (isUnstable(registry, agent)) progress.unstable += 1;
         const excessMs = registry.impedanceMs[agent]! - registry.usualMs[agent]!;
+        // An agent is slow if its impedance is both `SPIKE_MS` above and more than twice its usual value. People never count.
         if (excessMs < SPIKE_MS || classOf[agent] === HUMAN || excessMs <= registry.usualMs[agent]!) continue;
         progress.anomalies += 1;
         if (!detectAnomalies(this.#region.estimator, agent).includes('spike')) continue;
@@ -190,8 +194,8 @@ export class AgentRecovery {
   }
 
   /**
-   * Handles a host's reply to a restart request. A request with `reload` also resets running agents to a given `context`, the
-   * hash of the broadcasts that an agent has received.
+   * Handles a host's reply to a restart request. An agent's `context` is the hash of the broadcasts that it has received. A
+   * request with `reload` also restarts running agents, so that they load the context in the request.
    */
   restored(data: mesh.Restored, { now, random }: Context, out: Effects): void {
     const request = this.#restores.take(data.id);
@@ -199,8 +203,8 @@ export class AgentRecovery {
     for (const agent of data.failed) this.#region.recovery.failed(agent, now, random);
     for (const [i, agent] of data.agents.entries()) {
       const context = data.context[i] ?? 0;
-      // A reloaded agent must have the requested context. Context 0 is also fine: it means a fresh agent, to which the broadcasts
-      // will be replayed.
+      // A reloaded agent must have the requested context. The exception is context 0: a fresh agent, to which the broadcasts will
+      // be replayed.
       if (request.reload === true && request.context !== 0 && context !== 0 && context !== request.context) {
         this.#region.recovery.failed(agent, now, random); // it loaded the wrong context
         continue;
@@ -213,7 +217,10 @@ export class AgentRecovery {
     }
   }
 
-  /** Replaces each cluster lead and each sector's coordinating agent that is down. The value -1 means that there is none. */
+  /**
+   * Replaces each cluster lead and each sector's coordinating agent that is down. In `topology`, -1 means that no agent has the
+   * role.
+   */
   #replaceLeads(out: Effects): void {
     const { topology } = this.#region.places;
     const isUp = (agent: number): boolean => this.#region.registry.state[agent]! < OFFLINE;

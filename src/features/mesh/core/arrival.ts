@@ -2,10 +2,12 @@
  * Plans when to send an operation to each invited agent of a mesh, so that all are ready at the target time T. It chooses T, the
  * send times and the standbys, and returns a plan that the caller carries out.
  *
- * An agent prepares as soon as it receives the operation, and commits at T on its own clock. In this file, an agent's *lead* is
- * its lead time: the predicted time from sending until it is ready. It only has to be long enough, not exact. Each invited agent
- * has a *slot* in the plan, and counts towards the total even if it cannot make T. A *standby* is another agent that can fill the
- * slot, and *hedging* means instructing the standby when the invited agent is not ready in time.
+ * An agent prepares as soon as it receives the operation, waits (is *parked*), and commits at T on its own clock. In this file,
+ * an agent's *lead* is its lead time: the predicted time from sending until it is ready. It only has to be long enough, not
+ * exact.
+ *
+ * Each invited agent has a *slot* in the plan, even if it cannot be ready by T. A *standby* is another agent that can fill the
+ * slot. *Hedging* means instructing the standby when the invited agent is not ready in time.
  *
  *   now ──── send ──── lead ────▶ prepared ┄┄ parked ┄┄▶ T commit          sent in time
  *   now ──── send ── lead ──✗  hedge ── standby's lead ──▶ T commit      its standby commits instead
@@ -20,10 +22,10 @@ import { CLASSES, HUMAN } from './classes.ts';
 import type { Estimator } from './estimator.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
-const SKETCH_ERROR = 1.032; // the relative error of `leadSketch`; multiplying by it ensures that rounding excludes no agent
+const SKETCH_ERROR = 1.032; // 1 plus the relative error of `leadSketch`: multiplying by it makes up for rounding down
 /**
- * The furthest T that can be planned. Current lead times do not predict further ahead, and `sortSlotsByTime` needs 2.4 MB for 10
- * minutes.
+ * How far ahead T can be at most. Current lead times say little about a later time, and the memory of `sortSlotsByTime` grows
+ * with the distance: 2.4 MB for 10 minutes.
  */
 export const HORIZON_MS = 600_000;
 /** Slack before a standby must start, so that the first agent's PREPARED report can arrive. */
@@ -89,7 +91,7 @@ export interface ArrivalPlan {
   readonly leadMs: Float32Array;
   /** The send time in milliseconds from `now`, or Infinity for never. */
   readonly sendInMs: Float32Array;
-  /** The slot's standby or substitute, or -1 for none. Empty in a plan without standbys. */
+  /** The slot's standby, or -1 for none. The array is empty if the request turned hedging off (`hedge: false`). */
   readonly standby: Int32Array;
   /** When to instruct the standby if the slot is not prepared yet, in milliseconds from `now`, or Infinity for never. */
   readonly hedgeInMs: Float32Array;
@@ -113,6 +115,7 @@ export type PlanResult =
  * at most one entry per agent.
  */
 export function leadSketch(): QuantileSketch {
+  // 4 bits of precision, for values below 2^20.
   return new QuantileSketch(4, 20);
 }
 
@@ -171,6 +174,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   const chainMs = hedge ? new Float32Array(slots) : leadMs;
   if (hedge) {
     assignStandbys(standby, invited, estimator);
+    // Each slot's standby. A slot without one gets its own agent as a filler.
     const others = new Uint32Array(slots);
     for (let slot = 0; slot < slots; slot++) others[slot] = standby[slot] === -1 ? invited[slot]! : standby[slot]!;
     estimator.leadsInto(standbyMs, others, now, units, tau.map(hedgeTau));
@@ -196,6 +200,7 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
   // Decide each slot's fate and send time.
   const fate = new Uint8Array(slots);
   const sendInMs = new Float32Array(slots);
+  // One count for each fate, from `SEND` to `ABSTAIN`.
   const counts = new Int32Array(4);
   const untilT = targetTime - now;
   const sendsAtOnce = Uint8Array.from(policy, (each) => (each === 'park' ? 1 : 0));
@@ -219,11 +224,12 @@ export function planArrival(estimator: Estimator, request: ArrivalRequest): Plan
     // Hedge only if there is time to wait for the first agent and then run the standby.
     if (canHedge && treeMs + chainMs[slot]! <= untilT) hedgeInMs[slot] = untilT - standbyMs[slot]!;
   }
+  // No agent can be ready by T, so work out the earliest T that 95 % of them could meet.
   if (counts[SEND] === 0 && counts[SUBSTITUTED] === 0) {
     const sketch = leadSketch();
     for (let slot = 0; slot < slots; slot++) if (fate[slot] === LATE_JOIN) sketch.add(Math.ceil(leadMs[slot]!));
     const earliest = Math.ceil(now + treeMs + feasibleMs(sketch, 0.95)! * SKETCH_ERROR);
-    // The plan is still usable if agents that are instructed at once can commit within the window after T.
+    // The plan is still usable if those agents would commit within the window after T.
     if (earliest > targetTime + windowMs) return { ok: false, reason: 'target-too-soon', earliest, share: 0.95 };
   }
   const order = sortSlotsByTime(sendInMs, Math.max(untilT, treeMs));
@@ -273,7 +279,7 @@ function invitedAgents({ registry }: Estimator, { invited, needs }: ArrivalReque
   return registry.everybody;
 }
 
-/** Scratch space indexed by agent. Each user resets it to all zeros. */
+/** Scratch space indexed by agent. Each function that uses it leaves it all zeros. */
 let marks = new Uint8Array(0);
 function marksFor(agents: number): Uint8Array {
   if (marks.length < agents) marks = new Uint8Array(agents);
@@ -300,8 +306,8 @@ function assignStandbys(standby: Int32Array, invited: Uint32Array, { registry }:
 }
 
 /**
- * Returns the slots whose time is at most `untilMs`, ordered by time. It is a counting sort with 1 ms buckets, because 10 ms
- * buckets would send 5 ms too early on average.
+ * Returns the slots whose time is at most `untilMs`, ordered by time. It is a counting sort with 1 ms buckets. Coarser buckets of
+ * 10 ms would make agents be instructed 5 ms too early on average.
  */
 export function sortSlotsByTime(timesMs: Float32Array, untilMs: number): Uint32Array {
   const next = new Int32Array(Math.ceil(untilMs) + 2);

@@ -69,7 +69,10 @@ export class Availability {
     return { upMs, fullMs };
   }
 
-  /** Adds the time since the previous call. Call it once a second; the first call only starts the clock. */
+  /**
+   * Adds the time since the previous call. `isFull` tells whether the mesh is at full service. Call it once a second; the first
+   * call only starts the clock.
+   */
   count(isFull: boolean, now: Millis, out: Effects): void {
     const before = this.#at;
     if (before === null && !isFull && now - this.#startedAt < STARTING_MS) return;

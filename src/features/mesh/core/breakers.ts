@@ -3,13 +3,16 @@
  * clusters) and one for the whole mesh. This file sets their thresholds; the state machine is in `core/structures`.
  *
  * The breakers use failure rates over a sliding window, because plain counts never fall. Agents that are known to be down are not
- * counted, or one dead agent in a hundred would eventually open every cluster. Nothing is stored, so all breakers are closed
- * after a restart.
+ * counted as failures. Otherwise one dead agent in a hundred would eventually open every cluster's breaker. Nothing is stored, so
+ * all breakers are closed after a restart.
  */
 import { type BreakerRules, type BreakerState, CircuitBreaker } from '../../../core/structures/index.ts';
 import type { Topology } from './topology.ts';
 
-/** An open breaker admits probes after 30 s and evaluates them for 60 s. If it opens again, it waits 60 s. */
+/**
+ * After 30 s, an open breaker becomes half-open: it admits a few trial calls (probes), and evaluates them for 60 s. If it opens
+ * again, it stays open for 60 s.
+ */
 const TIMING = {
   windowMs: 60_000,
   buckets: 12,
@@ -25,7 +28,7 @@ const TIMING = {
 export const CLUSTER: BreakerRules = { ...TIMING, failuresMax: null, failurePermilleMax: 200, volumeMin: 10, probes: 3 };
 export const SECTOR: BreakerRules = { ...TIMING, failuresMax: null, failurePermilleMax: 167, volumeMin: 100, probes: 10 };
 
-/** The mesh's breaker is open while more than a tenth of the sectors are isolated. A single sector never opens it. */
+/** The mesh's breaker is open while more than a tenth of the sectors' breakers are open. A single sector never opens it. */
 export function isMeshOpen(openSectors: number, sectors: number): boolean {
   return openSectors > Math.max(1, 0.1 * sectors);
 }

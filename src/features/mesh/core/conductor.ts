@@ -1,19 +1,29 @@
 /**
  * Drives mesh operations from request to result. An operation has one or more phases, and in each phase the agents commit at a
- * target time T. For each phase the conductor chooses T and instructs the coordinators, each of which manages one region (a set
- * of sectors). It adds up the counts that they report (tallies), and decides before T to go ahead (GO), postpone T (SLIDE) or
- * ABORT. It talks only to coordinators, so its cost does not depend on the number of agents.
+ * target time T. The conductor talks only to coordinators, each of which manages one *region* (a set of sectors), so its cost
+ * does not depend on the number of agents.
+ *
+ * For each phase, the conductor chooses T and instructs the coordinators. It adds up the counts that they report (*tallies*).
+ * Shortly before T, it decides to go ahead (GO), postpone T (SLIDE) or ABORT.
  *
  *   begin ─▶ admit ─▶ choose T ─▶ instruct ─▶ fail over ─▶ GO · SLIDE · ABORT ─▶ T ─▶ last commits ─▶ next phase
  *
- * An operation that calls the user's module can have a `timing`, and then follows the tallies instead of a predicted T:
+ * An operation that calls the user's module can have a `timing`. It then advances as the tallies arrive, without predicting T:
  *   `at-once`       Agents commit as soon as their call returns.
- *   `decided`       Two phases: agents prepare, and commit at the caller's T only if the conductor sends COMMIT.
+ *   `decided`       Two-phase commit: agents prepare, and commit at the caller's T only if the conductor sends COMMIT.
  *   `decided-open`  Like `decided`, but the conductor chooses T once the agents are prepared.
  *
- * A tally counts agents that are `ready` (prepared), in `transit` (instructed, no reply yet), in `conflict` (they rejected the
- * operation), `late` (cannot be ready by T) or `abstained` (down, frozen or behind an open circuit breaker). A "lead" is the time
- * that an agent needs to be ready, and `treeMs` is the time that a message takes from the root to the agents' hosts. The mesh's
+ * A tally counts the `invited` agents by state:
+ *   `ready`      prepared
+ *   `transit`    instructed, but no reply yet
+ *   `conflict`   rejected the operation
+ *   `late`       cannot be ready by T
+ *   `abstained`  down, frozen or behind an open circuit breaker
+ *   `committed`  committed within the window around T
+ *   `outside`    committed outside that window
+ *   `unheard`    prepared, but no commit reported yet
+ *
+ * In this file, a "lead" is a lead time. `treeMs` is the time that a message takes from the root to the agents' hosts. The mesh's
  * "mode" is its level of degradation (`modes.ts`). Agents have latency classes A to F, of which F is people.
  *
  * The root actor (the orchestrator) conducts the whole mesh. While the root is unreachable, a coordinator conducts its own
@@ -38,7 +48,7 @@ export const RUNS_MAX = 64;
  */
 const TASKS_MAX = 256;
 const WAITING_MAX = 256;
-/** T is postponed at most once, because a second time would exceed the root's traffic budget of 256 bytes. */
+/** T is postponed at most once, to keep the root's messages within their budget of 256 bytes. */
 const SLIDES_MAX = 1;
 /** The default cost of one late agent, relative to the cost of one that is ready early and waits. */
 const LATE_COST = 32;
@@ -48,8 +58,8 @@ const ANSWERS_MAX = 32;
 /** The most extra time that is granted because the conductor's own timer fired late. */
 const LATENESS_MS_MAX = 2_000;
 /**
- * Without a deadline from the caller, T may be at least this far ahead, even if the phase's timeout is shorter. The phases of the
- * `wave` strategy have timeouts of 1 or 2 s, which a busy machine cannot meet.
+ * A predicted T is normally limited by the phase's timeout. If the caller gave no deadline, that limit is at least this long,
+ * because a busy machine cannot meet the timeouts of the `wave` strategy (1 or 2 s).
  */
 const TARGET_DELAY_CAP_MS_MIN = 5_000;
 /** The factor by which `#lateMs` decays at each timer. */
@@ -61,7 +71,7 @@ const PLANNING_MS = 0.003;
 const PLANNED_AT_ONCE = 10_000;
 /** The longest wait for a coordinator's first tally when T is far away. */
 const FIRST_TALLY_MS_MAX = 500;
-/** Unless the conductor chooses T, a two-phase operation is committed at most this long before the deadline for its decision. */
+/** With `decided`, a commit is decided no earlier than this long before the deadline for the decision. */
 const DECIDE_WITHIN_MS = 1_000;
 /** With `decided-open`, the minimum time to wait for the slowest agents to prepare once the quorum is reached. */
 const PREPARE_GRACE_MS = 1_000;
@@ -102,12 +112,13 @@ interface PhaseState {
   /** Increases each time that T (`target`) is postponed. */
   epoch: number;
   target: Millis;
-  /** When a decision, such as a new T, was last sent. Tallies for the old T are expected until one round trip has passed. */
+  /** When a decision, such as a new T, was last sent. For one round trip after that, tallies may still refer to the old T. */
   turnedAt: Millis;
   slides: number;
   /**
-   * `hear` waits for the first tallies, `decide` for the decision time and `gather` for the commits. Operations with a `timing`
-   * use `vote`, which waits for agents to prepare, and `await`, which waits for their commits.
+   * What the phase is waiting for. Without a `timing`, the stages are `hear` (the first tallies), `decide` (the decision time)
+   * and `gather` (the commits). With a `timing`, they are `vote` (agents to prepare; two-phase commit only) and `await` (the
+   * commits).
    */
   stage: 'hear' | 'decide' | 'gather' | 'vote' | 'await';
   /** The time for which the timer is set. */
@@ -141,7 +152,8 @@ interface Run {
 export interface ConductorView {
   readonly places: MeshPlacement;
   /**
-   * The coordinator number of the actor that owns the conductor, or -1 if it has none. Messages to that number are never lost.
+   * The coordinator number of the actor that owns the conductor, or -1 if it has none. Messages to that coordinator stay within
+   * the actor, so they are never resent.
    */
   readonly own: number;
   /** The numbers of the coordinators under this conductor. Only those in `alive` are instructed. */
@@ -151,15 +163,18 @@ export interface ConductorView {
   /** The number of isolated sectors if they have opened the mesh's circuit breaker, otherwise 0. */
   isolated(): number;
   healthySectors(now: Millis): readonly number[];
-  /** The lead in milliseconds that `share` of the agents in these classes or sectors stay within, or null if none is measured. */
+  /**
+   * The lead in milliseconds within which `share` of the agents in these classes or sectors are ready, or null if none is
+   * measured.
+   */
   leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null;
   /** The coordinator that has the best agent for the capability, or -1 if no agent is known to have it. */
   best(capability: string): number;
   /** The coordinator's clock minus the local one. */
   offsetMs(region: number, now: Millis): number;
   /**
-   * Returns the full answer of a pipeline stage, or null if it is too large to pass on. It is set for agents that run a module,
-   * because tallies carry only a shortened form of a long answer.
+   * Returns the full answer of a pipeline stage, or null if it is too large to pass on. It is provided only if the agents run a
+   * module, because tallies shorten a module's long answers.
    */
   readonly stageAnswer?: ((phase: string) => string | null) | undefined;
 }
@@ -202,8 +217,8 @@ export class Conductor {
   readonly #interrupted = new Map<string, { readonly operation: string; readonly asker: string }>();
 
   /**
-   * Starts, queues or rejects an operation. The result is sent to the caller's address. A queued operation is rejected at
-   * `until`.
+   * Starts, queues or rejects an operation. The result is sent to the caller's address. An operation that is still queued at
+   * `until` is rejected.
    */
   begin(begin: mesh.Begin, caller: string, now: Millis, out: Effects, until: Millis = now + (begin.waits_ms ?? Infinity)): void {
     const { operation } = begin;
@@ -245,7 +260,7 @@ export class Conductor {
 
   /** Retries the queued operations in order. Call it when the mesh's mode improves or capacity frees up. */
   startQueued(now: Millis, out: Effects): void {
-    // Queued operations stay queued if the mesh has become less healthy; they are not rejected.
+    // If the mesh has become less healthy, queued operations stay queued instead of being rejected.
     if (this.#view.isFrozen('mesh') || this.#view.regions(now).alive.length === 0) return;
     for (const waiting of this.#waiting.splice(0))
       if (this.#checkAdmission(waiting.begin, now) === null || this.#view.mode() === 'FULL')
@@ -279,6 +294,7 @@ export class Conductor {
     const key = `${tally.coordinator}/${tally.by}`;
     const known = current.tallies.get(key);
     if (known !== undefined && known.sequence >= tally.sequence) return;
+    // Converting the time 0 gives the coordinator's clock offset.
     const offset = this.#toCoordinatorTime(tally.by, 0, now);
     // A tally with an old epoch means that the coordinator missed a change of T, so its commits do not count. Resend the change
     // if there is still time.
@@ -291,8 +307,8 @@ export class Conductor {
     if (run.begin.timing !== undefined) return this.#advanceTimed(run, current, now, out);
     const sum = sumTallies(current);
     const { invited, abstained } = sum;
-    // End the phase early if every agent is accounted for. `outside` counts commits that missed the window around T. Before the
-    // `gather` stage, the phase is complete only if all agents have abstained.
+    // End the phase early if every agent is accounted for. Before the `gather` stage, that happens only if all agents have
+    // abstained.
     const isComplete =
       current.stage === 'gather' ? sum.committed + sum.outside + sum.conflict + abstained >= invited : abstained >= invited;
     if (isComplete && [...current.asked.keys()].every((region) => hasTally(current, region)))
@@ -332,7 +348,8 @@ export class Conductor {
           return this.#wake(run, current, heardAt, out);
         }
         if (finalQuorum(current).decision === 'PROCEED') return this.#endPhase(run, current, now, out);
-        // `unheard` agents are prepared and do commit, but a busy machine reports that late. Wait until the phase times out.
+        // `unheard` agents are prepared and will commit, but a busy machine reports that late. Keep waiting for them until the
+        // phase times out.
         const until = current.began + current.rule.timeoutMs;
         if (sumTallies(current).unheard > 0 && now < until)
           return this.#wake(run, current, Math.min(until, now + 2 * this.#view.places.treeMs), out);
@@ -400,6 +417,7 @@ export class Conductor {
     const rule = strategy.phases[phases.length]!;
     const { treeMs } = this.#view.places;
     const restriction = RESTRICTIONS[this.#view.mode()];
+    // A degraded mode lengthens timeouts by the factor `patience`.
     const timeoutMs = rule.timeoutMs * restriction.patience;
     const { windowMs } = rule;
     const where =
@@ -412,7 +430,10 @@ export class Conductor {
       ? Math.max(timeoutMs, TARGET_DELAY_CAP_MS_MIN) + this.#planningMs(rule.where, begin)
       : timeoutMs;
     const { timing, hedge } = begin;
-    // T is the caller's choice or a prediction. With `at-once` it marks the start, and with `decided-open` it is this deadline.
+    // `target` is the caller's T if there is one. Otherwise it depends on `timing`:
+    // - none: the predicted T
+    // - `at-once`: the start of the calls, which is now
+    // - `decided-open`: this deadline, until the decision sets the real T
     const deadline = now + rule.timeoutMs + 2 * this.#decisionLead(rule);
     const target =
       begin.target ??
@@ -470,19 +491,20 @@ export class Conductor {
     if (silent.length > 0 && where.sample === undefined) this.#handOver(current, silent, now, out);
     if (timing !== undefined) {
       current.stage = timing === 'at-once' ? 'await' : 'vote';
+      // The decision must reach the hosts before T, but gets at most half of the remaining time for that.
       const lastDecision = target - Math.min(decisionMs(treeMs), (target - now) >> 1);
       current.due = timing === 'decided' ? lastDecision : now + (timing === 'at-once' ? windowMs : rule.timeoutMs);
       return this.#wake(run, current, Math.max(now + 1, current.due - DECIDE_WITHIN_MS), out);
     }
-    // A coordinator that has sent no tally by then is presumed lost. If T is closer than that, there is no time to fail over.
+    // A coordinator that has sent no tally after this wait is presumed lost. If the decision is due sooner, the check runs then.
     const firstTallyWaitMs =
       Math.max(4 * treeMs, Math.min((target - now) / 3, FIRST_TALLY_MS_MAX)) + this.#planningMs(where, begin);
     this.#wake(run, current, Math.min(now + Math.floor(firstTallyWaitMs), this.#decideAt(current)), out);
   }
 
   /**
-   * Returns the coordinators to instruct, each with the number of agents that it must sample, or null if the operation uses no
-   * sample. A sample of one agent goes to the coordinator with the best agent, and larger samples are spread evenly.
+   * Returns the coordinators to instruct. Each is mapped to the number of agents that it must sample, or to null if the operation
+   * uses no sample. A sample of one agent goes to the coordinator with the best agent, and larger samples are spread evenly.
    */
   #sampleSizes({ where, needs }: mesh.Instruct, alive: readonly number[]): ReadonlyMap<number, number | null> {
     const { sample } = where;
@@ -523,15 +545,15 @@ export class Conductor {
   }
 
   /**
-   * Returns the earliest T that the required share of agents can meet, including the time to decide. The last argument limits how
-   * far ahead T may be. A share above 99 % also needs time for standbys, the agents that fill in for those that do not reply.
+   * Returns the earliest T that the required share of agents can meet, including the time to decide. T is at most `maxDelayMs`
+   * ahead.
    */
   #chooseTarget(rule: PhaseRule, begin: mesh.Begin, now: Millis, maxDelayMs: Millis): Millis {
     const { where } = rule;
     const isWideWindow = rule.windowMs >= WIDE_WINDOW_MS; // agents that are ready after T count too
     const share = (begin.share ?? (isWideWindow ? WIDE_WINDOW_SHARE : rule.minimum)) / 1_000;
     const classes = CLASSES.flatMap((each, i) => ((where.classes?.includes(each) ?? i !== HUMAN) ? [i] : []));
-    // Some agents exceed their predicted lead, so plan for a larger share than is required.
+    // The lead is measured for a larger share than is required, because some agents exceed their prediction.
     const sectors = where.classes === undefined ? where.sectors : undefined;
     const measured = this.#view.leadMs(classes, sectors, Math.min(share + 0.6 * (1 - share), 0.999));
     const payloadMs = (each: number): number => PRIOR_SERVICE_MS[each]! * PRIOR_UNIT_SHARE[each]! * payloadUnits(begin)[each]!;
@@ -605,7 +627,8 @@ export class Conductor {
       },
       quorumRule(current.rule, sum.invited),
     );
-    // Only conflicts abort the phase. After an ABORT verdict for another reason, the ready agents commit and are counted.
+    // An ABORT verdict is carried out only if conflicts caused it. After any other ABORT verdict, the ready agents still commit,
+    // and the final quorum determines the phase's status.
     const { decision } = verdict;
     if (decision === 'ABORT' && verdict.quorum.decision === 'RESOLVE_CONFLICTS') {
       current.aborted = verdict.why;
@@ -640,10 +663,11 @@ export class Conductor {
     }
     // The rest handles `at-once`. First count the agents whose call may still return.
     const unfinished = sum.invited - sum.committed - sum.outside - sum.conflict - sum.abstained;
-    // Once the quorum has committed, the slower agents get only the grace period. A grace of 0 means to stop at once.
+    // Once the quorum has committed, the slower agents get only the grace period or, if that is longer, as much time again as the
+    // phase has taken. A grace of 0 means to stop at once.
     if (hasAllTallies && grace !== undefined && sum.committed >= needed)
       current.due = Math.min(current.due, grace === 0 ? now : now + Math.max(grace, now - current.began));
-    // A question (`observe`) without a grace period also stops as soon as its quorum is out of reach.
+    // A question (`observe`) with a grace of 0 also stops as soon as its quorum is out of reach.
     const isQuorumUnreachable = grace === 0 && verb === 'observe' && sum.committed + unfinished < needed;
     if (now < current.due && !(hasAllTallies && (unfinished <= 0 || isQuorumUnreachable)))
       return this.#wake(run, current, current.due, out);
@@ -656,14 +680,20 @@ export class Conductor {
     this.#endPhase(run, current, now, out);
   }
 
-  /** Decides a two-phase operation: commit only if the quorum is prepared. `sum` is null until all coordinators have counted. */
+  /**
+   * Decides a two-phase commit, which commits only if the quorum is prepared. `sum` is null until all coordinators have sent a
+   * tally.
+   */
   #vote(run: Run, current: PhaseState, sum: TallySum | null, now: Millis, out: Effects): void {
     const { invited = 0, ready = 0, transit = 0 } = sum ?? {};
     const needed = quorumCount(current.rule, invited);
     const choosesTarget = run.begin.timing === 'decided-open';
     const hasQuorum = ready >= needed;
     if (hasQuorum && choosesTarget) current.due = Math.min(current.due, now + Math.max(PREPARE_GRACE_MS, now - current.began));
-    // With a quorum, decide at the time computed here. Without one, abort now if it is out of reach, or else wait until `due`.
+    // When to decide:
+    // - With a quorum and the caller's T: `DECIDE_WITHIN_MS` before `due`.
+    // - With a quorum and an open T: as soon as no agent is in transit, or else at `due`.
+    // - Without a quorum: now if it is out of reach, or else at `due`.
     const commitDecisionAt = choosesTarget ? (transit === 0 ? now : current.due) : current.due - DECIDE_WITHIN_MS;
     const decideAt = hasQuorum ? commitDecisionAt : sum !== null && ready + transit < needed ? now : current.due;
     if (now < decideAt) return this.#wake(run, current, decideAt, out);
@@ -742,7 +772,8 @@ export class Conductor {
       if (run.carried === null) return this.#finish(run, 'PARTIAL', why, quorum, now, out);
     }
     if (status !== 'SUCCESS') {
-      // Prefer the causes that coordinators reported (`whys`), unless more agents missed the window than abstained.
+      // Advise with the causes that the coordinators reported (`whys`). If more agents missed the window than abstained, infer
+      // the cause from the counts instead.
       const known = outside > abstained ? [] : whys;
       const decision = status === 'ABORTED' ? 'RESOLVE_CONFLICTS' : quorum.decision; // only conflicts cause an abort
       const advice =
@@ -827,10 +858,13 @@ export const WINDOW_MS = 50;
 const ANSWER_WINDOW_MS = 500;
 /** The window of a single-agent task, which needs time to finish its work. */
 const TASK_WINDOW_MS = 25_000;
-/** With a very wide window, T is chosen so that this share of the agents is ready, in thousandths. */
+/** With a window of at least `WIDE_WINDOW_MS`, T is chosen so that this share of the agents is ready, in thousandths. */
 const WIDE_WINDOW_SHARE = 900;
 
-/** Returns the phases of an operation's strategy: which agents each invites, and what its failure means. */
+/**
+ * Returns the phases of an operation's strategy: which agents each invites, and what its failure means. The numbers passed to
+ * `phase` are defaults: the share that must commit in thousandths, the timeout, and the window in milliseconds.
+ */
 export function resolveStrategy(begin: Pick<mesh.Begin, 'strategy'> & Partial<mesh.Begin>): Strategy {
   const { where = {}, needs, minimum, timeout_ms: timeout, window_ms: window } = begin;
   const phase = (name: string, more: mesh.Where, defaultMinimum: number, timeoutMs: number, windowMs = WINDOW_MS): PhaseRule => ({
@@ -909,7 +943,7 @@ function isTask({ strategy }: Pick<mesh.Begin, 'strategy'>): boolean {
   return strategy === 'direct' || strategy === 'pipeline';
 }
 
-/** The quorum as a number of agents. */
+/** The quorum as a number of agents. The caller's `quorum` is either a `count` or a share in millionths (`ppm`). */
 function quorumCount({ minimum, quorum }: PhaseRule, invited: number): number {
   return Math.max(1, quorum?.count ?? Math.ceil(((quorum?.ppm ?? 1_000 * minimum) * invited) / 1e6));
 }
@@ -919,6 +953,10 @@ function quorumShare({ minimum, quorum }: PhaseRule, invited: number): number {
   return (quorum?.ppm ?? 1_000 * minimum) / 1e6;
 }
 
+/**
+ * Returns the limits for `trinaryQuorum`, as shares of the invited agents: the least that must be ready, and the most that may be
+ * in conflict or in transit.
+ */
 function quorumRule(rule: PhaseRule, invited: number): QuorumRule {
   if (rule.quorum === undefined) return { readyMin: rule.minimum / 1_000, conflictMax: 0.05, transitMax: 0.1 };
   const readyMin = (quorumCount(rule, invited) - 0.5) / Math.max(1, invited); // minus half an agent, to absorb rounding errors
@@ -976,7 +1014,10 @@ function hasTally({ tallies }: PhaseState, region: number): boolean {
   return false;
 }
 
-/** Adds up the latest tallies. After a failover, a region is counted by its own coordinator or by its substitutes, never both. */
+/**
+ * Adds up the latest tallies. A tally's `coordinator` is the region that it counts, and `by` is its sender. After a failover, a
+ * region is counted by its own coordinator or by its substitutes, never both.
+ */
 function sumTallies({ tallies }: PhaseState): TallySum {
   const sum = { invited: 0, ready: 0, conflict: 0, transit: 0, late: 0, abstained: 0, committed: 0, extra: 0 };
   let [readyAt, heardAt, unheard, outside] = [0, 0, 0, 0];
@@ -996,7 +1037,8 @@ function sumTallies({ tallies }: PhaseState): TallySum {
     const { invited, reached } = substituteTotals.get(tally.coordinator) ?? { invited: 0, reached: 0 };
     const usesOwnTally = own !== undefined && reachedBy(own) >= reached;
     if (usesOwnTally !== (tally === own)) {
-      // This tally is not used. Agents that only the region's own coordinator invited still count, as in transit.
+      // Skip this tally. If it is the region's own, it may have invited more agents than the substitutes did. Those still count,
+      // as in transit.
       const uncovered = tally === own ? Math.max(0, own.invited - invited) : 0;
       sum.invited += uncovered;
       sum.transit += uncovered;

@@ -1,11 +1,12 @@
 /**
  * The part of a mesh coordinator that handles conflicts. A conflict is a mismatch between what an agent received and what it
- * already knows. Agents report most conflicts. This file also detects agents whose context (a hash of the broadcasts that they
+ * already knows. Agents report most conflicts. This file also detects agents whose *context* (a hash of the broadcasts that they
  * received) differs from that of their cluster.
  *
- * Each conflict is resolved ("settled") or escalated to the root according to its type. `STRATEGY` has the name under which each
- * type's resolution is logged. An agent can be quarantined, so that it gets no work, and reloaded with its peers' context
- * (`Restores`). Conflicts are stored in the table `conflict`, and their resolutions in `settled`.
+ * Depending on its type, a conflict is resolved ("settled") or escalated to the root. A resolution is logged under the name that
+ * `STRATEGY` gives for the type. An agent can be quarantined, so that it gets no work. It can also be *reloaded*: restarted with
+ * its peers' context, by calling `Restores.request` with `true`. Conflicts are stored in the table `conflict`, and their
+ * resolutions in `settled`.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -132,6 +133,8 @@ export class ConflictHandler {
       if (resolveBy === 0 || resolveBy > now || !this.#region.conflicts.open.has(conflict.id) || this.#overdue.has(conflict.id))
         continue;
       this.#overdue.add(conflict.id);
+      // The conflict is overdue. A minor divergence is fixed by a reload. Any other conflict is escalated with a higher priority,
+      // unless it is critical and so was escalated when it was recorded.
       if (type === 'CONTEXT_DIVERGENCE' && priority < 3) this.#restores.request([agent], true, now, out);
       else if (priority < 4)
         this.#region.escalate(conflict.id, type, priority + 1, `not resolved in time: agent ${agent}`, now + 60_000, now, out);
@@ -152,6 +155,7 @@ export class ConflictHandler {
     });
     let reports = 0;
     for (const { agent, expected, received } of conflicts) {
+      // Whether this report is about the same two values, in either order.
       const isSame = new Set([expected, received, conflict.expected, conflict.received]).size === 2;
       if (!isSame) continue;
       reports += 1;
@@ -166,6 +170,7 @@ export class ConflictHandler {
       now,
       out,
     );
+    // Reload the agent if it holds the losing value.
     if (conflict.expected !== first[0]) this.#restores.request([conflict.agent], true, now, out);
   }
 

@@ -41,7 +41,7 @@ export const STRATEGY: Readonly<Record<ConflictType, string>> = {
  */
 const DIVERGENCE_STEPS_LIMIT = 10;
 const CONTRADICTED_AGENTS_LIMIT = 100;
-/** The time allowed for a resolution, by priority: no deadline, 1 h, 10 min, 1 min, immediately. */
+/** The time allowed for a resolution, by priority from 0 to 4: no deadline, 1 h, 10 min, 1 min, immediately. */
 const RESOLVE_WITHIN: readonly Millis[] = [0, 3_600_000, 600_000, 60_000, 1];
 const CRITICAL = 4;
 const PAGE_MAX = 200;
@@ -135,6 +135,7 @@ export class ConflictLog {
     for (const each of this.#open.values()) {
       if (each.priority < CRITICAL && (each.resolveBy === 0 || each.resolveBy > now)) continue;
       count += 1;
+      // The higher priority is more urgent, and on a tie the earlier deadline.
       const urgency = first === null ? 1 : each.priority - first.priority || first.resolveBy - each.resolveBy;
       if (urgency > 0) first = each;
     }

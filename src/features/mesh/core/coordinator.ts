@@ -1,16 +1,18 @@
 /**
  * The coordinator of one region of a mesh, where a region is a set of sectors. It runs its part of each operation as a
  * `Dispatch`, and sends the mesh's root a report on its agents every second. It keeps working without the root. It passes all
- * other input to its parts:
+ * other input to these classes:
  *   `HostLiveness`     heartbeats of the hosts that run the agents
  *   `AgentRecovery`    finding and restarting lost agents, on the timer `look`
  *   `ConflictHandler`  agents whose state contradicts a message or their peers
  *   `OperatorActions`  commands such as heal and isolate
  *
- * Ordinary agents hold the roles of cluster lead and sector coordinator, but the decisions of those roles are made in this class.
- * Conflicts, quarantines and capability changes are stored; latency measurements are not. An agent's "context" is a hash of the
- * broadcasts that it has received. Methods with a contract's name, such as `instruct` or `turn` (a decision about the target
- * time), handle that message.
+ * Messages are handled by methods that are named after their contracts, such as `instruct`, `prepared` or `turn` (the root's
+ * decision to postpone, abort or commit).
+ *
+ * Each cluster has a lead and each sector a coordinating agent, but those are ordinary agents: this class makes the decisions for
+ * them. Conflicts, quarantines and capability changes are stored; latency measurements are loaded if a backup supplied them. An
+ * agent's "context" is a hash of the broadcasts that it has received.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -45,13 +47,13 @@ const SECTOR_DETAIL_INTERVAL_MS = 9_000; // how often a report includes each sec
 const REFRESH_AGENTS = 4_096;
 const REFRESH_TAU = 0.97; // the latency quantile used as the impedance; operations use the same by default
 /**
- * Learning from finished operations normally waits while any operation is being planned. With more operations than this, planning
- * never pauses, so learning does not wait.
+ * Updating the latency estimates from finished operations ("learning") normally waits while any operation is being planned. With
+ * more operations in progress than this, planning never pauses, so learning does not wait.
  */
 const DEFERRED_LEARNING_MAX = 16;
 /**
- * Successive samples of agents start at multiples of the golden ratio, modulo 1. That spreads them evenly: reaching every agent
- * takes at most twice as many sampled questions as the theoretical minimum.
+ * Some questions go only to a sample of evenly spaced agents. The n-th sample starts at the offset n times the golden ratio,
+ * modulo 1. Reaching every agent then takes at most twice as many questions as the theoretical minimum.
  */
 const GOLDEN = 0.618034;
 /** The most characters of an agent's text that are quoted in a report or an incident. */
@@ -121,7 +123,7 @@ export class Coordinator implements DispatchContext {
     this.registerAgents(0, 0);
   }
 
-  /** Registers the agents from `first` on. */
+  /** Registers the agents whose numbers are `first` or higher. */
   registerAgents(first: number, now: number): void {
     this.#region.expectFrom(first, now);
     const { topology } = this.places;
@@ -139,6 +141,7 @@ export class Coordinator implements DispatchContext {
     }
     if (table === 'measured') this.registry.importMeasurements(Number(key), value as readonly number[]);
     if (table === 'outage') this.outages.load(value);
+    // The table `home` has the new host of each cluster that was moved.
     if (table === 'home') this.places.move(Number(key), value as number);
     this.#capabilities.load(table, key, value);
   }
@@ -198,7 +201,10 @@ export class Coordinator implements DispatchContext {
     this.#forEachDispatch(data.operation, now, out, (dispatch) => dispatch.committed(data, this.#hostIndex(source), now));
   }
 
-  /** Visits this coordinator's part of an operation, and the parts it runs for a failed coordinator. */
+  /**
+   * Calls `act` on each dispatch of an operation, and then advances it. Besides this coordinator's own dispatch, there is one for
+   * each failed coordinator that it stands in for.
+   */
   #forEachDispatch(operation: string, now: number, out: Effects, act: (dispatch: Dispatch) => void): void {
     for (const [key, dispatch] of this.#dispatches) {
       if (dispatch.order.operation !== operation) continue;
@@ -271,8 +277,8 @@ export class Coordinator implements DispatchContext {
   }
 
   /**
-   * Returns the starting offset of the next sample (`from`), and the suspect agents to ask again (`again`), which are those that
-   * contradicted their peers. Each suspect is followed by some peers of its cluster, for comparison.
+   * Plans the next question to a sample of the agents. `from` is the sample's starting offset. `again` has one group for each
+   * agent that has contradicted its peers: that agent, followed by some peers from its cluster to compare it with.
    */
   nextSample(): { readonly from: number; readonly again: readonly (readonly number[])[] } {
     this.#sampleCount += 1;
@@ -340,7 +346,10 @@ export class Coordinator implements DispatchContext {
     this.#conflicts.watchContext(agent, Number.parseInt(impedance.current_context_hash.slice(0, 8), 16), now);
   }
 
-  /** Counts an acknowledgement towards the agent's reliability. Its state is 1 for ready, -1 for a conflict, or 0 for pending. */
+  /**
+   * Counts an agent's acknowledgement towards its reliability. `trinary_state` is 1 for ready, -1 for a conflict, or 0 for
+   * pending.
+   */
   acknowledged({ agent_id: id, trinary_state: state }: mesh.Acknowledge, source: string, now: number): void {
     const agent = this.#verifiedSender(id, source);
     if (agent !== null && state !== 0) this.registry.record(agent, now, state === 1);

@@ -50,8 +50,8 @@ import { decisionMs, isTwoPhase, OutcomeCounts, REPORT_MS } from './two-phase.ts
 const SLICE_AGENTS = 1_024;
 const LEARNED_AGENTS = 768;
 /**
- * The pause between slices, which lets instructed agents prepare on a machine with few cores. With hundreds of slices, the pauses
- * are shortened to `SLICES_MS_MAX` in total.
+ * The pause between slices, which lets instructed agents prepare on a machine with few cores. If there are many slices, the pause
+ * is shortened so that all pauses add up to at most `SLICES_MS_MAX`.
  */
 const SLICE_MS = 2;
 const SLICES_MS_MAX = 100;
@@ -67,7 +67,10 @@ const REPORT_WAIT_MS = 4_000;
 const REPORT_CHECK_MS = 100;
 /** The interval at which hosts are polled about long-running work. */
 const POLL_MS = 1_000;
-/** A step that runs later than this may have replies waiting in its inbox, so the delay is not blamed on the agents. */
+/**
+ * If a step runs later than this, the coordinator itself is behind, and replies may be waiting in its inbox. Missing replies are
+ * then not blamed on the agents.
+ */
 const LATE_MS = 100;
 const LATENESS_MS_MAX = 2_000;
 const PLAN_FAILURE_TEXT: Readonly<Record<string, string>> = {
@@ -78,15 +81,16 @@ const PLAN_FAILURE_TEXT: Readonly<Record<string, string>> = {
 const MEDIAN_SAMPLES = 101;
 const ANSWERS_MAX = 31; // distinct answers; one more entry counts all others
 /**
- * Commands that get no standbys: a broadcast (`sync`, `record`) must reach each agent itself, and a task (`act`) must not run
- * twice. The policy `park` sends them to all agents at once, even to those for which waiting for T is expensive.
+ * The commands that get no standbys. A broadcast (`sync`, `record`) must reach each agent itself, and a task (`act`) must not run
+ * twice. Their plan uses the policy `park` for every class: it sends at once, even to agents for which waiting for T is
+ * expensive.
  */
 const UNHEDGED_COMMANDS: readonly mesh.Instruct['verb'][] = ['sync', 'record', 'act'];
 const UNHEDGED_PLAN = { hedge: false, policy: HOLD_POLICY.map(() => 'park' as const) };
 const OTHERS = '(others)';
-/** Two-phase prepares are timed to end this long before the deadline for the conductor's decision. */
+/** In a two-phase operation, agents are timed to finish preparing this long before the conductor's decision is due. */
 const PREPARED_EARLY_MS = 800;
-/** A service time up to this is the default, or was measured from calls that did no work. */
+/** A service time of at most this is not a real measurement: it is the default, or comes from calls that did no work. */
 const UNMEASURED_MS = 2;
 /** A host lets a call to the user's module run this long after the window around T. */
 const OVERTIME_MS = 1_000;
@@ -138,7 +142,9 @@ interface Slice {
   next: number;
   /** By slot: the estimator's bucket for the agent's queue depth when the slice was planned. */
   readonly depth: Uint32Array;
-  /** The median of (measured / predicted) latency for class A when the slice was planned. */
+  /**
+   * The median of (measured / predicted) latency for class A when the slice was planned. It is used only for the accuracy metric.
+   */
   readonly half: number;
   /**
    * Timings of the owner's reply by slot, in milliseconds: delivery (`forward`, NaN if the clocks are too uncertain), queueing
@@ -181,10 +187,12 @@ export class Dispatch {
   #planAt: number;
   readonly #sliceMs: number;
   /**
-   * The region (a coordinator's set of sectors) being served. If it is that of a failed coordinator, this dispatch serves only
-   * the clusters whose backup sector belongs to the local coordinator.
+   * The number of the region (a coordinator's set of sectors) that this dispatch serves. Normally it is the local one. When
+   * standing in for a failed coordinator, the dispatch serves only those of its clusters whose backup sector is in the local
+   * region.
    */
   readonly #region: number;
+  /** By agent: 1 if the operation selects it. Null if the operation selects only by class and sector. */
   #selected: Uint8Array | null = null;
   /** Counts of the agents that are part of the operation but got no slot. */
   #unplanned = { invited: 0, late: 0, abstained: 0 };
@@ -228,7 +236,10 @@ export class Dispatch {
   #lateMs = 0;
   /** The slowest return latency among the invited agents, in milliseconds. */
   #reverseMs = 0;
-  /** The outcome counts of a two-phase operation, otherwise null. A null check of this field therefore tests for two phases. */
+  /**
+   * The outcome counts of a two-phase operation, otherwise null. Throughout, `#outcomes !== null` means "this operation is
+   * two-phase".
+   */
   readonly #outcomes: OutcomeCounts | null;
   #decision: 'COMMIT' | 'ABORT' | null = null;
   /** Returns when to send an agent its prepare message. Any time in the past means at once. */
@@ -261,8 +272,9 @@ export class Dispatch {
   }
 
   /**
-   * Sets `#sendAt` so that the agents of a two-phase operation finish preparing together. They finish shortly before the decision
-   * is due or, with `decided-open`, as soon as 95 % of them can. An agent that was never measured starts at once.
+   * Sets `#sendAt` so that the agents of a two-phase operation finish preparing together, at `readyBy`. That is shortly before
+   * the decision is due. With `decided-open`, it is earlier if 95 % of the agents can be ready earlier. An agent that was never
+   * measured starts at once.
    */
   #timePrepares(now: number): void {
     const { topology, treeMs } = this.#context.places;
@@ -293,7 +305,10 @@ export class Dispatch {
     return next;
   }
 
-  /** Plans, recounts, sends and tallies as due. Once no more reports are expected, it learns from them and finishes. */
+  /**
+   * Does whatever is due: planning, a recount, sending and a tally. Once no more reports are expected, it learns from the replies
+   * and finishes.
+   */
   #step(now: number, out: Effects): number | null {
     if (this.isPlanning && now >= this.#planAt) this.#plan(now);
     if (this.#nextRecountSlice > 0 || (now >= this.#recountAt && this.#mayRecount)) this.#recount(now, out);
@@ -353,8 +368,8 @@ export class Dispatch {
   }
 
   /**
-   * The number of commit reports still expected. A prepared agent commits at T even if its host is busy, so its report counts as
-   * expected unless a host has exited.
+   * The number of commit reports still expected. A prepared agent commits at T even if its host is busy, so its report is
+   * expected. Except in a two-phase operation, none is expected once any host has exited.
    */
   get #outstandingReports(): number {
     if (this.#outcomes !== null) return this.#outcomes.pending.size + Number(this.#hasUnsent);
@@ -378,7 +393,8 @@ export class Dispatch {
    * request.
    */
   #recount(now: number, out: Effects): void {
-    if (this.#nextRecountSlice === 0) [this.#hasAllReports, this.#recountedAt] = [true, now]; // until a missing slot is found
+    // Assumed until a missing slot is found.
+    if (this.#nextRecountSlice === 0) [this.#hasAllReports, this.#recountedAt] = [true, now];
     const hasMissingCommits = ({ operation: { counts, plan } }: Slice): boolean => counts.committed < plan.invited.length;
     const at = this.#slices.findIndex((slice, i) => i >= this.#nextRecountSlice && hasMissingCommits(slice));
     this.#nextRecountSlice = at + 1;
@@ -434,9 +450,10 @@ export class Dispatch {
   }
 
   /**
-   * Handles a host's report of prepared agents. It records their answers and timings, instructs standbys for agents that reported
-   * a conflict, and cancels one agent of each slot whose owner and standby are both prepared. The timings were measured on the
-   * clock of `host`.
+   * Handles a host's report of prepared agents, and records their answers and timings. The timings were measured on the clock of
+   * `host`.
+   * - If an agent reports a conflict, the standby of its slot is instructed.
+   * - If a slot's owner and standby are both prepared, one of them (the "loser") is cancelled.
    */
   prepared(data: mesh.Prepared, host: number, now: number, out: Effects): void {
     const boundMs = this.#context.hostClock(host, now).boundMs + data.bound_us / 1_000;
@@ -461,6 +478,7 @@ export class Dispatch {
       if (!operation.prepared(slot, agent, this.#isModule ? 0 : boundMs)) continue; // a module's threads share the local clock
       this.#dirty = true;
       if (data.answers !== undefined && isFirst) this.#recordAnswer(agent, data.answers[i] ?? '');
+      // Timings are recorded only for the owner's first reply.
       if (agent === operation.plan.invited[slot] && slice.total[slot] === 0) {
         const forward = data.forward_us[i]! / 1_000;
         const [wait, service] = [data.wait_us[i]! / 1_000, data.service_us[i]! / 1_000];
@@ -501,6 +519,7 @@ export class Dispatch {
         if (this.#outcomes?.record(agent, outcome) !== true) continue;
         this.#dirty = true;
         if (!this.#sliceFor(agent).operation.isReady(this.#slotFor(agent))) this.#context.prepareTimes.forget(agent);
+        // The agent drops out if it ended before the decision, or was frozen or halted.
         if (this.#decision === null || this.#context.isStopped(agent)) this.#markStopped(agent);
       }
     // A host aborts a module's calls at the deadline. Slots that it reports as `nothing` after that do not indicate lost agents.
@@ -525,7 +544,7 @@ export class Dispatch {
 
   // ---- planning -----------------------------------------------------------------------------------------------------
 
-  /** Sets `#selected`, a mask with one byte per agent, if the operation's target is more specific than classes and sectors. */
+  /** Sets `#selected` if the operation selects by role, agent, cluster, capability (`needs`) or sample. */
   #select(now: number): void {
     const { where, needs } = this.order;
     const { role, agents, clusters, sectors, sample } = where;
@@ -552,6 +571,7 @@ export class Dispatch {
         const isRoutable = breakers.routable(now);
         const isWanted = (agent: number): boolean => isTargeted(agent) && isRoutable(agent);
         const route = (isGood: (agent: number) => boolean): readonly number[] => {
+          // Scores rank latency from 0 to 1,000. This limit admits even the slow agents that routing skips by default.
           const routed = registry.route(requirements, sample, { scoreMax: 1_000, isWanted: isGood });
           return routed.ok ? routed.agents : [];
         };
@@ -631,10 +651,12 @@ export class Dispatch {
     const classes = this.#classMask();
     const sectors: number[] = [];
     const invited: number[] = [];
+    // Stop when another sector might not fit, assuming 30 agents per cluster.
     while (this.#unplannedSectors.length > 0 && invited.length < SLICE_AGENTS - 30 * topology.shape.clustersPerSector) {
       const sector = this.#unplannedSectors.shift()!;
       sectors.push(sector);
       for (const cluster of topology.clustersOf(sector)) {
+        // When standing in, take only the clusters whose backup (second) sector is local.
         if (this.#region !== me && places.regionOf(topology.secondSectorOf[cluster]!) !== me) continue;
         const isFrozen = this.#context.isFrozen(cluster);
         let admitted = isFrozen ? 0 : breakers.admitted(cluster, now);
@@ -744,8 +766,8 @@ export class Dispatch {
   }
 
   /**
-   * Gives a standby to each unanswered call to a module. That happens once, when the share of unanswered calls has fallen to the
-   * order's `hedge` budget (in thousandths) or to one half, whichever is less.
+   * Hedges the slowest calls to a module, by giving each unanswered call a standby. It does so once, when few enough calls are
+   * unanswered: at most the order's `hedge` budget (in thousandths of all calls), and at most half.
    */
   #hedgeSlowest(standbySlots: { readonly slice: Slice; readonly slot: number }[]): void {
     const { hedge = 0 } = this.order;
@@ -872,6 +894,7 @@ export class Dispatch {
       sum.abstained += counts[ABSTAIN]! + each.counts.stopped;
       sum.committed += each.counts.committed;
       sum.outside += each.counts.outside;
+      // `extra` counts the standbys that were instructed.
       sum.extra += each.counts.extraSends;
       if (tally.transit + counts[LATE_JOIN]! > 0) readyAt = Math.max(readyAt, this.#readyAt(each, now));
     }
@@ -920,6 +943,7 @@ export class Dispatch {
     const { plan } = operation;
     const expected: number[] = [];
     for (let slot = 0; slot < plan.invited.length; slot += Math.ceil(plan.invited.length / 64))
+      // The fates up to `LATE_JOIN` are all but `ABSTAIN`.
       if (!operation.isReady(slot) && plan.fate[slot]! <= LATE_JOIN)
         expected.push(Math.max(now + plan.leadMs[slot]! / 4, plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]!));
     expected.sort((a, b) => a - b);
@@ -927,8 +951,9 @@ export class Dispatch {
   }
 
   /**
-   * Returns the median of (measured / predicted) latency by class and host. A new payload shifts a whole class and a busy machine
-   * shifts a whole host, and neither should be blamed on a cluster.
+   * Returns the median of (measured / predicted) latency for each group of agents with the same class and host (`#groupKey`).
+   * Each cluster is judged relative to these medians. A new payload slows a whole class and a busy machine slows a whole host,
+   * and neither should be blamed on a cluster.
    */
   #medians({ operation: { plan }, depth, total }: Slice): ReadonlyMap<number, number> {
     const { estimator, places } = this.#context;
@@ -980,7 +1005,8 @@ export class Dispatch {
 
   /**
    * Learns from one cluster, which has the slots from `from` up to `next`. Replies and failures count towards each agent's
-   * reliability and the cluster's circuit breaker. The timings then update the estimator, unless they shifted all together.
+   * reliability and the cluster's circuit breaker. The timings then update the estimator, unless the whole cluster's latencies
+   * shifted together.
    */
   #learnCluster({ slice, next, usual, answers }: LearningPass, cluster: number, from: number, now: number, out: Effects): void {
     const { operation, depth, forward, wait, service, total } = slice;
@@ -996,8 +1022,10 @@ export class Dispatch {
       const agent = plan.invited[slot]!;
       if (plan.fate[slot] === ABSTAIN || plan.fate[slot] === SUBSTITUTED) continue; // known to be down, so it was not instructed
       const answered = operation.hasAnswered(slot);
-      // An agent without a reply counts as failed only if its host reported it as stopped; otherwise it is still working. It is
-      // also excused if its host exited or is busy, if it is halted, or if its predicted lead has not passed yet.
+      // An agent without a reply counts as failed, except in these cases, which the following lines test in order:
+      // - Its host has not reported it as stopped, so it is still working.
+      // - Its host has exited or is busy, or the agent is frozen or halted.
+      // - Its predicted lead has not passed yet.
       if (!answered && !operation.isStopped(slot)) continue;
       if (!answered && (hasEnded || isBusy || this.#context.isStopped(agent))) continue;
       if (!answered && now < plan.now + plan.sendInMs[slot]! + plan.leadMs[slot]!) continue;
@@ -1014,8 +1042,9 @@ export class Dispatch {
     }
     if (this.#isAborted && !this.#isModule) return; // after an abort, missing replies mean nothing
     this.#context.onOpened(breakers.record(cluster, done, failed, now));
-    // `residuals` holds each agent's log(measured / expected). If they all shift together twice in a row, the cluster's estimates
-    // are frozen. The check is skipped on a busy host, and for a module, whose calls take as long as their work does.
+    // `residuals` holds each agent's log(measured / expected). If they all shift together, these timings are ignored. If that
+    // happens twice in a row, the cluster's estimates are frozen. The check is skipped on a busy host. It is also skipped for a
+    // module, whose calls vary with the work that they do.
     const shift = isBusy || this.#isModule ? 'steady' : freezeIfCoordinated(estimator, cluster, residuals);
     if (shift === 'frozen') this.#context.onCoordinated(cluster, now, out);
     const observation = this.#observation;
@@ -1035,11 +1064,12 @@ export class Dispatch {
         this.#tauPermille[agentClass]!,
         total[slot]! <= plan.leadMs[slot]!,
       );
+      // Precision is tracked only for class A.
       if (agentClass === 0) {
         const expected = slice.half * estimator.centralMs(observation.agent, observation.depthBucket, observation.units);
         accuracy.recordPrecision(Math.abs(total[slot]! - expected) <= NEAR_MS);
       }
-      // The first real call replaces the estimate that was based on transport latency alone.
+      // On a module's first real work, discard the service time that was estimated from calls that did none.
       if (this.#isModule && registry.serviceMs[observation.agent]! <= UNMEASURED_MS && observation.serviceMs > 10 * UNMEASURED_MS)
         [registry.serviceMs[observation.agent], registry.observations[observation.agent]] = [observation.serviceMs, 0];
       if (shift === 'steady') estimator.observe(observation);
@@ -1052,8 +1082,8 @@ function nextSendTime({ operation: { plan }, next }: Slice): number {
 }
 
 /**
- * Adjusts the quantile `tau` for a class whose waiting for T costs `hold` times as much as usual, so that such agents are
- * instructed later. The result stays within the quantiles that the estimator tracks (`TAUS`).
+ * Returns the latency quantile for a class whose waiting for T costs `hold` times as much as usual. A higher cost lowers the
+ * quantile `tau`, so those agents are instructed later. The result stays within the quantiles that the estimator tracks (`TAUS`).
  */
 function tauFor(tau: number, hold: number): number {
   return Math.max(TAUS[0]!, Math.min(TAUS.at(-1)!, hold === 1 ? tau : criticalTau(tau / (1 - tau), hold)));

@@ -1,12 +1,15 @@
 /**
- * Predicts an agent's lead (also called impedance): how long before the target time of a mesh operation it must be instructed.
+ * Predicts an agent's lead time ("lead" in this file): how long before the target time of a mesh operation it must be instructed.
  *
- * The central estimate is the delivery delay, plus the wait for the agent's queue, plus the service time for the payload. The
- * lead is that estimate times a safety factor: the quantile `tau` of (measured / predicted), which is tracked online for each
- * latency class of agents. With `tau` = 0.95, for example, 95 % of the agents are ready in time, whatever the distribution. A
- * "residual" is log(measured / predicted), and a prediction "covers" a sample that did not exceed it.
+ *   central estimate = delivery delay + event loop lag + wait in the agent's queue + service time for the payload
+ *   lead             = central estimate x safety factor
  *
- * One sample counts for at most a factor of two. This file holds the per-class tables; per-agent values are in the `Registry`.
+ * The safety factor is the quantile `tau` of (measured / predicted), which is tracked online for each latency class of agents.
+ * With `tau` = 0.95, for example, 95 % of the agents are ready in time, whatever the distribution. A "residual" is log(measured /
+ * predicted), and a prediction "covers" a sample that did not exceed it.
+ *
+ * Samples are clamped (see `CLAMP`), so one outlier moves an estimate only a little. This file holds the per-class tables;
+ * per-agent values are in the `Registry`.
  *
  * Sources: Gibbs and Candes, Adaptive conformal inference, 2021; Angelopoulos et al., Conformal PID control, 2023 (quantile
  * tracking); the critical ratio of the newsvendor model.
@@ -17,19 +20,23 @@ import type { Registry } from './registry.ts';
 
 /** The quantiles tracked per class. Values between them are interpolated. */
 export const TAUS: readonly number[] = [0.5, 0.9, 0.95, 0.99, 0.999];
-/** The quantiles of log(measured / predicted) that are tracked per agent. */
+/** The quantiles of the residuals that are tracked for each agent. `registry.residual` has the i-th one at `agent * 3 + i`. */
 const AGENT_TAUS: readonly number[] = [0.1, 0.5, 0.9];
 /**
  * For each of `TAUS`, the minimum step by which a sample moves the quantile, in log space. Near the median samples are dense, so
  * even a small step converges within a thousand samples.
  */
 const STEPS_MIN: readonly number[] = [0.0005, 0.003, 0.005, 0.01, 0.02];
-/** The prior (measured / predicted) at each of `TAUS`, for a class without measurements. It errs on the early side. */
+/**
+ * The initial safety factor at each of `TAUS`, for a class without measurements. It is generous, so agents tend to be ready
+ * early.
+ */
 const PRIOR_RATIOS: readonly number[] = [1, 1.8, 2.2, 3.5, 6];
 const DEPTH_BUCKETS = 9; // queue depth buckets: 0, 1, 2, 3-4, 5-8, 9-16, 17-32, more, unknown
 const UNKNOWN_DEPTH = 8;
 const DEPTH_MAX_AGE_MS = 10_000; // two heartbeats; an older queue depth is treated as unknown
-const KNOTS = 17; // knots of the payload curve (service time by payload size): 0, 1, 2, 4 ... 32,768 units, linear between them
+// A class's payload curve gives service time by payload size, and is linear between knots at 0, 1, 2, 4 ... 32,768 units.
+const KNOTS = 17;
 const PAYLOAD_MAX = 32_768;
 const CLAMP = 2; // a sample counts as half to twice the expected value, so one false report has little effect
 const COLD_START_FACTORS = [1.5, 1.3, 1.2, 1.12, 1.06]; // extra safety factor for an agent with 0 to 4 observations
@@ -91,6 +98,7 @@ export class Estimator {
 
   constructor(registry: Registry) {
     this.registry = registry;
+    // The initial wait for each depth bucket: one service time for each message that is typically queued.
     const depths = [0, 1, 2, 3.5, 6.5, 12, 24, 40, 1];
     for (let agentClass = 0; agentClass < CLASSES.length; agentClass++) {
       this.#wait.set(depths, agentClass * DEPTH_BUCKETS);
@@ -151,7 +159,10 @@ export class Estimator {
     }
   }
 
-  /** Updates the impedance, score and state of these agents for an empty payload. It takes about 1 ms for 30,000 agents. */
+  /**
+   * Recomputes the lead of these agents for an empty payload, and stores it as their impedance. The registry derives their
+   * routing score and health state from it. It takes about 1 ms for 30,000 agents.
+   */
   refresh(now: number, tau: number, agents: Uint32Array = Uint32Array.from({ length: this.registry.size }, (_, i) => i)): void {
     const leads = new Float32Array(agents.length);
     const [units, each] = [CLASSES.map(() => 0), CLASSES.map(() => tau)];
@@ -228,6 +239,7 @@ export class Estimator {
     const median = registry.residual[agent * 3 + 1]!;
     const isShift = count > COLD_START_FACTORS.length && Math.abs(median) > 0.2 && median > 0 === residual > 0;
     const gain = isShift ? 0.4 : Math.max(LEVEL_GAIN, 1 / (count + 1));
+    // Update the moving averages in turn: delivery delay, return latency, service time with the payload curve, and queue wait.
     if (observation.forwardMs !== null && observation.forwardMs > 0)
       registry.forwardMs[agent]! *= naturalExp(
         gain * clampLog(naturalLog(observation.forwardMs / registry.forwardMs[agent]!), 1),

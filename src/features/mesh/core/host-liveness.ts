@@ -16,7 +16,10 @@ import { SERVING_PERMILLE } from './availability.ts';
 import { BEAT_MS, type Region } from './region.ts';
 import type { Restores } from './restores.ts';
 
-/** A host that is silent for this many heartbeat intervals gets no work. After `LOST_MS`, its agents move to other hosts. */
+/**
+ * A host that is silent for this many heartbeat intervals gets no work. After `LOST_MS`, it is *lost*, and its agents move to
+ * other hosts.
+ */
 const MISSED_BEATS_MAX = 3.5;
 export const LOST_MS = 30_000;
 /** After this many heartbeats with the wrong number of agents, the host is sent its list of agents again. */
@@ -31,7 +34,7 @@ export interface HostView {
   heardAt: number;
   /** Estimates the host's clock offset from the round trips of heartbeats. */
   clock: ClockBound;
-  /** The clock error bound that the host claims; Infinity if it claims none. */
+  /** The error bound that the host's own clock synchronization guarantees; Infinity if it states none. */
   claimedMs: number;
   /** Silent for so long that its agents were moved. */
   isLost: boolean;
@@ -104,13 +107,14 @@ export class HostLiveness {
     if (host === undefined || alive === null || this.#region.places.layout.hosts[data.host] !== hostPart(source)) return;
     const agents = this.#region.places.agentsOn(data.host);
     host.claimedMs = data.clock_bound_us === undefined ? Infinity : data.clock_bound_us / 1_000;
+    // The host echoes the coordinator's last heartbeat, which completes a round trip for estimating its clock offset.
     if (data.beat_at > 0) {
       const exchange = { sent: data.beat_at, received: data.beat_heard, answered: data.at, returned: now };
       if (host.clock.addExchange(exchange) === 'jumped') this.#listener.onClockJump(data.host, now, out);
     }
     if (data.agents !== agents.length) {
-      // The host has an outdated list of agents: it was given up and is back, or it missed that the mesh grew. Wait a few
-      // heartbeats before correcting it, because another coordinator may be about to do so.
+      // The host has an outdated list of agents. Either it was declared lost and has returned, or it missed that the mesh grew.
+      // Wait a few heartbeats before correcting it, because another coordinator may be about to do so.
       host.differs += 1;
       if (host.differs >= MISMATCHED_BEATS_MAX) this.#sendAgentList(data.host, now, out);
       host.heardAt = now;
@@ -142,7 +146,7 @@ export class HostLiveness {
     const blamed = agent !== undefined && agent < registry.size && this.#region.owns(agent) ? agent : null;
     if (blamed !== null) {
       this.#region.quarantine(blamed, `its module crashed its host: ${why}`, now, out);
-      // A restore requested while the host was silent must not lift this quarantine.
+      // Cancel any restart that was requested while the host was silent, because its completion would lift this quarantine.
       this.#restores.cancelFor(blamed);
     }
     const done = `${why}; restarted${blamed === null ? '' : ` without agent ${blamed}, whose module caused it`}`;
@@ -150,7 +154,10 @@ export class HostLiveness {
     this.checkOutages(now, out);
   }
 
-  /** Updates the list of outages: sectors with less than 95 % of their agents running, and such clusters in the other sectors. */
+  /**
+   * Updates the list of outages. A sector is down if less than 95 % of its agents are running. In a sector that is not down, each
+   * cluster is judged by the same rule.
+   */
   checkOutages(now: number, out: Effects): void {
     const down = new Set<string>();
     const isDown = ({ active, degraded, offline, quarantined }: HealthCounts): boolean =>
@@ -193,7 +200,8 @@ export class HostLiveness {
     const data: mesh.Beat = { coordinator: this.#region.me, at: now };
     for (const [number, host] of this.#hosts.entries()) {
       const audience = this.#region.places.layout.hosts[number]!;
-      // Stop sending to a host that is about to be given up, so that it stops its agents before they start elsewhere.
+      // Send nothing to a host that has been silent for half of `LOST_MS`. Without heartbeats it stops its agents, before they
+      // are started elsewhere. Once it is lost, its agents have moved, so heartbeats resume.
       if (now - host.heardAt < LOST_MS / 2 || host.isLost)
         out.send({ contract: mesh.BeatState, data, audience, subject: 'beat', priority: 3, ttl: 5_000 });
     }

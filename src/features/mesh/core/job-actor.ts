@@ -87,8 +87,8 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     for (const job of this.#jobs.values()) {
       if (job.ended_at !== null) continue;
       this.#openCount += 1;
-      // A job for a person is checked at once. A program's outcome normally arrives as an activity result, but never does if the
-      // mesh was restored from a backup, so it gets a timeout.
+      // A job for a person is checked at once. A job for a program gets a timeout instead. Its outcome normally arrives as an
+      // activity result, but never does if the mesh was restored from a backup.
       out.timer(jobKey(job), job.agent === null ? now : job.answer_by + OUTCOME_GRACE_MS);
     }
   }
@@ -154,7 +154,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   #assign(request: mesh.Assign, now: Millis, out: Effects): void {
     const { text, capability, agent = null, everybody = false, scopes, answer_by: answerBy } = request;
     if (this.#openCount >= OPEN_MAX) return out.answer({ refused: `${OPEN_MAX} jobs are already open; see: skein mesh jobs` });
-    // Evaluate all on-call windows in the UTC offset of the latest caller.
+    // An actor knows no time zones, so each request supplies the current UTC offset. Apply it to everyone's on-call hours.
     for (const [name, person] of this.#people) this.#people.set(name, { ...person, offset_min: request.offset_min });
     const number = (this.#jobs.size === 0 ? 0 : Math.max(...this.#jobs.keys())) + 1;
     const job: Job = {
@@ -180,12 +180,16 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
       this.#put(job, out);
       const payload: JobPayload = { job: number, agent, capability, text };
       const times = { fence: 1, attempt: 1, deadline: answerBy } as const;
+      // `once` makes the activity at-most-once: after a crash, its outcome is `unknown`.
       out.perform(jobKey(job), { name: JOB_ACTIVITY, kind: 'once', payload, ...times, scopes });
     }
     out.answer({ job: number });
   }
 
-  /** Returns the next person to ask and when, preferring the least busy. `at` is Infinity if no one is left. */
+  /**
+   * Returns the next person to ask, and when. It picks whoever is on call first, and on a tie the one with the fewest open
+   * questions. `at` is Infinity if no one is left.
+   */
   #nextPerson({ capability, asked }: Job, now: Millis): { readonly person: mesh.OnCall | null; readonly at: Millis } {
     let [person, at, fewestQuestions] = [null as mesh.OnCall | null, Infinity, Infinity];
     for (const each of this.#people.values()) {
@@ -203,6 +207,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   /** Expires an overdue job, or asks the next person and sets the timer for the following check. */
   #advance(job: Job | undefined, now: Millis, out: Effects): void {
     if (job === undefined || job.ended_at !== null) return;
+    // A program's job gets here only through the timeout that `load` sets.
     if (job.agent !== null) return this.#end(job, 'expired', 'the job did not report a result', '', now, out);
     const { answer_by: answerBy } = job;
     if (now >= answerBy) {
@@ -219,6 +224,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
     if (person.consents.includes(job.capability))
       return this.#end(asked, 'done', 'yes', `${person.name} (approved in advance)`, now, out);
     this.#put(asked, out);
+    // Ask the next person at once with `everybody`, and otherwise after half of the remaining time.
     out.timer(jobKey(job), job.everybody ? now : Math.ceil(now + (answerBy - now) / 2));
     const payload: NotifyPayload = { job: job.job, person: person.name, text: job.text };
     const times = { fence: 1, attempt: 1, deadline: now + NOTIFY_MS } as const;

@@ -9,11 +9,17 @@ import { type Plan, TIMEOUT_MS } from './messages.ts';
 import type { BeginRecord, DecisionRecord } from './types.ts';
 
 const MARGIN_MS = 100;
-/** A distant fixed T is decided at most about this long before its deadline, because clocks drift and members leave meanwhile. */
+/**
+ * With a fixed T, a commit is decided no earlier than about this long before the deadline for the decision. Deciding sooner is
+ * unsafe, because clocks drift and members leave in the meantime.
+ */
 const DECIDE_AHEAD_MS = 5_000;
 /** How long members wait for a decision after the root's own time limit. */
 const EXPIRY_GRACE_MS = 5_000;
-/** The minimum wait for slow members once the quorum is met. The `COLD` value applies if some prepare times are unknown. */
+/**
+ * The minimum wait for slow members once the quorum is met. `COLD_STRAGGLER_MS` applies instead if some prepare times are
+ * unknown.
+ */
 const STRAGGLER_MS = 250;
 const COLD_STRAGGLER_MS = 1_000;
 
@@ -21,7 +27,7 @@ const COLD_STRAGGLER_MS = 1_000;
 type VoteOptions = NonNullable<BeginRecord['terms']>;
 
 export interface Forecast {
-  /** The time from now until the last vote is predicted to reach the root. */
+  /** The predicted time from now until the last vote reaches the root. */
   readonly leadMs: number;
   /** Whether the prepare time of some member is unknown, which makes `leadMs` unreliable. */
   readonly isCold: boolean;
@@ -62,7 +68,9 @@ export class Ballot {
     this.#openedAt = now;
     this.#timeoutAt = askedAt + (timeoutMs ?? TIMEOUT_MS + 2 * forecast.leadMs);
     this.#driftMs = 2 * driftMs((at ?? now) - now);
-    // Late votes only delay an automatic T, but they abort an operation with a fixed T, so its votes are requested earlier.
+    // `votesBy` is when the votes should be at the root.
+    // - With an automatic T, late votes only delay it, so they are due as soon as predicted.
+    // - With a fixed T, late votes abort the operation, so they are due well before the decision, with extra margins.
     const votesBy =
       at === null
         ? now + Math.min(forecast.leadMs, (this.#timeoutAt - now) * 0.75)
@@ -71,7 +79,7 @@ export class Ballot {
     this.plan = { type: 'plan', run, payload, votesBy, at, expiresAt, commitTimeoutMs: timeoutMs ?? TIMEOUT_MS };
   }
 
-  /** Returns the decision, or null to keep waiting. */
+  /** Returns the decision, or null to keep waiting. It also updates `wakeAt`. */
   verdict({ invited, prepared, pending }: VoteCount, reachMs: number, now: number): DecisionRecord | null {
     const { at, votesBy } = this.plan;
     const preparedText = `${prepared} of ${invited} members prepared`;

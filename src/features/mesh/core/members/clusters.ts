@@ -32,7 +32,7 @@ export class FailureDomain {
     return this.#breaker?.state(Math.floor(now)) ?? 'closed';
   }
 
-  /** Counts the calls of one operation. Returns true if that opens a closed breaker. */
+  /** Records the outcomes of one operation's calls to members. Returns true if that opens a closed breaker. */
   record(calls: readonly { readonly isFault: boolean }[], now: number): boolean {
     const failed = calls.filter(({ isFault }) => isFault).length;
     if (failed > 0) this.#breaker ??= new CircuitBreaker({ ...this.#rules, probes: 1 });
@@ -41,6 +41,7 @@ export class FailureDomain {
     const at = Math.floor(now);
     const hasOpened = recordOutcomes(this.#breaker, succeeded, failed, at);
     if (this.state(now) === 'closed') this.openUntil = null;
+    // An open breaker's refusal tells how long it stays open.
     const refusal = this.state(now) === 'open' ? this.#breaker!.admit(at) : null;
     if (refusal?.ok === false) this.openUntil = at + refusal.retryAfterMs;
     return hasOpened;
@@ -51,6 +52,7 @@ export class FailureDomain {
     if (openUntil <= (this.openUntil ?? -Infinity)) return;
     this.openUntil = openUntil;
     this.#breaker = new CircuitBreaker({ ...this.#rules, probes: 1 });
+    // Backdate the trip, so that the open period ends at `openUntil`.
     this.#breaker.trip(openUntil - this.#rules.openMs);
   }
 
@@ -115,7 +117,7 @@ export class Clusters {
     });
   }
 
-  /** Counts the calls of one operation, and returns the names of the breakers that this opens. */
+  /** Records the outcomes of one operation's calls to members. Returns the names of the breakers that opened as a result. */
   record(calls: readonly { readonly cluster: Cluster; readonly isFault: boolean }[], now: number): string[] {
     const domains = [...groupByCluster(calls), [this.sector, calls] as const];
     return domains.filter(([domain, own]) => domain.record(own, now)).map(([{ name }]) => name);

@@ -30,7 +30,7 @@ export class Uplink<Out, In> {
     this.link = this.#open();
   }
 
-  /** Drops the message while there is no link, because the listener resends its state on `up`. */
+  /** Drops the message while the link is down. Nothing is lost, because the listener resends its state when `up` is called. */
   send(message: Out): void {
     if (this.link.isReady) this.link.send(message);
   }
@@ -74,7 +74,8 @@ export interface DownlinkListener {
 export class Downlinks<Out> {
   readonly links: Map<string, Link<Out>> = new Map();
   /**
-   * Links that are accepted but not yet confirmed. They are kept apart so that a stale handshake cannot replace a working link.
+   * Links whose handshake is not complete yet. They are kept apart from `links`, so that a stale handshake cannot replace a
+   * working link.
    */
   readonly #opening = new Map<string, Link<Out>>();
   readonly #options: MachineOptions;
@@ -97,6 +98,7 @@ export class Downlinks<Out> {
       (each) => each?.session === session && (accepted === undefined || accepted === each.accepted),
     );
     if (link === undefined) {
+      // Unknown ids get a `reset`. A frame without `accepted` starts a new handshake.
       if (accepted !== undefined) return void this.#resets.push([peer, { session, accepted, reset: true }]);
       const { incarnation, linkTimeoutMs = LINK_TIMEOUT_MS } = this.#options;
       link = new Link(session, `${incarnation}.${this.#sessions++}`, linkTimeoutMs);

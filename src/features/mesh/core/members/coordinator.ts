@@ -4,10 +4,13 @@
  * operations on the members' behalf, and forwards callers' requests to the root. It is a state machine without I/O, whose inputs
  * and effects are described in `machines.ts`.
  *
- * A "run" is one attempt at an operation, and `SectorRun` is this node's part in it. A "survey" is a query that lists members and
- * may also heal or quarantine them. A "census" tells the root this sector's number of members. `#remote` is the connection to the
- * fleet's root. `#local` connects to a root embedded in this coordinator, which runs the operations that are limited to this
- * sector.
+ * Terms:
+ *   run     One attempt at an operation. `SectorRun` is this node's part in it.
+ *   survey  A query that lists members, and may also heal or quarantine them.
+ *   census  A message that tells the root this sector's number of members.
+ *
+ * A coordinator can use two roots. `#remote` is the connection to the fleet's root. `#local` connects to a root that is embedded
+ * in this coordinator, and runs the operations that are limited to this sector.
  */
 import { classifyImpedance } from '../classes.ts';
 import { electLead } from './clusters.ts';
@@ -24,7 +27,7 @@ import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from '.
 import { isFrame, isHostMessage } from './validate.ts';
 
 /**
- * The minimum interval between census messages, so that members that join one by one do not cause one each. A delayed census
+ * The minimum interval between census messages, so that many members joining one by one cause few messages. A delayed census
  * needs no timer, because the link's pings wake the coordinator.
  */
 const CENSUS_MS = 1_000;
@@ -113,6 +116,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
           roster.select({ members: [name] }).map(({ cluster }) => ({ cluster, isFault })),
         );
         const names = roster.clusters.record(calls, now);
+        // `touch` notes that the sector's state may need to be stored again.
         this.#sector.store.touch();
         return names.length > 0 ? emit({ type: 'tripped', names }) : undefined;
       }
@@ -131,6 +135,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const { hosts, emit } = this.#sector;
     hosts.expire(now);
     this.#sendCensus(now);
+    // `flush` returns true once every change is stored, or its write has failed.
     if (this.#sector.store.flush(now)) for (const answer of this.#pendingReplies.splice(0)) answer();
     do {
       for (const [id, run] of this.#runs) {
@@ -164,6 +169,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   #sendCensus(now: number): void {
     const [members, last] = [this.#isRetired ? 0 : this.#sector.roster.size, this.#census];
     if (!this.hasRootLink() || members === last?.members) return;
+    // A change to or from zero members is never delayed.
     if (last !== undefined && members > 0 && last.members > 0 && now < last.at + CENSUS_MS) return;
     this.#remote!.uplink.send({ type: 'census', members, known: last === undefined ? this.#knownSectorSizes : [] });
     this.#census = { members, at: now };
@@ -179,9 +185,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       },
       down: (now) => {
         for (const run of this.#runs.values()) run.loseRoot(uplink);
-        // The root will not answer the pending surveys, so answer them now. A heal or quarantine gets an empty reply without
-        // waiting for storage, because the caller must get it while there is still no root to know that it has to retry. Other
-        // surveys are answered from this sector.
+        // The root will not answer the pending surveys, so answer them here.
+        // - A heal or quarantine gets an empty reply at once. The caller must see that there is still no root when the reply
+        // arrives, to know that it has to retry.
+        // - Any other survey is answered from this sector alone.
         for (const survey of requests.disconnect(now))
           if (survey.heal || survey.quarantine === true) this.#sector.emit({ type: 'members', query: survey.query, members: [] });
           else this.#survey(survey, now, this.#sector.emit);
@@ -272,6 +279,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     const listed = health ? selected.filter((member) => member.quarantine?.conflict !== undefined) : selected;
     const members = listed.map((member) => this.#describe(member, now));
     if (!heal && !quarantine && !health) return reply({ type: 'members', query, members });
+    // `absent` names quarantined members that are not connected: all of them for a health query, and the healed ones for a heal.
     const sector = { ...roster.health(now), absent: heal ? roster.healAbsent(selection) : quarantine ? [] : roster.absent() };
     const answer = (): void =>
       reply({

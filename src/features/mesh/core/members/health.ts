@@ -32,7 +32,8 @@ export function admissionRefusal(
   const isMeshWide = members === undefined && Object.keys(labels).length === 0;
   const allowed = allowedIn(mode, { priority, agents: invited, isMeshWide, approvedBy });
   if (allowed.ok) return null;
-  // The mode may ask to queue a low-priority operation. These operations have a target time, so they are rejected instead.
+  // For a low priority, the mode's rule is to queue the operation. A fleet's operations have a target time and cannot wait, so
+  // they are rejected instead.
   const { queuesBelow } = RESTRICTIONS[mode];
   if (priority < queuesBelow) return `the mesh is in mode ${mode}: priority ${priority} is too low; use at least ${queuesBelow}`;
   return allowed.why.replace('--yes', 'approvedBy, or --yes');
@@ -46,7 +47,10 @@ export class Census {
   readonly #sizes = new Map<string, { readonly members: number; forgetAt: number }>();
   #hasChanged = false;
 
-  /** Records a node's member count. `known` is the node's copy of the sizes from an earlier root. */
+  /**
+   * Records a node's member count. `known` is the node's copy of all sector sizes, which it got from an earlier root. It fills in
+   * the sectors that this root has not heard of.
+   */
   record(node: string, members: number, known: readonly (readonly [string, number])[], now: number): void {
     for (const [other, size] of known)
       if (!this.#sizes.has(other)) this.#sizes.set(other, { members: size, forgetAt: now + LOST_MS });
@@ -60,8 +64,8 @@ export class Census {
   }
 
   /**
-   * Forgets the disconnected sectors that `targets` names, so that they no longer count as lost. Without `targets`, forgets all
-   * of them.
+   * Forgets the disconnected sectors that are named in `targets`, so that they no longer count as lost. Without `targets`,
+   * forgets all of them.
    */
   heal(targets: readonly string[] | undefined): void {
     for (const [node, size] of this.#sizes)

@@ -12,7 +12,7 @@ import type { DecisionRecord, MemberOutcome } from './types.ts';
 
 /** How long a report waits for `abort` to return. */
 const ABORT_WAIT_MS = 5_000;
-/** Members that are due within this time start together. */
+/** Members that are due to start preparing within this time of each other start together. */
 const START_GRAIN_MS = 4;
 /**
  * Reporting commits costs many times the CPU of making them, and would delay other hosts on the machine that are still
@@ -40,7 +40,7 @@ export class HostRun {
   readonly #participants = new Map<string, Participant>();
   /** The members that have not started preparing, with the earliest start last. */
   readonly #queue: Participant[];
-  /** By reason: the names of the members whose `abort` the next `poll` asks for. */
+  /** The members to abort at the next `poll`, as lists of names by reason. */
   readonly #aborts = new Map<string, string[]>();
   readonly #commitTimeoutMs: number;
   /** How long before T the commit effect is emitted, for members that wait for T themselves. */
@@ -52,22 +52,30 @@ export class HostRun {
    * machine.
    */
   #staged: Batch | null = null;
-  /** Batches that were told to commit. Their members' `phase` is updated later, by `#markCommitting`, to avoid iterating at T. */
+  /**
+   * Batches that were told to commit. `#markCommitting` updates their members' `phase` later, because a loop over them at T would
+   * delay the commits.
+   */
   readonly #commitBatches: Batch[] = [];
   #isCommitting = false;
   #send: (message: HostToSector) => void;
   /** T on the local clock, or null while it is unknown. `#boundMs` is its error bound. */
   #at: number | null;
   #boundMs = 0;
-  /** `open`: no decision yet. `armed`: it will commit at T. `closing`: it only waits for calls to return. */
+  /**
+   * The state of the whole operation. `open`: there is no decision yet. `armed`: it will commit at T. `closing`: it only waits
+   * for calls to return.
+   */
   #phase: 'open' | 'armed' | 'closing' = 'open';
   /** When the current `#phase` ends. While it is `armed`, this is T. */
   #until: number;
+  /** Counts of the members that are prepared, that have withdrawn, and that have finished. */
   #prepared = 0;
   #declined = 0;
   #done = 0;
   #hasNewVotes = false;
   #votedAt = -Infinity;
+  /** How long after T the decision arrived, or 0 if it was in time. */
   #decisionLateMs = 0;
 
   constructor(prepare: Prepare, clock: ClockEstimate, commitLeadMs: number, send: (message: HostToSector) => void) {
@@ -116,6 +124,7 @@ export class HostRun {
     const member = this.#participants.get(name);
     this.#markCommitting();
     if (member === undefined || !isUncommitted(member)) return;
+    // The staged batch may contain this member, so dissolve it.
     if (this.#staged !== null) this.#ready = [...this.#staged.members, ...this.#ready];
     this.#staged = null;
     this.#withdraw(member, 'aborted', 'the member left');
@@ -189,6 +198,7 @@ export class HostRun {
     return isDue ? this.#until - this.#commitLeadMs : Infinity;
   }
 
+  /** Assembles a large batch ahead of T, and announces it in a `stage` effect so that the driver can get ready. */
   #stage(effects: HostEffect[]): void {
     if (this.#staged !== null || this.#ready.length < LARGE_BATCH_MIN) return;
     this.#staged = this.#takeReady();
@@ -222,6 +232,7 @@ export class HostRun {
     return this.#prepared + this.#declined === this.#participants.size ? -Infinity : this.#votedAt + VOTE_INTERVAL_MS;
   }
 
+  /** Called when `#until` has passed: the decision never came, T has been reached, or the wait for outstanding calls is over. */
   #endPhase(now: number): void {
     if (this.#phase === 'open') return this.#close('missed', 'no decision arrived in time', false, now);
     if (this.#phase === 'armed') return this.#close('missed', 'it was not prepared at T', true, now);
@@ -241,6 +252,7 @@ export class HostRun {
     this.#phase = 'closing';
     this.#until = now + (this.#isCommitting ? this.#commitTimeoutMs : ABORT_WAIT_MS);
     this.#queue.length = 0;
+    // If every member was told to commit, there is no one to withdraw. Skip the loop, which would run at T.
     if (this.#commitBatches.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
     this.#markCommitting();
     for (const member of this.#participants.values()) {

@@ -86,9 +86,11 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
     if (message.type === 'decide') return this.#runs.get(message.run)?.decide(message, clock, now);
     if (message.type === 'prepare') {
       const run = new HostRun(message, clock, this.#commitLeadMs, (reply) => this.#uplink.send(reply));
+      // Withdraw the invited members that have since left, or rejoined without this action.
       for (const name of message.members) if (!this.#members.get(name)?.actions.includes(message.action)) run.leave(name);
       return void this.#runs.set(message.run, run);
     }
+    // The remaining message is `joined`. Its `taken` names already belong to other members of the node.
     const names = message.members.filter((name) => this.#members.has(name));
     const taken = message.taken.filter((name) => this.#members.has(name));
     for (const name of taken) this.#leave(name);

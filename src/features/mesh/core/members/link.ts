@@ -16,7 +16,10 @@ const RETRANSMIT_MS_MIN = 30;
 const RETRANSMIT_MS_MAX = 2_000;
 /** Limits a retransmission, so that a peer that is merely busy does not get the whole backlog twice. */
 const RETRANSMIT_FRAMES_MAX = 16;
-/** A clock offset up to this is treated as zero if it is also within its error bound, as between two processes on one machine. */
+/**
+ * A clock offset is treated as zero if it is at most this and also within its error bound. That is typical of two processes on
+ * one machine.
+ */
 const SAME_CLOCK_MS = 2;
 const MEMBERS_PER_MESSAGE = 250;
 
@@ -38,7 +41,10 @@ export class Link<Out> {
   accepted: string | undefined;
   /** The usual one-way delay. */
   delayMs = 0;
-  /** A one-way delay that is seldom exceeded: all the jitter of a slow round trip is counted in one direction. */
+  /**
+   * A one-way delay that is seldom exceeded. It assumes the worst case, that all of a slow round trip's extra delay was in one
+   * direction.
+   */
   slowDelayMs = 0;
   readonly #timeoutMs: number;
   readonly #clock = new ClockBound();
@@ -52,7 +58,7 @@ export class Link<Out> {
   #transmitted = 0;
   #received = 0;
   #owesAck = false;
-  /** The peer's pings that need a reply: the time in each ping, and when it arrived. */
+  /** The peer's pings that need a reply. Each is a pair of the peer's send time and the local arrival time. */
   #pongs: (readonly [number, number])[] = [];
   #pingAt = -Infinity;
   #retransmitAt = Infinity;
@@ -150,12 +156,16 @@ export class Link<Out> {
     return Math.min(this.#pingAt, this.#retransmitAt);
   }
 
-  /** Updates the clock offset and the delays from the reply to a ping. `received` and `answered` are on the peer's clock. */
+  /**
+   * Updates the clock offset and the delays from the reply to a ping. The ping was `sent` on the local clock, and `received` and
+   * `answered` on the peer's.
+   */
   #measure([sent, received, answered]: readonly [number, number, number], now: number): void {
-    // Clamped at zero, because with clock drift the peer's time between `received` and `answered` can exceed a very short round
-    // trip.
+    // The round trip, without the time that the peer held the ping. Clock drift can make that negative for a very short trip, so
+    // it is clamped at zero.
     const tripMs = Math.max(0, now - sent - (answered - received));
-    // The clocks also drift during the exchange, so widen it by `padMs`, which widens the error bound of the offset.
+    // Describe the exchange as if the peer had answered at once. Pad both ends by the possible clock drift, which widens the
+    // error bound of the offset.
     const padMs = driftMs(now - sent);
     const exchange = { sent: now - tripMs - padMs, received: answered, answered, returned: now + padMs };
     if (this.#clock.addExchange(exchange) === 'impossible') return;

@@ -51,7 +51,7 @@ export interface HostOptions extends MachineOptions {
 
 export type HostInput =
   | { readonly type: 'frame'; readonly frame: Frame }
-  /** The connection to the coordinator broke. The host joins its members again over the next one. */
+  /** The connection to the coordinator broke. The host registers its members again on the next connection. */
   | { readonly type: 'closed' }
   | { readonly type: 'join'; readonly member: MemberSpec }
   | { readonly type: 'leave'; readonly name: string }
@@ -68,8 +68,8 @@ export type HostInput =
       readonly conflict?: ConflictType | undefined;
     }
   /**
-   * A halt, policy or budget prevented the call to `prepare` or `commit`. If `missed` is true, the call was instead not made
-   * because T had passed. Neither case is the member's fault.
+   * The call to `prepare` or `commit` was not made, through no fault of the member. If `missed` is true, T had already passed.
+   * Otherwise a halt, policy or budget prevented it.
    */
   | { readonly type: 'refused'; readonly run: string; readonly name: string; readonly reason: string; readonly missed?: boolean }
   /** `abort` returned or threw. */
@@ -123,8 +123,8 @@ export interface CoordinatorOptions extends MachineOptions {
   /** False for an embedded fleet: the coordinator conducts every operation itself, and sends nothing to a root. */
   readonly hasRoot: boolean;
   /**
-   * Returns the text to record instead of a member's error in this operation, such as in the reason for a quarantine, or null to
-   * keep the error.
+   * Lets the driver keep members' error messages out of records, such as the reason for a quarantine. Given an operation's id, it
+   * returns the text to record instead, or null to keep the messages.
    */
   readonly redactReason?: (operation: string) => string | null;
 }
@@ -140,7 +140,7 @@ export type CoordinatorInput =
   | { readonly type: 'retire' }
   /**
    * Restores the sector's stored state, and makes the coordinator store its changes from then on. Optional; send it before any
-   * frame.
+   * frame. The next input, `sector-stored`, is the reply to the effect `store-sector`.
    */
   | { readonly type: 'restore'; readonly record: SectorRecord | null }
   | { readonly type: 'sector-stored'; readonly error?: string }
@@ -169,8 +169,12 @@ export type CoordinatorEffect =
   | SurveyAnswer
   /** Replace the sector's record, and answer with one `sector-stored`. */
   | { readonly type: 'store-sector'; readonly record: SectorRecord }
-  /** The operation has ended. These are the outcomes that this sector's members have reported themselves. */
+  /**
+   * The operation has ended. `outcomes` has a pair of name and outcome for each member of this sector, except those whose outcome
+   * is `missed` or `unknown`.
+   */
   | { readonly type: 'concluded'; readonly id: string; readonly action: string; readonly outcomes: readonly [string, string][] }
+  // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
   | StoreEffect;

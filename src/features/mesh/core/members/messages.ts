@@ -34,7 +34,7 @@ export interface Frame {
   readonly session: string;
   /** Chosen by the upper tier in its reply. Absent until the lower tier has received it. */
   readonly accepted?: string;
-  /** The upper tier does not know this session. */
+  /** Set if the upper tier does not know these ids. The lower tier must then reconnect. */
   readonly reset?: true;
   /**
    * How many messages the sender has received in order. `seq` numbers this frame's `message`, and `ping` is a ping's send time.
@@ -65,6 +65,7 @@ export type HostToSector =
   | { readonly type: 'join'; readonly members: readonly MemberSpec[] }
   | { readonly type: 'leave'; readonly members: readonly string[] }
   | Votes
+  // `decisionLateMs` is how long after T the decision arrived, or 0 if it was in time.
   | { readonly type: 'report'; readonly run: string; readonly members: readonly HostResult[]; readonly decisionLateMs: number };
 
 export interface Prepare {
@@ -84,6 +85,10 @@ export interface Prepare {
   readonly commitTimeoutMs: number;
 }
 
+/**
+ * Messages from a coordinator to a member host. `taken` lists the names that other members already have, and `boundMs` is the
+ * error bound of T.
+ */
 export type SectorToHost =
   | { readonly type: 'joined'; readonly members: readonly string[]; readonly taken: readonly string[] }
   | Prepare
@@ -125,8 +130,8 @@ export interface Decide extends DecisionRecord {
   /** The first root's clock minus the sender's, if the sender has taken over the vote. */
   readonly shiftMs?: number | undefined;
   /**
-   * If set, members that aborted as told, or committed within this many milliseconds of T, are only counted in a `summary`
-   * message instead of being listed in the report.
+   * Shortens the report. If set, members with the expected outcome are only counted, in a `summary` message, instead of being
+   * listed. The expected outcome is to abort as told, or to commit within this many milliseconds of T.
    */
   readonly summaryWindowMs?: number | undefined;
 }
@@ -150,9 +155,12 @@ export interface Plan {
 export type MeshFailure = 'timeout' | 'conflict' | 'storage';
 
 /**
- * Messages from a coordinator to the root. `query` identifies a member query (a survey) on its link. A long list of members is
- * split over several messages, the last of which has `isLast`. `census` reports the sector's size. `unfinished` names a run that
- * the sector still holds after a reconnect, and `forgotten` a run that it does not know.
+ * Messages from a coordinator to the root.
+ * - `survey` is a member query, and `members` its answer. `query` identifies both on their link. A long answer is split over
+ * several messages, the last of which has `isLast`.
+ * - `census` reports the sector's size. `known` passes on the sizes of all sectors from an earlier root.
+ * - `unfinished` names a run that the sector still holds after a reconnect.
+ * - `forgotten` names a run that the sector does not know.
  */
 export type SectorToRoot =
   | { readonly type: 'act'; readonly request: ActRequest }
@@ -168,6 +176,10 @@ export type SectorToRoot =
   | { readonly type: 'report'; readonly run: string; readonly members: readonly MemberResult[]; readonly decisionLateMs: number }
   | { readonly type: 'forgotten'; readonly run: string };
 
+/**
+ * Messages from the root to a coordinator. `sizes` has the size of every sector, to pass on to a later root. `outcomes` messages
+ * carry the members' results in pieces, before the `result`.
+ */
 export type RootToSector =
   | {
       readonly type: 'invite';

@@ -1,8 +1,10 @@
 /**
- * One two-phase operation at the root of a fleet's mesh. The root invites the sectors (one per node), and each replies with an
- * "offer": how many of its members take part and how long they need. The root then stores a begin record, collects the members'
- * votes in a `Ballot`, stores the decision, collects the reports and stores the result. Finally it "releases" the sectors, which
- * may then forget the operation.
+ * One two-phase operation at the root of a fleet's mesh. Its steps are:
+ * 1. Invite the sectors (one per node). Each replies with an "offer": how many of its members take part and how long they need.
+ * 2. Store a begin record.
+ * 3. Collect the members' votes in a `Ballot`, and store the decision.
+ * 4. Collect the reports, and store the result.
+ * 5. "Release" the sectors, which may then forget the operation.
  *
  * Each record is written once, and after every write the operation continues from what the store holds. A later root can
  * therefore safely take over ("resume") the vote. The later root keeps all times on the first root's clock. A `run` is the id of
@@ -74,7 +76,7 @@ export class RootOperation {
   #request: { readonly request: ActRequest; readonly digest: string; readonly at: number } | undefined;
   #phase: 'storing' | 'inviting' | 'resuming' | 'voting' | 'reporting' = 'storing';
   #write = { records: {} as OperationRecords, startedAt: 0, attempts: 0 };
-  /** When the invitation ends or the store is tried again. */
+  /** When the current wait ends: for offers, for answers to a takeover, or before retrying a failed write. */
   #until = Infinity;
   #begin: BeginRecord | undefined;
   #decision: DecisionRecord | undefined;
@@ -92,6 +94,7 @@ export class RootOperation {
     this.#root = root;
     this.#id = id;
     this.run = this.#ownRun = run;
+    // Writing no records only reads those that exist.
     this.#store({}, now);
   }
 
@@ -124,6 +127,7 @@ export class RootOperation {
     } else if (this.#phase === 'voting') {
       if (part.offer !== undefined) sectors.send(node, { ...this.#ballot!.plan, isResumed: run !== this.#ownRun });
     } else if (this.#phase === 'reporting' && countReported(part) < part.invited) {
+      // The sector answers with its whole report, so discard any part of it that has arrived.
       Object.assign(part, { report: [], summary: undefined });
       const { outcomes, windowMs } = this.#begin!;
       const decisionOptions = { shiftMs: this.#shiftMs, summaryWindowMs: outcomes === 'exceptions' ? windowMs : undefined };
@@ -183,7 +187,8 @@ export class RootOperation {
     else if (decision !== undefined) {
       this.#decision = decision;
       this.#enter('reporting');
-      // Abort if the begin record has no `terms` to vote by, or if an embedded root would have to take over the vote.
+      // Abort if the operation was refused, in which case its begin record has no `terms`. Also abort if another root began it
+      // and this root is embedded, because an embedded root does not take over votes.
     } else if (begin.terms === undefined || (begin.run !== this.#ownRun && onlyNode !== undefined))
       this.#store({ decision: this.#abort(this.#refusal ?? ROOT_CHANGED) }, now);
     else if (begin.run === this.#ownRun) this.#openBallot(this.#request!.request.payload, now);
@@ -227,6 +232,7 @@ export class RootOperation {
 
   #invite({ at, timeoutMs = Infinity }: ActRequest, now: number): void {
     for (const node of this.#root.nodes()) this.#parts.set(node, newPart(0));
+    // With a fixed T in the future, spend at most half of the remaining time waiting for offers.
     this.#until = now + Math.min(INVITE_MS, at === undefined ? timeoutMs : at > now ? (at - now) / 2 : INVITE_MS);
     this.#enter('inviting');
   }
@@ -266,8 +272,9 @@ export class RootOperation {
   }
 
   /**
-   * Asks the nodes for their state, to take over the vote. Nodes without invited members are asked too: a node resends its
-   * callers' requests and cancellations before it answers, so its answer shows that those have arrived.
+   * Asks the nodes for their state, to take over the vote. Nodes without invited members are asked too, because they may have
+   * callers. A node resends its callers' requests and cancellations before it answers, so its answer shows that those have
+   * arrived.
    */
   #askToResume(now: number): void {
     this.#phase = 'resuming';
@@ -279,8 +286,11 @@ export class RootOperation {
   }
 
   /**
-   * Continues the vote with the sectors that can, using the median of their estimates of the first root's clock. The payload is
-   * not stored. A sector that never received it (`hasPlan` is false) can take part only if a caller has repeated the request.
+   * Continues the vote with the sectors that are able to. Each of them estimates the offset of the first root's clock, and the
+   * median is used.
+   *
+   * The payload is not stored. A sector that never received it (`hasPlan` is false) can therefore take part only if a caller has
+   * repeated the request.
    */
   #resume(now: number): void {
     const request = this.#request?.digest === this.#begin!.digest ? this.#request.request : undefined;
@@ -296,7 +306,10 @@ export class RootOperation {
     this.#openBallot(request?.payload ?? null, now);
   }
 
-  /** Adopts the stored begin record. From here on, the operation consists of the sectors that it names. */
+  /**
+   * Adopts the stored begin record. From here on, only the sectors in that record take part. The others are released from this
+   * root's invitation, as are all sectors if the record comes from another root.
+   */
   #adopt(begin: BeginRecord): void {
     for (const [node, { invited }] of this.#parts) {
       if (invited > 0 && begin.run === this.#ownRun) continue;
@@ -332,6 +345,7 @@ export class RootOperation {
   #verdict(now: number): DecisionRecord | null {
     const { absent } = this.#begin!;
     if (this.#cancelReason !== undefined) return this.#abort(this.#cancelReason);
+    // Requested names that no active member has (`absent`) count as invited, and so against the quorum.
     const count = { invited: absent.length, prepared: 0, pending: 0 };
     for (const [node, part] of this.#parts) {
       count.invited += part.invited;

@@ -1,6 +1,6 @@
 /**
  * The top tier of a fleet's mesh, above the coordinators of the nodes ("sectors"). It runs two-phase operations, each as a
- * `RootOperation`. It also runs surveys: member queries that it forwards to every node before it merges their answers. Its
+ * `RootOperation`. It also runs *surveys*, which are member queries: it forwards each to every node, and merges the answers. Its
  * `Census` records each sector's size. It holds no state about individual members, so a new root needs no handover. It is a state
  * machine without I/O, whose inputs and effects are described in `machines.ts`.
  */
@@ -27,7 +27,10 @@ export class Root implements Machine<RootInput, RootEffect> {
   /** For each node that has not connected yet, the time until which the root waits for it. */
   readonly #awaited = new Map<string, number>();
   #liveNodes: ReadonlySet<string> | undefined;
-  /** Until this time, no disconnected node counts as gone. That applies only before a `nodes` input has named the live nodes. */
+  /**
+   * A new root does not know yet which nodes exist, so no node counts as gone until this time. The first `nodes` input ends that
+   * period.
+   */
   #startupUntil: number | undefined;
   #polledAt = -Infinity;
   #serial = 0;
@@ -139,6 +142,7 @@ export class Root implements Machine<RootInput, RootEffect> {
         return this.#context.census.record(node, message.members, message.known, now);
       case 'survey': {
         if (message.heal) this.#context.census.heal(message.selection.members);
+        // Forward the survey under a number of the root's own, because different nodes may use the same number.
         const query = this.#serial++;
         const survey: Survey = { caller: node, asked: message, answers: new Map() };
         for (const each of this.#context.nodes()) {

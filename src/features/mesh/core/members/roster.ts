@@ -3,8 +3,8 @@
  * and which are quarantined (not invited until they are healed). Members are grouped into `Clusters`. Each cluster and the sector
  * has a circuit breaker, which is "tripped" until its `openUntil` time.
  *
- * A member's "lead" is how far ahead of a deadline it must start preparing: its usual prepare time multiplied by a learned safety
- * ratio.
+ * In this file, a member's "lead" is its lead time: how far ahead of a deadline it must start preparing. It is the member's usual
+ * prepare time multiplied by a learned safety ratio.
  */
 import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
 import { CLUSTER } from '../breakers.ts';
@@ -17,7 +17,10 @@ import type { MemberSelection, MemberSpec, Quarantine, SectorHealthReport, Secto
 const FAULTS_BEFORE_QUARANTINE = 3;
 /** The share of members that should be prepared within their lead. */
 const TAU = 0.99;
-/** Added before ratios are taken, so that scheduling noise on a very short `prepare` does not lengthen the lead of a long one. */
+/**
+ * Added to both times before their ratio is taken. Otherwise a few milliseconds of scheduling noise on a very short `prepare`
+ * would inflate the safety ratio.
+ */
 const NOISE_MS = 20;
 /** The safety ratio before any has been learned. */
 const PRIOR_RATIO = 1.3;
@@ -55,8 +58,9 @@ function withoutMemberText({ reason, conflict }: Quarantine): Quarantine {
 }
 
 /**
- * Returns the key that groups members whose usual times for an action are within a factor of e. A stall of 100 ms triples a short
- * `prepare` and hardly changes a long one, so the two must not share a safety ratio.
+ * Returns the key of a group of members that share a safety ratio: those whose usual times for an action are within a factor of
+ * e. Short and long times need separate ratios, because a stall of 100 ms triples a short `prepare` and hardly changes a long
+ * one.
  */
 function durationGroup(action: string, usualMs: number): string {
   return `${Math.floor(naturalLog(usualMs + NOISE_MS))} ${action}`;
@@ -70,8 +74,8 @@ export class Roster {
   /** Quarantines by member name, whether or not the member is connected. */
   readonly #quarantines = new Map<string, Quarantine>();
   /**
-   * For each member that left a cluster whose breaker was tripped: the breaker's `openUntil`. It applies again if the member
-   * rejoins.
+   * For each member that left its cluster while the breaker was tripped: the breaker's `openUntil`. If the member rejoins, its
+   * new cluster's breaker is tripped until then.
    */
   readonly #tripped = new Map<string, number>();
   /** The logarithm of the safety ratio of each `durationGroup`. It tracks the `TAU` quantile of log(measured / usual). */
@@ -164,8 +168,8 @@ export class Roster {
   }
 
   /**
-   * Quarantines a member under its name. The member may have left and rejoined since it was invited, so the current member of
-   * that name is updated too.
+   * Quarantines a member, and stores the quarantine under its name. If the member has left and rejoined since it was invited,
+   * `member` is a stale object, so the current one is updated too.
    */
   isolate(member: Member, quarantine: Quarantine): void {
     this.#quarantines.set(member.name, quarantine);
@@ -228,7 +232,8 @@ export class Roster {
     else if (result.fault !== undefined) member.faults += 1;
     if (member.faults >= FAULTS_BEFORE_QUARANTINE) {
       const last = result.fault === 'hung' ? 'it did not return in time' : result.reason;
-      // This quarantine is not added to `#quarantines`, so a member that is fixed and restarted is invited again.
+      // This quarantine is not added to `#quarantines`, so it ends when the member leaves. A member that is fixed and restarted
+      // is then invited again.
       member.quarantine = { reason: `${FAULTS_BEFORE_QUARANTINE} faults in a row, the last: ${last}` };
     }
     return isQuarantined(member);
@@ -258,6 +263,7 @@ export class Roster {
     const spread = this.#safetyRatios.get(group) ?? { logRatio: naturalLog(PRIOR_RATIO), samples: 0 };
     this.#safetyRatios.set(group, spread);
     const step = Math.max(0.02, 1 / (10 + spread.samples++ / 10));
+    // Keep the safety ratio between 1 and 8, which is three doublings.
     spread.logRatio = Math.max(0, clampLog(spread.logRatio + quantileStep(TAU, residual <= spread.logRatio, step), 3));
     // Starting late costs more than starting early, so the estimate adapts faster to a slow sample.
     const gain = residual > spread.logRatio ? 2 * LEVEL_GAIN : LEVEL_GAIN;

@@ -31,7 +31,7 @@ import type { MemberResult } from './types.ts';
 
 /** How long a connected host may overrun its own time limits before its report is given up. */
 const REPORT_GRACE_MS = 30_000;
-/** How long a finished operation is kept if no root releases it. A root does so once it has stored the result. */
+/** How long a finished operation is kept if no root releases it. Normally the root releases it after storing the result. */
 const RETENTION_MS = 600_000;
 
 export type RootLink = Uplink<SectorToRoot, RootToSector>;
@@ -69,7 +69,7 @@ export class SectorRun {
   readonly #reportTo = new Map<RootLink, Decide>();
   /** The calls that the breakers have not counted yet. */
   readonly #calls: { readonly cluster: Cluster; readonly isFault: boolean }[] = [];
-  /** The first root's clock offset, and when it was read. It also converts the times that a later root sends. */
+  /** The offset of the first root's clock, and when it was measured (`at`). A later root also sends its times on that clock. */
   #origin: ClockEstimate & { readonly at: number };
   #plan: { readonly commitTimeoutMs: number } | undefined;
   #isDecided = false;
@@ -109,8 +109,8 @@ export class SectorRun {
       requestedNames.size === 0 ? [] : invited.flatMap(({ name, cluster }) => [name, cluster.name, sectorName]),
     );
     const found = [...requestedNames].filter((name) => present.has(name));
-    // `quarantined` counts the matching members that a quarantine or a breaker kept out. Those requested by name are left out of
-    // it, because the root counts them as invited and missed.
+    // `quarantined` counts the matching members that were not invited because of a quarantine or a breaker. It leaves out members
+    // that were requested by name, because the root counts those as invited and missed.
     const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !requestedNames.has(name)).length;
     const quarantined = countUnnamed(matching) - countUnnamed(invited);
     const health = { members, active, breaker };
@@ -124,6 +124,7 @@ export class SectorRun {
     return { offer: this.offer, hasPlan: this.#plan !== undefined, shiftMs };
   }
 
+  /** Tells the hosts to prepare their members. If the root repeats the plan, only the vote totals are sent again. */
   plan(plan: Plan, now: number): void {
     this.#hasNewVotes = true;
     if (this.#plan !== undefined || this.#isDecided) return;
@@ -146,6 +147,7 @@ export class SectorRun {
     }
   }
 
+  /** Forwards the decision to the hosts, and notes that this root waits for the report. */
   decide(from: RootLink, decision: Decide, now: number): void {
     this.#reportTo.set(from, decision);
     if (this.#isDecided) return;
@@ -184,6 +186,7 @@ export class SectorRun {
     }
     this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
     for (const result of message.members) {
+      // A host reports its members in the order in which they were invited.
       const member = group.members[group.results.length];
       if (member?.name !== result.name || (result.outcome === 'committed' && !group.mayCommit)) return false;
       const { name, fault: _fault, ...rest } = result;
@@ -215,7 +218,7 @@ export class SectorRun {
     if (this.#hasNewVotes && !this.#isDecided) {
       let [prepared, declined] = [0, 0];
       for (const group of this.#groups.values()) {
-        // Results before the decision mean that the host has given up.
+        // If a host has results before the decision, it has given up, so all its members count as declined.
         prepared += group.results.length > 0 ? 0 : group.prepared;
         declined += group.results.length > 0 ? group.members.length : group.declined;
       }
@@ -249,8 +252,10 @@ export class SectorRun {
   }
 
   /**
-   * Returns the offset of the first root's clock, on which T is given. `isOwn` means that the first root sent the decision.
-   * Otherwise `shiftMs`, if known, is the first root's clock minus the sender's.
+   * Returns the offset of the first root's clock, on which T is given. There are three cases:
+   * - The first root sent the decision (`isOwn`): use the link's current offset.
+   * - A later root sent it without `shiftMs`: use the offset that was measured earlier.
+   * - A later root sent it with `shiftMs`, the first root's clock minus its own: add that to the link's current offset.
    */
   #decisionClock(from: RootLink, { isOwn, shiftMs }: Decide, now: number): ClockEstimate & { readonly at: number } {
     const [current, origin] = [from.link.clock(now), this.#origin];
@@ -262,7 +267,10 @@ export class SectorRun {
     return { offsetMs, boundMs: origin.boundMs + Math.abs(offsetMs - origin.offsetMs), at: origin.at };
   }
 
-  /** Applies a member's result to the roster. A reported conflict quarantines the member at once. */
+  /**
+   * Applies a member's result to the roster. A member that reports a conflict (the action contradicts its state) is quarantined
+   * at once.
+   */
   #observe(member: Member, reported: HostResult, now: number): void {
     const { roster, emit, redactReason } = this.#sector;
     const { reason } = reported;

@@ -106,7 +106,10 @@ export interface SectorHealthReport {
   readonly breaker: 'closed' | 'open' | 'half-open';
   /** The clusters whose breaker is open or half-open. */
   readonly trippedClusters: readonly string[];
-  /** The quarantined members that are not connected. They are quarantined when they join again, unless they are healed. */
+  /**
+   * The quarantined members that are not connected. Their quarantine still applies if they join again, unless they are healed
+   * first.
+   */
   readonly absent?: readonly string[];
   /** Why its quarantines and breakers are not stored yet. They are in force, and the write is retried. */
   readonly storeError?: string;
@@ -129,7 +132,7 @@ export interface SectorRecord {
 export type SectorCounts = Pick<SectorHealthReport, 'members' | 'active' | 'breaker'>;
 
 /**
- * The health of a fleet's mesh, whose members are the fleet's agents that take part in actions and the members that joined it.
+ * The health of a fleet's mesh. Its members are the fleet's agents that take part in actions, and any others that have joined.
  */
 export interface MeshHealth {
   /**
@@ -183,8 +186,8 @@ export interface ActRequest extends MemberSelection {
   /** How far from T a commit counts as inside the window, in milliseconds. Default 50. */
   readonly windowMs?: number;
   /**
-   * The time limit in milliseconds for `commit`, and for preparing if `at` is not given. Default: 60,000, to which twice the
-   * predicted time is added for preparing.
+   * The time limit in milliseconds for `commit`. If `at` is not given, it also limits preparing. Default: 60,000 for `commit`,
+   * and 60,000 plus twice the predicted time for preparing.
    */
   readonly timeoutMs?: number;
   /** Time allowed for stalls, on top of the measured delays. Default 100. */
@@ -197,8 +200,12 @@ export interface ActRequest extends MemberSelection {
 }
 
 /**
- * `committed`: `commit` returned. `aborted`: the decision was to abort, or the member was refused or left. `missed`: it was not
- * prepared or lacked the decision at T. `failed`: `prepare` or `commit` threw. `unknown`: it may or may not have committed.
+ * How an operation ended for a member.
+ * - `committed`: `commit` returned.
+ * - `aborted`: the decision was to abort, or the member was refused or left.
+ * - `missed`: it was not prepared at T, or did not have the decision by then.
+ * - `failed`: `prepare` or `commit` threw.
+ * - `unknown`: it may or may not have committed.
  */
 export type MemberOutcome = 'committed' | 'aborted' | 'missed' | 'failed' | 'unknown';
 
