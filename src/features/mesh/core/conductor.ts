@@ -48,7 +48,7 @@ export const RUNS_MAX = 64;
  */
 const TASKS_MAX = 256;
 const WAITING_MAX = 256;
-/** T is postponed at most once, to keep the root's messages within their budget of 256 bytes. */
+/** T is postponed at most once, because the root may send only 256 bytes per operation besides the payload. */
 const SLIDES_MAX = 1;
 /** The default cost of one late agent, relative to the cost of one that is ready early and waits. */
 const LATE_COST = 32;
@@ -560,6 +560,7 @@ export class Conductor {
     const lead =
       (measured ?? Math.max(...classes.map((each) => 3 * PRIOR_SERVICE_MS[each]!))) + Math.max(...classes.map(payloadMs));
     const { treeMs } = this.#view.places;
+    // A share above 99 % gets 2.3 leads, which leaves time for standby agents to fill in for those that do not reply.
     const needed =
       this.#planningMs(where, begin) + 3 * treeMs + 2 * this.#lateMs + DECIDE_EARLY + lead * (share > 0.99 ? 2.3 : 1.05);
     return now + Math.ceil(Math.min(needed, Math.max(maxDelayMs, 2 * treeMs)));

@@ -7,12 +7,12 @@
  *   `ConflictHandler`  agents whose state contradicts a message or their peers
  *   `OperatorActions`  commands such as heal and isolate
  *
- * Messages are handled by methods that are named after their contracts, such as `instruct`, `prepared` or `turn` (the root's
- * decision to postpone, abort or commit).
+ * Messages are handled by methods that are named after their contracts, such as `instruct`, `prepared` or `turn` (the decision to
+ * postpone, abort or commit an operation).
  *
  * Each cluster has a lead and each sector a coordinating agent, but those are ordinary agents: this class makes the decisions for
- * them. Conflicts, quarantines and capability changes are stored; latency measurements are loaded if a backup supplied them. An
- * agent's "context" is a hash of the broadcasts that it has received.
+ * them. Conflicts, quarantines and capability changes are stored; latency measurements are not. An agent's "context" is a hash of
+ * the broadcasts that it has received.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
@@ -139,6 +139,7 @@ export class Coordinator implements DispatchContext {
       this.#region.quarantined.add(Number(key));
       this.registry.setState(Number(key), 'quarantined');
     }
+    // These records exist only after a backup was restored.
     if (table === 'measured') this.registry.importMeasurements(Number(key), value as readonly number[]);
     if (table === 'outage') this.outages.load(value);
     // The table `home` has the new host of each cluster that was moved.
