@@ -1,8 +1,9 @@
 /**
  * Formats the output of the commands for a running mesh: the status panel, operation results, jobs, conflicts and incidents. It
- * only formats figures that are computed elsewhere. T is an operation's target time, at which its agents commit. A job is
- * long-running work for a program or a person. A conflict is an agent's report that a message contradicts what it knows. A `Line`
- * is one line of output with a `tone` that selects its style.
+ * only formats figures that are computed elsewhere.
+ *
+ * A *job* is long-running work for a program or a person. A *conflict* is an agent's report that a message contradicts what it
+ * knows. A `Line` is one line of output, with a `tone` that selects its style.
  */
 import type { mesh } from '../../core/contracts/index.ts';
 import type { AgentStatus, ConflictPage, ConflictRecord, Incident, Job, MeshStatus, Sample } from './core/index.ts';
@@ -47,6 +48,7 @@ export function jobLines(jobs: readonly Job[], now: number): readonly Line[] {
       cancelled: 'cancelled or halted',
     };
     const tone = state === 'failed' || state === 'expired' ? 'alarm' : endedAt === null ? 'plain' : 'dim';
+    // While a job waits for a person, its `answer` holds the error if that person could not be notified.
     const notifyError = state === 'asked' && job.answer !== '' ? ` (${job.answer.split('\n')[0]!})` : '';
     return { text: `job ${job.job}  ${stateText[state]}: ${job.text.split('\n')[0]!.slice(0, 80)}${notifyError}`, tone };
   });
@@ -119,7 +121,7 @@ export function escalatedText({ escalated }: Escalated, now: number): readonly s
   if (escalated === null) return [];
   const { count: all, agent, type, at, resolve_by: due, expected, received } = escalated;
   const first = `${pluralize(all, 'conflict')}, ${all === 1 ? '' : 'first '}agent ${agent}`;
-  // A critical conflict's deadline is 1 ms after it was recorded.
+  // A deadline within 1 ms of the conflict marks it as critical.
   const urgency = due <= at + 1 ? 'needs immediate action' : `overdue for ${formatDuration(now - due)}`;
   return [
     `${first}, ${urgency}, open for ${formatDuration(now - at)}: ${type}, ${expected} vs. ${received}`,
@@ -270,6 +272,7 @@ export function agentLines(row: AgentStatus): readonly Line[] {
   ];
 }
 
+/** Describes an open conflict of high priority, for a sector's status. */
 export function urgentLine({ agent, type, priority, resolveBy }: ConflictRecord): Line {
   return { text: `agent ${agent}: ${type}, priority ${priority}, resolve by ${formatClockTime(resolveBy)}`, tone: 'conflict' };
 }

@@ -27,7 +27,10 @@ export interface OperationEntry {
   readonly silent: number;
   /** The number of ready agents that was forecast before T. */
   readonly forecast: number;
-  /** The milliseconds from the request to T. `held` is the mean time that a prepared agent waited for T. */
+  /**
+   * `lead` is the time from the request to T, and `held` is the mean time that a prepared agent waited for T. Both are in
+   * milliseconds.
+   */
   readonly lead: number;
   readonly held: number;
   /** True if the mesh did not predict T: either the caller chose it, or the operation waited for a user's module. */
@@ -35,8 +38,8 @@ export interface OperationEntry {
   /** The number of phases, each with its own T. Absent in older entries. */
   readonly phases?: number;
   /**
-   * The root's cost: the bytes that it sent (`said`), and the CPU microseconds (`planned`) to plan `sends` messages. Absent in
-   * older entries.
+   * What the operation cost the root: `said` is the bytes that it sent, and `planned` is the CPU microseconds that it took to
+   * plan `sends` messages. Absent in older entries.
    */
   readonly cost?: Cost;
 }
@@ -79,11 +82,20 @@ const LABELS: Readonly<Record<string, string>> = {
 /** An operation counts as mesh-wide if it invited at least this share of the agents. */
 const MESH_WIDE = 0.5;
 const CHRONIC_MIN = 20;
-/** The number of planned sends needed to estimate planning time, because a thread's CPU clock only has millisecond resolution. */
+/**
+ * How many planned sends are needed to estimate the planning time. It takes many, because a thread's CPU clock has only
+ * millisecond resolution.
+ */
 const PLANNED_MIN = 100_000;
-/** The predictions needed per agent class, so that neither chance nor the start-up measurements dominate its calibration. */
+/**
+ * How many predictions an agent class needs before its calibration is judged. With fewer, chance or the start-up measurements
+ * would dominate.
+ */
 const PREDICTIONS_MIN = 20_000;
-/** The uptime needed to judge availability. In 15 minutes, a single bad second would use up the 0.1 % allowance. */
+/**
+ * The uptime needed to judge availability. A shorter time would be too noisy: in 15 minutes, one bad second would use up the 0.1
+ * % allowance.
+ */
 const UPTIME_MS_MIN = 3_600_000;
 /** The id prefix of operations that only measure latency. The KPIs ignore them. */
 export const MEASURE = 'measure';
@@ -211,7 +223,7 @@ function withLabel(kpi: Kpi): Kpi {
   return label === undefined ? kpi : { ...kpi, label };
 }
 
-/** The share of agents that miss T in more than one of twenty operations. It needs at least `CHRONIC_MIN` operations. */
+/** The share of agents that miss T in more than 5 % of the operations. It needs at least `CHRONIC_MIN` operations. */
 function chronicLatenessKpi(operations: readonly OperationEntry[], agents: number): Kpi {
   const [name, target] = ['agents late again and again', '<= 1 %'];
   if (operations.length < CHRONIC_MIN) return { name, value: 'unknown yet', target, met: null };
@@ -222,8 +234,8 @@ function chronicLatenessKpi(operations: readonly OperationEntry[], agents: numbe
 }
 
 /**
- * The worst calibration error. A prediction at the 0.95 quantile should hold 95 % of the time; otherwise it is too short or too
- * long.
+ * The worst calibration error over all classes and quantiles. A latency prediction at the quantile `tau`, such as 0.95, should
+ * hold for that share of the samples. `covered` is the share for which it did.
  */
 function calibrationKpi(calibration: readonly Calibration[]): Kpi {
   const errors = calibration
@@ -242,9 +254,10 @@ function atMost(name: string, value: number | null, limit: number, unit: string,
 }
 
 /**
- * The accuracy of the latency predictions. `near` is the share of class A (edge) agents within 50 ms of their prediction.
- * `coldStart` is the number of observations after which 95 % of an agent's predictions hold, and `recovery` is the longest run of
- * rounds with more late agents than planned.
+ * The accuracy of the latency predictions.
+ * - `near`: the share of class A (edge) agents that were within 50 ms of their prediction.
+ * - `coldStart`: the number of observations after which 95 % of a new agent's predictions hold.
+ * - `recovery`: the most consecutive rounds of operations with more late agents than planned.
  */
 function predictionKpis({ near, coldStart, recovery }: Accuracy): readonly Kpi[] {
   const [name, target] = ['class A within 50 ms of its prediction', '>= 98 %'];

@@ -2,10 +2,15 @@
  * The public API of a mesh running in this process: thousands of numbered agents in worker threads, grouped into clusters and
  * sectors, that commit operations at a common target time. It validates arguments and delegates to the modules in `live/`.
  *
- * Agents run the user's `work` module, or only simulate work. Each has a latency class from A to F, where F is people. Work for
- * an external program or a person is a "job". An agent's "context" is a hash of the broadcasts that it has received, and a
- * "conflict" is a mismatch between a message and what an agent knows. In `MeshParts`, `root` is the host of the mesh's actors,
- * `hosts` are the agents' threads, `places` is the topology, and `picture` is the live monitoring data.
+ * Agents run the user's `work` module, or only simulate work. Each has a latency class from A to F, where F is people.
+ *
+ * Terms:
+ *   job       Long-running work for an external program or a person.
+ *   context   A hash of the broadcasts that an agent has received.
+ *   conflict  A mismatch between a message and what an agent knows.
+ *
+ * In `MeshParts`, `root` is the host of the mesh's actors, `hosts` are the agents' threads, `places` is the topology, and
+ * `picture` is the live monitoring data.
  */
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
@@ -80,6 +85,7 @@ export async function startLiveMesh(options: MeshOptions = {}): Promise<LiveMesh
     if (options.home !== undefined) live.watchHalts(join(home, 'halt.db'));
     await live.gathered();
     const caughtUp = live.catchUp();
+    // From now on, replay missed broadcasts whenever a lost agent is back.
     picture.onBack = () => void live?.catchUp();
     await caughtUp;
     counters.gauges(() => [
@@ -126,7 +132,7 @@ export class LiveMesh {
 
   /**
    * Sends a message to all agents and counts those that processed it. A `work` module's default export runs on receipt, and its
-   * `commit` at the target time. Agents that miss the message get it later, unless `options.where` was set.
+   * `commit` runs at the target time. Agents that miss the message get it later, unless `options.where` was set.
    * @throws If the mesh is closed, or reports no result within a minute after the target time.
    */
   async broadcast(text: string, options: AskOptions = {}): Promise<Told> {
@@ -161,7 +167,9 @@ export class LiveMesh {
     return this.#operations.run('act', 'parallel', { text }, options);
   }
 
-  /** Gives the same task to `sample` agents (default: 1), each of which runs its own program. */
+  /**
+   * Gives the same task to `sample` agents (default: 1). Each of them runs the capability's external program as a separate job.
+   */
   async consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
     checkOperation('consult', text, options);
     return this.#jobs.consult(text, options);
@@ -252,8 +260,8 @@ export class LiveMesh {
   }
 
   /**
-   * Delivers missed broadcasts, in order and before any new one. An agent in `healed` whose context matches no known point in the
-   * broadcast history receives all retained broadcasts again.
+   * Delivers missed broadcasts, in order and before any new one. `healed` lists agents that were just repaired. If it is unclear
+   * which broadcasts such an agent has received, it gets all retained ones again.
    */
   catchUp(healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     checkArgument('mesh.catchUp', 'healed', healed, anAgentList);
@@ -285,13 +293,13 @@ export class LiveMesh {
     return this.#broadcaster.snapshot();
   }
 
-  /** The id of a halt order that covers part of the target, or null. */
+  /** The id of a halt that covers any agent of the target, or null. */
   heldBy(target: string): string | null {
     checkArgument('mesh.heldBy', 'target', target, is.string);
     return this.#halts.heldBy(target);
   }
 
-  /** Obeys the orders in the halt record at `path`, such as `skein halt sector/7`. */
+  /** Starts obeying the halts in the halt file at `path`, such as those from `skein halt sector/7`. */
   watchHalts(path: string): void {
     checkArgument('mesh.watchHalts', 'path', path, is.path);
     this.#halts.watch(path);
@@ -396,8 +404,8 @@ export class LiveMesh {
   }
 
   /**
-   * Measures every agent's latency by asking it the question `measure` this many times. If there is a `work` module, it is
-   * called.
+   * Measures every agent's latency by asking it the question `measure`, `rounds` times. This calls the `work` module, if there is
+   * one.
    */
   async measure(rounds: number): Promise<number> {
     checkArgument('mesh.measure', 'rounds', rounds, is.integer(0, ROUNDS_MAX));
@@ -466,8 +474,9 @@ export class LiveMesh {
   }
 
   /**
-   * For benchmarks: sends `count` individual agent messages, at `perSecond` or as fast as possible (0). `mix` selects the kinds
-   * of message. Those of the mix `answers` are only validated; the other mixes are also delivered to the coordinator.
+   * For benchmarks: sends `count` individual agent messages, at the rate `perSecond` (0 means as fast as possible). `mix` selects
+   * the kinds of message. With `answers`, the messages are only validated. With the other mixes, heartbeats and answers are also
+   * delivered to the coordinator.
    */
   async traffic(mix: Mix, count: number, perSecond = 0): Promise<Traffic> {
     checkArgument('mesh.traffic', 'mix', mix, is.oneOf('answers', 'steady', 'burst'));

@@ -25,8 +25,8 @@ import type { RootCost } from './root-cost.ts';
 export const AGENT_STATES = ['ready', 'transit', 'conflict', 'frozen', 'lost', 'person'] as const;
 const [READY, TRANSIT, CONFLICT, FROZEN, LOST, PERSON] = [0, 1, 2, 3, 4, 5];
 /**
- * The impedance is stored on a logarithmic scale, and this is one step in natural logarithms: 22 % per step, from 1 ms to 0.5 s
- * and above in 31 steps.
+ * The impedance is stored on a logarithmic scale, and this is the natural logarithm of one step. Each step is 22 %, and 31 steps
+ * cover 1 ms to 0.5 s. Anything longer gets the last step.
  */
 const IMPEDANCE_LOG_STEP = 0.2;
 /** Agents belong to six classes, A to F, which are numbered from 0. Class F is people. */
@@ -39,7 +39,10 @@ const SAMPLES_PER_CLASS = 48;
 const AGENTS_NAMED = 1_024;
 /** The most clusters listed in an operation's ledger entry. */
 const CLUSTERS_LISTED_MAX = 1_000;
-/** The most late agents listed in that entry. More than this have a common cause, so none is listed. */
+/**
+ * The most late agents listed in an operation's ledger entry. If there are more, they probably have a common cause, and none is
+ * listed.
+ */
 const MISSED_MAX = 256;
 /** The histogram of commit times: 0.5 ms bins from 10 ms before T to 50 ms after it. The last bin holds everything later. */
 export const ARRIVAL = { fromMs: -10, toMs: 50, stepMs: 0.5 } as const;
@@ -48,7 +51,7 @@ const BINS = (ARRIVAL.toMs - ARRIVAL.fromMs) / ARRIVAL.stepMs + 1;
 /** One sampled agent in an operation's timeline. */
 export interface Dot {
   readonly agent: number;
-  /** When it was instructed, in milliseconds before T. `readyMs` is when it was ready. */
+  /** How many milliseconds before T the agent was instructed. `readyMs` is how many before T it was ready. */
   readonly toldMs: number;
   readonly readyMs: number | null;
 }
@@ -113,7 +116,7 @@ interface OperationStats extends Omit<OperationPicture, 'committed' | 'conflicts
   /** By sampled agent: the times at which it was instructed and was ready. */
   readonly dots: Map<number, { agentClass: number; told: number; ready: number | null }>;
   /**
-   * By agent number: 0 if it was not instructed, else `INSTRUCTED`, or after its commit `OUTSIDE` or `INSIDE` the window. A
+   * By invited agent: 0 if it was not instructed, then `INSTRUCTED`, and after its commit `INSIDE` or `OUTSIDE` the window. A
    * standby counts as the agent that it replaces.
    */
   readonly slots: Uint8Array;
@@ -196,6 +199,7 @@ export class MeshMonitor {
     else if (contract === mesh.RetimeIntent) {
       const { operation, action, target } = data as mesh.Retime;
       const stats = this.#operations.get(operation);
+      // The decision replaces the deadline with the real T. Waiting times were measured up to the deadline, so correct them.
       if (stats?.isOpen === true && action !== 'STAND_DOWN') {
         stats.heldMs = Math.max(0, stats.heldMs - stats.prepared * (stats.target - target));
         [stats.target, stats.isOpen] = [target, false];
@@ -329,8 +333,8 @@ export class MeshMonitor {
       stats.inWindow += 1;
       stats.slots[owner] = INSIDE;
     }
-    // A commit is late if it is outside the window, or arrives after the operation's result, which sets `invited`. The verb
-    // `sync` marks a broadcast.
+    // Agents may have missed a broadcast (`sync`) that some committed late. A commit is late if it is past the window, or if it
+    // arrives after the operation's result, which sets `invited`.
     const isLate = stats.invited !== null || off.some((each) => each > 1_000 * stats.windowMs);
     if (stats.verb === 'sync' && isLate) this.onBack();
   }
@@ -434,8 +438,8 @@ function quantile(of: QuantileSketch, part: number): number {
 type AgentSummary = Pick<OperationEntry, 'clusters' | 'missed' | 'conflict' | 'held'>;
 
 /**
- * Wraps the mesh's actor to observe its messages, and writes a ledger entry for each finished operation. It also consumes the
- * results that the actor sends to its own host.
+ * Wraps the mesh's actor to observe its messages, and writes a ledger entry for each finished operation. The actor sends each
+ * result to its own host, and this wrapper accepts and discards those messages.
  */
 export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
   readonly name: string;
@@ -443,8 +447,8 @@ export class MonitoredActor<Q, A> implements Actor<ActorInput, Q, A> {
   readonly contracts: readonly Contract[];
   readonly #actor: Actor<ActorInput, Q, A>;
   /**
-   * The ids of operations whose T the caller chose, or that wait for the user's agent code. Their duration does not reflect the
-   * mesh's speed, so their ledger entries are marked with `given`.
+   * The ids of operations whose duration does not reflect the mesh's speed, because the caller chose T or they wait for the
+   * user's module. Their ledger entries are marked with `given`.
    */
   readonly #callerTimed = new Set<string>();
   readonly #monitor: MeshMonitor;

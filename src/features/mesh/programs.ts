@@ -1,7 +1,9 @@
 /**
- * Runs the external programs behind a mesh's jobs. A job is a piece of work that is delegated to one mesh agent, and needs a
- * capability such as `reasoning`. Each capability can have one program, which may be any agent that `skein run` could start. A
- * job can read the files of the project in which the mesh was started, but write only to its own directory. The process
+ * Runs the external programs behind a mesh's jobs. A *job* is a piece of work that is delegated to one mesh agent, and needs a
+ * capability such as `reasoning`. Each capability can have one program, which may be any coding agent or command that `skein run`
+ * could start.
+ *
+ * A job can read the files of the project in which the mesh was started, but write only to its own directory. The process
  * supervisor starts every program, and ends it when the mesh's process exits, on a halt, or at a limit.
  */
 import { mkdir } from 'node:fs/promises';
@@ -54,8 +56,8 @@ export interface ProgramsOptions {
 interface JobEnd {
   readonly result: JobResult;
   /**
-   * True if the job could not start, or hit a limit shared with other jobs. Such an end counts neither as a success nor as a
-   * failure when concurrency is raised after a halt.
+   * True if the job's end was not its own doing: it could not start, or it hit a limit that it shares with other jobs. When
+   * concurrency is raised after a halt, such a job counts neither as a success nor as a failure.
    */
   readonly isOthers: boolean;
 }
@@ -78,7 +80,8 @@ export class MeshPrograms {
       const result = await (
         await this.#connectedSupervisor()
       ).exec(argv, execOptions.plumbing === true ? execOptions : { ...execOptions, accounts });
-      // The process was stopped to free resources for the others, so run fewer at once. `over` is the exceeded limit.
+      // `over` is set if the process exceeded a limit. If it is also `retryable`, it was stopped to free resources for the
+      // others, so run fewer at once.
       if (result.over !== undefined && result.retryable === true) spending.meter.reduceConcurrency();
       return result;
     };
@@ -87,6 +90,7 @@ export class MeshPrograms {
       exec: withSandboxPaths(exec, options.place, [join(options.home, 'mesh', 'jobs')], [options.home]),
       blobs: fileBlobs(join(options.home, 'mesh', 'blobs')),
       atOnce: {
+        /** A getter, because the concurrency limit can be lowered while the mesh runs. */
         get [JOB_ACTIVITY]() {
           return spending.places;
         },
@@ -125,6 +129,7 @@ export class MeshPrograms {
     const { home } = this.#options;
     const record = join(home, 'mesh', 'processes.jsonl');
     const halt = { path: join(home, 'halt.db'), scopes: ['mesh'], who: 'warden mesh', process: ownIdentity(), record };
+    // `answers: 'stop'`: the supervisor acknowledges the halts that abort work, but not those that let it finish.
     return connectSupervisor({ run: 'mesh', record, halt: { ...halt, answers: 'stop' } });
   }
 
@@ -235,5 +240,5 @@ export function programsFor(
   return { ok: true, value: programs };
 }
 
-/** The fields of a task that have no meaning for a job. */
+/** Fillers for the fields of a run's task that have no meaning for a job. `given` marks a task that a person requested. */
 const UNUSED_TASK_FIELDS = { needs: [], claims: [], checks: [], agent: null, estimate: 0, given: true };

@@ -1,7 +1,9 @@
 /**
- * Enforces the cost and concurrency limits of the external programs that a mesh runs for its jobs: in total, per job and per
- * capability, for the lifetime of the mesh. The rules are those of `skein run`. It tracks what is spent and reserved, and starts
- * or stops no process itself.
+ * Enforces the cost and concurrency limits of the external programs that a mesh runs for its jobs. The limits apply in total, per
+ * job and per capability, for the lifetime of the mesh. This class tracks what is spent and reserved, and starts or stops no
+ * process itself.
+ *
+ * It reuses the rules of `skein run`. In their terms, a job is an attempt, and `agent` is the name of a capability's program.
  */
 import { setTimeout as after } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
@@ -41,11 +43,12 @@ export class Spending {
   constructor(agents: readonly work.AgentSpec[], { agentsMax, costMax = null, allowances = NO_ALLOWANCES }: ProgramLimits) {
     const { all, ...others } = mergeAllowances(defaultAllowances(costMax), allowances, costMax);
     const concurrency = agentsMax ?? DEFAULT_CONCURRENCY;
-    // Treat the default cost limit like an explicit `costMax`. Programs then reserve their share of it before they start, so that
-    // concurrent programs cannot exceed it together.
+    // Treat the default overall cost limit (`all.cost`) like an explicit `costMax`. Programs then reserve their share of it
+    // before they start, so that concurrent programs cannot exceed it together.
     const costLimits = { costMax: costMax ?? all?.cost ?? null, all: all ?? {} };
     this.#limits = { agentsMax: concurrency, checksMax: 1, attemptsMax: 1, wallTime: 0, ...others, ...costLimits };
-    // A program that never reports its cost reserves no budget, so that it does not block those that do.
+    // A program that never reports its cost (`usage: 'none'`) gets a price of 0. It then reserves no budget, and so does not
+    // block those that do.
     this.#agents = agents.map((agent) => ({ ...agent, attemptPrice: agent.attemptPrice ?? (agent.usage === 'none' ? 0 : null) }));
     this.meter = new Meter('mesh', this.#limits, {});
   }

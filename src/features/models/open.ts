@@ -52,7 +52,8 @@ export interface ModelServers {
 }
 
 // The assumed size of each server's prompt cache, in blocks of about 128 tokens. That is four million tokens, more than almost
-// any server has. In tests on recorded traffic, an overestimate cost nothing, and an underestimate cost up to a third.
+// any server has. It errs high on purpose: on recorded traffic, an overestimate cost nothing, whereas an underestimate cost up to
+// a third.
 const CACHE_BLOCKS = 32_768;
 const HEALTH_CHECK_MS = 5_000; // a server that fails three checks in a row is marked down
 const WAITING_MAX = 1_024; // more than the agents of one machine can send at once

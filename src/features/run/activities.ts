@@ -54,8 +54,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   const workspace = preparedWorkspace(options);
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
-  // Reject a proposed memory that contains a secret. The check is made here, where the agent runs, because a remote worker has
-  // secrets that the run's own process does not know.
+  // Reject a memory that an agent proposes if it contains a secret. The check is made here, where the agent runs, because the
+  // agent may be on another machine, with secrets that the run's own process does not know.
   const memory: WorkTableOptions['askMemory'] =
     askMemory &&
     (async (payload, request) =>
@@ -63,7 +63,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
   const agent = withTranscript(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
-  // `resolutionTake` adds the checks for a task that resolves a merge, such as for leftover conflict markers.
+  // `screenedTake` commits and screens the diff. For a task that resolves a merge, `resolutionTake` also inspects the resolution,
+  // for example for leftover conflict markers.
   const take = resolutionTake(places, screenedTake(options));
   // The baseline and compose activities, with support for regenerating generated files.
   const regeneration = regenerating({ places, pure, checks, mask }, baseline);
@@ -82,8 +83,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     onProgress: (probe, done, of) => emitNews({ kind: 'progress', probe, done, of }),
   });
   /**
-   * Like `confine`, but the sandbox also exposes what a goal's programs need even if it is in /tmp: their code, the output of
-   * probes, and the sockets of services. `relocating` corrects an outdated path of a built-in goal program in a stored run.
+   * Like `confine`, but the sandbox also exposes what a goal's programs need, even under /tmp: their code, the output of probes,
+   * and the sockets of services. A stored run may name a built-in goal program by an outdated path, which `relocating` corrects.
    */
   const confineWithGoalAccess = (
     label: string,
@@ -107,7 +108,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
-      // An agent with `only` set is a goal's own program, so the sandbox must expose the directories in its `argv`.
+      // `only` names the goal that an agent is limited to. Such an agent is the goal's own program, so the sandbox must expose
+      // the directories in its `argv`.
       const scoped = withHaltScopes(agentScopes(payload.agent), io);
       const confined = confineWithGoalAccess(
         payload.task.id,
@@ -115,6 +117,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         scoped,
         payload.agent.only === null ? [] : payload.agent.argv,
       );
+      // `usingCheckout` keeps the clone from being reused while a program may still write to it.
       return usingCheckout(payload.workspace, () => agent(payload, confined));
     },
     'work.take': (payload, io) =>
@@ -134,7 +137,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': discardActivity({ places }),
   };
-  // Keeps the secrets that the run passes to its programs out of the activities' results.
+  // Masks secrets in the activities' results, and makes `work.take` reject a change that adds one. The second argument tells
+  // whether agents are given git-ignored files of the user, which count as secrets too.
   return secrets.guard(table, (options.access?.files.length ?? 0) > 0);
 }
 

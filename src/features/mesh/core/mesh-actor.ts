@@ -1,20 +1,26 @@
 /**
  * The `mesh` actor of a numbered mesh, in which thousands of agents commit operations at one target time. On one host it is the
- * root (also called the orchestrator). On other hosts it is the coordinator of a region, a set of sectors of agents. On a single
- * machine it is both. It passes most messages to two parts: the `Conductor` drives operations, and the `Coordinator` manages the
+ * root (also called the orchestrator). On other hosts it is the coordinator of a *region*, a set of sectors. On a single machine
+ * it is both. It passes most messages to two classes: the `Conductor` drives operations, and the `Coordinator` manages the
  * region's agents.
- *
- * The actor itself owns the mesh-wide state: the degradation mode (which restricts operations as agents are lost), frozen
- * targets, added agents ("growth"), and which senders may make which requests. A coordinator that loses the root keeps working
- * and rejects only operations beyond its own sectors. Its messages wait in its outbox until a root is back.
- *
- * Besides the tables of its parts, it stores `frozen`, `growth`, `home` (the hosts of moved clusters), `day` (daily
- * availability), `result` (recent operations) and `backup`. The mode and the regions' reports are not stored. A "pulse" is the
- * root's heartbeat and a "beat" is a coordinator's. An agent's "lead" is its impedance, and a "sketch" is a compact histogram of
- * leads.
  *
  *   root ── pulse, instruct, turn, operate ──▶ coordinators ── beat, prepare, retime, restore ──▶ hosts of agents
  *        ◀── tally, state, escalated ─────────             ◀── prepared, committed, state, conflict ──
+ *
+ * The actor itself owns the mesh-wide state:
+ * - the *mode*, a level of degradation that restricts operations as agents are lost
+ * - the frozen targets
+ * - the agents that were added ("growth")
+ * - which senders may make which requests
+ *
+ * A coordinator that loses the root keeps working, and rejects only operations beyond its own sectors. Its messages wait in its
+ * outbox until a root is back.
+ *
+ * Besides the tables of those two classes, it stores `frozen`, `growth`, `home` (the hosts of moved clusters), `day` (daily
+ * availability), `result` (recent operations) and `backup`. The mode and the regions' reports are not stored.
+ *
+ * A "pulse" is the root's heartbeat, and a "beat" is a coordinator's. `leadMs` and `leads` are lead times, and a "sketch" is a
+ * compact histogram of them.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { assert, canonicalJson, type Millis } from '../../../core/kernel/index.ts';
@@ -102,6 +108,7 @@ export interface MeshStatus {
   readonly frozen: readonly string[];
   /** Capabilities from which an operator has excluded a class, such as `D from inference`. */
   readonly excluded: readonly string[];
+  /** The sectors whose circuit breaker is open. `openClusters` is the number of such clusters. */
   readonly openSectors: readonly number[];
   readonly openClusters: number;
   /** When the last operation that addressed more than half of the agents finished. */
@@ -181,7 +188,7 @@ export type MeshQueryResult =
 /** What this actor knows about a region: its coordinator's last report, when that arrived, and the coordinator's clock offset. */
 interface Region {
   state: mesh.RegionState | null;
-  /** Latency sketches by sector. They are reported less often than the rest of the state. */
+  /** The sketch of lead times for each sector. These are reported less often than the rest of the state. */
   readonly sectorLeads: Map<number, readonly number[]>;
   heardAt: Millis;
   readonly clock: ClockBound;
@@ -415,6 +422,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
     region.heardAt = now;
     for (const [i, leads] of (state.sector_leads ?? []).entries()) region.sectorLeads.set(state.sectors[i]!, leads);
     const { pulse_at: sent, pulse_heard: received, at: answered } = state;
+    // The report echoes the root's last pulse, which completes a round trip for estimating the clock offset.
     if (sent > 0) region.clock.addExchange({ sent, received, answered, returned: now });
   }
 
@@ -454,8 +462,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   }
 
   /**
-   * Returns why the sender may not make this request, or null. To start an operation whose command is `decide`, `act` or
-   * `record`, an agent needs the capability with that name. Senders that are not agents are not restricted.
+   * Returns why the sender may not make this request, or null if it may. To start an operation whose command (`verb`) is
+   * `decide`, `act` or `record`, an agent needs the capability with that name. Senders that are not agents are not restricted.
    */
   #permissionError({ verb }: mesh.Begin, source: string): string | null {
     const agent = /^agent:[^/]+\/(\d+)$/.exec(source)?.[1];
@@ -483,6 +491,10 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
 
   // ---- operator actions ---------------------------------------------------------------------------------------------
 
+  /**
+   * Handles an operator's action. The root applies `freeze`, `thaw` and `add` itself, and forwards the other actions to every
+   * coordinator. A coordinator accepts actions only from the root, except `heal`.
+   */
   #operate(request: mesh.Operate, source: string, now: Millis, out: Effects): void {
     const { action, target } = request;
     if (this.#isRoot) {
@@ -614,6 +626,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       case 'calibration':
         return coordinator === null
           ? null
+          // The classes A to E, which are all but people.
           : CLASSES.slice(0, 5).flatMap((agentClass, i) =>
               TAUS.map((tau) => ({ agentClass, ...coordinator.estimator.coverage(i, tau) })),
             );
@@ -658,7 +671,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
   }
 
   /**
-   * Returns the lead that `share` of the agents stay within, over the given sectors or else the given classes. Null without data.
+   * Returns the lead time within which `share` of the agents are ready. It covers the given sectors or, without them, the given
+   * classes. Returns null if there is no data.
    */
   #leadMs(classes: readonly number[], sectors: readonly number[] | undefined, share: number): number | null {
     const sketch = leadSketch();
@@ -753,6 +767,7 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
         ({ agent, priority }) => priority >= 3 && topology.sectorOf[topology.clusterOf[agent]!] === sector,
       ),
       slowest: agents
+        // Running agents (active or degraded), without people (class 5).
         .filter((agent) => registry.state[agent]! <= 1 && topology.classOf[agent] !== 5)
         .toSorted((a, b) => registry.impedanceMs[b]! - registry.impedanceMs[a]!)
         .slice(0, SLOWEST_AGENTS_LISTED)

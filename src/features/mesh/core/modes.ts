@@ -10,7 +10,7 @@ export interface Restrictions {
   readonly says: readonly string[];
   /** Operations below this priority are rejected. Priorities are 0 (background), 1 (normal), 2 (urgent) and 3 (critical). */
   readonly priorityMin: number;
-  /** Operations that are not rejected but are below this priority are queued. */
+  /** Operations that reach `priorityMin` but are below this priority are queued. */
   readonly queuesBelow: number;
   /** The most agents in one operation. */
   readonly scatterMax: number;
@@ -100,6 +100,7 @@ export function allowedIn(mode: Mode, { priority, agents, isMeshWide, approvedBy
   });
   if (approvedBy === null && (rule.approval === 'always' || (rule.approval === 'mesh-wide' && isMeshWide)))
     return deny('the operation needs approval (--yes)');
+  // In a mode that asks for approvals, an approval also overrides the remaining limits.
   if (approvedBy !== null && rule.approval !== 'none') return { ok: true };
   if (priority < rule.priorityMin) return deny(`priority ${priority} is too low; use at least ${rule.priorityMin}`);
   if (priority < rule.queuesBelow) return deny('non-urgent operations are queued until the mesh recovers', true);

@@ -1,8 +1,10 @@
 /**
  * Tracks the slots of one mesh operation, in which agents prepare and then commit at a target time T. Each invited agent has a
- * slot, and a standby agent may fill the slot if the invited agent is slow or fails (a "hedge"). The state is one byte of flags
- * per slot. The class sends nothing: inputs carry their time, and methods return what the caller must do. Only the first valid
- * commit of a slot counts.
+ * *slot*. If that agent is slow or fails, a *standby* agent may be instructed to fill the slot, which is called a "hedge". Only
+ * the first valid commit of a slot counts.
+ *
+ * The state is one byte of bit flags per slot. The class sends nothing and reads no clock: callers pass the time, and methods
+ * return what the caller must do.
  *
  * The `ArrivalPlan` gives each slot a `fate`:
  *   `SEND`         Its agent is instructed in time.
@@ -18,12 +20,15 @@ const STANDBY_INSTRUCTED = 2;
 const STANDBY_PREPARED = 4;
 const CONFLICT = 8;
 const COMMITTED = 16;
-/** The slot committed for an earlier T or after an abort, which does not count. */
+/** The slot has a commit that does not count, because it was made for an earlier T or after an abort. */
 const VOID = 32;
 const STOPPED = 64;
 /**
- * A slot's status before T. `TRANSIT`: a reply is pending. `STUCK`: its agent reported a conflict (it rejected the operation),
- * and no standby is instructed. `OUT`: it is not expected to be ready by T.
+ * A slot's status before T.
+ * - `READY`: its agent or its standby is prepared.
+ * - `TRANSIT`: a reply is pending.
+ * - `STUCK`: its agent reported a conflict (it rejected the operation), and no standby is instructed.
+ * - `OUT`: it is not expected to be ready by T.
  */
 const [READY, TRANSIT, STUCK, OUT] = [0, 1, 2, 3];
 
@@ -59,7 +64,8 @@ export class Operation {
   }
 
   /**
-   * Records that an agent is prepared. Returns false if it has no role in the slot, or its clock error bound exceeds the window.
+   * Records that an agent is prepared. Returns false if the agent has no role in the slot, or if its clock error bound
+   * (`boundMs`) is wider than the commit window around T.
    */
   prepared(slot: number, agent: number, boundMs: number): boolean {
     const bit = this.#roleBit(slot, agent);
@@ -191,11 +197,15 @@ export class Operation {
 
   /** Returns the counts over all invited agents. A slot with a conflict counts as ready if its standby is. */
   tally(): Tally {
+    // The counts of `READY`, `TRANSIT` and `STUCK`.
     const [ready, transit, conflict] = this.#statusCounts as unknown as [number, number, number];
     return { invited: this.plan.invited.length, ready, conflict, transit };
   }
 
-  /** Counts of standby sends, reported conflicts, commits that count, commits that do not (`outside`), and stopped slots. */
+  /**
+   * The numbers of standbys that were instructed (`extraSends`), reported conflicts, commits that count (`committed`), commits
+   * that do not (`outside`), and stopped slots.
+   */
   get counts(): {
     readonly extraSends: number;
     readonly conflicts: number;
@@ -240,7 +250,8 @@ export class Operation {
     if (slot < 0 || slot >= invited.length || fate[slot] === ABSTAIN) return 0;
     if (fate[slot] !== SUBSTITUTED && agent === invited[slot]) return PREPARED;
     if (agent === -1 || agent !== standby[slot]) return 0;
-    // A substitute has the invited agent's role from the start. An ordinary standby has a role only once it has been instructed.
+    // In a `SUBSTITUTED` slot, the standby has the invited agent's role from the start. Any other standby has a role only once it
+    // has been instructed.
     if (fate[slot] === SUBSTITUTED) return PREPARED;
     return (this.#state[slot]! & STANDBY_INSTRUCTED) === 0 ? 0 : STANDBY_PREPARED;
   }

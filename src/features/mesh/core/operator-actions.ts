@@ -1,7 +1,7 @@
 /**
- * Plans and applies an operator's actions to the agents of one mesh coordinator (its region):
+ * Plans and applies an operator's actions to the agents that one mesh coordinator manages (its *region*):
  *   heal              restarts offline agents, reloads quarantined ones and closes circuit breakers
- *   calibrate         resumes latency learning for clusters whose estimates were frozen after a suspicious shift
+ *   calibrate         unfreezes latency estimates, which are frozen when all agents of a cluster change speed together
  *   isolate, reset    open or close the circuit breaker of a cluster or sector
  *   exclude, include  take a capability away from a class of agents, or give it back
  *   route-around      quarantines agents, so that they get no work
@@ -17,7 +17,8 @@ import type { Restores } from './restores.ts';
 import type { ConflictHandler } from './conflict-handler.ts';
 
 /**
- * The value of a request's `by` field when the system, not an operator, quarantines an agent whose module threw outside a call.
+ * A request's `by` field normally names the operator. It has this value when the system quarantines an agent because its module
+ * threw outside a call.
  */
 export const MODULE_FAULT = 'module-fault';
 
@@ -80,6 +81,7 @@ export class OperatorActions {
         this.#region.recovery.retryNow(now, (agent) => isTarget.has(agent));
         out.timer('look', now); // scan for lost agents now, to include those lost since the last scan
         const reloaded = agents.filter((agent) => this.#region.quarantined.has(agent));
+        // `true` requests a reload, which restarts an agent even if it is running.
         this.#restores.request(reloaded, true, now, out);
         closeBreakers();
         break;

@@ -18,11 +18,11 @@ export interface MeshLayout {
   readonly hosts: readonly string[];
   /** Indexes into `hosts` of the remote ones. They send a heartbeat every 5 s, and the others every second. */
   readonly remote?: readonly number[];
-  /** The time that a message takes from the root to every agent's host, at p99.9. */
+  /** The time within which 99.9 % of the root's messages reach every agent's host. */
   readonly treeMs?: number;
   /**
-   * The expected delivery delay (`forwardMs`) and work time (`serviceMs`) of each agent class before any measurement. The default
-   * is the priors in `classes.ts`.
+   * The expected delivery delay (`forwardMs`) and work time (`serviceMs`) of each agent class, used until there are measurements.
+   * The defaults are in `classes.ts`.
    */
   readonly expected?: { readonly forwardMs: readonly number[]; readonly serviceMs: readonly number[] };
   /** The capabilities of each agent class. The default is `SKILLS`. */

@@ -70,13 +70,14 @@ export type Verdict =
   | { readonly decision: 'ABORT'; readonly why: string; readonly quorum: Quorum };
 
 /**
- * Decides shortly before T whether to go ahead (GO, which needs no message), postpone T (SLIDE) or ABORT. T is postponed only
- * while the change can still reach every agent before T; otherwise some would commit at the old T and some at the new one. If an
- * ABORT reaches agents too late, their commits are not counted.
+ * Decides shortly before T whether to go ahead (GO, which needs no message), postpone T (SLIDE) or ABORT.
+ *
+ * T is postponed only while the change can still reach every agent before T. Otherwise some would commit at the old T and some at
+ * the new one. An ABORT may arrive too late for some agents, but their commits are then not counted.
  */
 export function decideBeforeT(tally: Tally, at: BeforeT, rule: QuorumRule = QUORUM): Verdict {
   const quorum = trinaryQuorum(tally, rule);
-  // The limit on agents in transit applies only at T. Before T they simply count as not ready.
+  // Evaluate again without the limit on agents in transit, which applies only at T. Before T they simply count as not ready.
   const { decision } = trinaryQuorum({ ...tally, transit: 0 }, rule);
   if (decision === 'PROCEED') return { decision: 'GO', quorum };
   const canNotifyInTime = at.target - at.now >= at.treeMs + at.boundMs;

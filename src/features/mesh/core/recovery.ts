@@ -1,12 +1,12 @@
 /**
- * Tracks the lost agents of a mesh coordinator. Each has a ticket with its restart schedule. This file also detects cascading
- * failures and keeps the incident log. It only returns what to do, and the coordinator sends the requests.
+ * Tracks the lost agents of a mesh coordinator. Each has a *ticket* with its restart schedule. This file also detects cascading
+ * (rapidly multiplying) failures and keeps the incident log. It only returns what to do, and the coordinator sends the requests.
  *
- * It stores the tables `incident` and `lost` (agents lost in each of the last 24 hours). Tickets are not stored: after a restart,
- * an agent that is still down gets a new one.
- *
- *   lost ─▶ restarted by its host with its peers' context ─▶ reports again: ticket closed
+ *   lost ─▶ its host is asked to restart it ─▶ reports again: ticket closed
  *              └─ fails twice: escalated, and retried with backoff
+ *
+ * It stores the tables `incident` and `lost` (agents lost in each of the last 24 hours). Tickets are not stored: after the
+ * coordinator restarts, an agent that is still down gets a new one.
  */
 import type { Json, Random } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
@@ -43,7 +43,7 @@ const RESTART_RETRY: RetryPolicy = { baseMs: 2_000, capMs: 300_000, triesMax: In
 const RESTART_TIMEOUT_MS = 30_000;
 /** After this many failed restarts, the failure is escalated to an operator. */
 const ESCALATED_AFTER = 2;
-/** About 200 kB in total. Incidents are also dropped after a week. */
+/** The most incidents that are kept, which take about 200 kB. Incidents are also dropped after a week. */
 export const INCIDENTS_MAX = 1_024;
 const DAY_MS = 86_400_000;
 const INCIDENTS_MS = 7 * DAY_MS;
@@ -58,8 +58,9 @@ const CASCADE_GROWTH = 1.5;
 const CASCADE_MIN = 20;
 
 /**
- * The restart state of an agent that has been lost `since` that time. While `asked` is true, a restart request is unanswered and
- * `at` is when it was sent. Otherwise `at` is when the next restart is due.
+ * The restart state of a lost agent. `since` is when it was lost. The meaning of `at` depends on `asked`:
+ * - true: a restart request is unanswered, and was sent at that time.
+ * - false: the next restart is due at that time.
  */
 interface Ticket {
   readonly since: number;
@@ -84,6 +85,7 @@ export class Recovery {
     else this.#incidents.set(key, value as unknown as Incident);
   }
 
+  /** The number of agents that are still lost. */
   get open(): number {
     return this.#tickets.size;
   }
@@ -204,7 +206,10 @@ export class Recovery {
     return count;
   }
 
-  /** Returns the worst sector if failures are cascading, otherwise null. Call it at least once per span. */
+  /**
+   * If failures are cascading, returns the sector with the most failures in the last span, and the total of each recent span.
+   * Otherwise returns null. Call it at least once per span.
+   */
   detectCascade(now: number): { readonly sector: number; readonly failures: readonly number[] } | null {
     if (now - this.#spanAt < SPAN_MS) return null;
     this.#spanAt = now;

@@ -59,6 +59,7 @@ export class Region {
     return this.places.regionOf(topology.sectorOf[topology.clusterOf[agent]!]!) === this.me;
   }
 
+  /** Whether the agent has never reported, but is still within its grace period. */
   isNew(agent: number, now: number): boolean {
     return this.registry.heardAt[agent] === -Infinity && agent >= this.#newFrom && now < this.#newUntil;
   }
@@ -92,6 +93,7 @@ export class Region {
     const number = this.nextId();
     this.recovery.recordIncident({ ...incident, at: now, escalated, isolates }, number, out);
     const id = `incident/${this.me}/${now}/${number}`;
+    // Escalate with priority 3, to be resolved within a minute.
     if (escalated) this.escalate(id, failure, 3, `${where}: ${done}`, now + 60_000, now, out);
   }
 

@@ -1,11 +1,11 @@
 /**
  * A mesh coordinator's table of agents: health, measured latencies, reliability and capabilities. It routes work by capability,
- * and `Estimator` writes its estimates into the same table.
+ * and `Estimator` writes its estimates into the same table. Each column is a typed array indexed by agent number, so an agent
+ * takes about 150 bytes and no objects.
  *
- * Each column is a typed array indexed by agent number, which takes about 150 bytes per agent and no objects. An agent's
- * "impedance" or "lead" is the predicted time that it needs to be ready, and its score maps that time to 0..1000. Its latency has
- * three measured parts: delivery (`forwardMs`), work (`serviceMs`) and the return of its report (`reverseMs`). Until they are
- * measured, the defaults ("priors") of the agent's latency class apply.
+ * In this file, an agent's "lead" is its lead time, or impedance. Its *score* maps that time to 0..1000, and lower is better. Its
+ * latency has three measured parts: delivery (`forwardMs`), work (`serviceMs`) and the return of its report (`reverseMs`). Until
+ * they are measured, the defaults ("priors") of the agent's latency class apply.
  */
 import { assert } from '../../../core/kernel/index.ts';
 import {
@@ -32,7 +32,8 @@ const SPANS = 6; // reliability is counted in six ten-minute spans, which cover 
 const SPAN_MS = 600_000;
 const EXCLUDED_COST = 65_535; // a cost above every score, which excludes an agent from routing
 /**
- * Values of `Registry.state`, which are indexes into `HEALTH_STATES`. A state below `OFFLINE` means that the agent is running.
+ * Values of `Registry.state`: 0 is active, 1 degraded (slow), 2 offline and 3 quarantined, as in `HEALTH_STATES`. A state below
+ * `OFFLINE` means that the agent is running.
  */
 export const ACTIVE = 0;
 export const OFFLINE = 2;
@@ -190,12 +191,13 @@ export class Registry {
   setImpedance(agent: number, leadMs: number): void {
     this.impedanceMs[agent] = leadMs;
     const usual = this.usualMs[agent]!;
-    // A lead that still rests on the class's priors is no baseline for detecting spikes.
+    // While the lead still rests on the class's priors, the baseline just follows it. After that it is a slow moving average.
     const isNew = this.observations[agent]! < SETTLED_AFTER;
     this.usualMs[agent] = isNew ? leadMs : usual + 0.02 * (Math.min(leadMs, 2 * usual) - usual);
     const score = impedanceScore(leadMs);
     this.score[agent] = score;
     if (this.state[agent] === ACTIVE && score > DEGRADED_ABOVE) this.setState(agent, 'degraded');
+    // State 1 is degraded.
     else if (this.state[agent] === 1 && score <= DEGRADED_ABOVE) this.setState(agent, 'active');
   }
 
@@ -245,8 +247,8 @@ export class Registry {
   }
 
   /**
-   * Returns up to `limit` capable agents that pass `isWanted`, lowest impedance first and none above `scoreMax`. Agents with few
-   * observations are used only if there are no others.
+   * Returns up to `limit` capable agents, lowest impedance first. An agent must pass `isWanted` and have a score of at most
+   * `scoreMax`. Agents with few observations are used only if there are no others.
    */
   route(
     needs: readonly Need[],
@@ -295,7 +297,7 @@ export class Registry {
     return this.#matcher.explainNoMatch({ needs, limit: 0 });
   }
 
-  /** Returns the agent counts by state for a cluster, or for the whole mesh. */
+  /** Returns the agent counts by state for a cluster, or for the whole mesh. `buildHealthRollup` explains the node numbers. */
   counts(cluster: number | null = null): HealthCounts {
     const { agents, clusters, shape } = this.topology;
     return this.#health.agents(cluster === null ? agents + clusters + shape.sectors : agents + cluster);
@@ -321,7 +323,11 @@ export function impedanceScore(leadMs: number): number {
   return leadMs === Infinity ? 1000 : Math.round((1000 * leadMs) / (leadMs + 500));
 }
 
-/** Returns a robust coefficient of variation, (q90 - q10) / (2.56 q50). The residuals are logarithms, so q50 cancels out. */
+/**
+ * Returns how much an agent's latency varies, as a standard deviation that ignores outliers. In a normal distribution, the 0.1
+ * and 0.9 quantiles are 2.56 standard deviations apart. The residuals are logarithms, so the result is relative to the agent's
+ * typical latency, like a coefficient of variation.
+ */
 export function agentInstability(residual: Float32Array, agent: number): number {
   return (residual[agent * 3 + 2]! - residual[agent * 3]!) / 2.56;
 }

@@ -1,8 +1,10 @@
 /**
- * Summarizes a mesh coordinator's agents for its report to the root: a quantile sketch (a compact histogram) of their predicted
- * latency per agent class, the mean per sector, and the best agent for each capability. The predicted latency is also called
- * "lead" or "impedance". The best agent is the one with the lowest `score`, which grows with its latency. A `Survey` is one pass
- * over the agents, split into slices so that no actor input takes long.
+ * Summarizes a mesh coordinator's agents for its report to the root. The summary has:
+ * - for each agent class, a quantile sketch (a compact histogram) of the agents' impedance, which `leads` returns
+ * - for each sector, the mean impedance
+ * - for each capability, the best agent: the one with the lowest `score`, which grows with its impedance
+ *
+ * A `Survey` is one pass over the agents, split into slices so that no actor input takes long.
  */
 import type { mesh } from '../../../core/contracts/index.ts';
 import type { QuantileSketch } from '../../../core/structures/index.ts';
@@ -12,7 +14,7 @@ import { CLASSES, HUMAN } from './classes.ts';
 import type { MeshPlacement } from './placement.ts';
 import { ACTIVE, OFFLINE, type Registry } from './registry.ts';
 
-/** Agents per input. They take 0.2 ms, or 1 ms before JIT compilation. */
+/** The number of agents that are processed in one actor input. They take 0.2 ms, or 1 ms before JIT compilation. */
 const SLICE_AGENTS = 4_096;
 const BEST_MAX = 64;
 /** Sectors whose cluster sketches are merged in one input. */

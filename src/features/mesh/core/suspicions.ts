@@ -1,14 +1,15 @@
 /**
- * Detects faulty mesh agents whose answers keep contradicting their peers'. It receives the answers to one question at a time.
- * There are two stages. A question usually goes to a sample that rarely has two agents of one cluster, so an agent is first
- * compared with its class (agents of the same kind). The right answer may depend on the cluster, so that only makes it a suspect:
+ * Detects faulty mesh agents, whose answers keep contradicting their peers'. It receives the answers to one question at a time,
+ * and works in two stages:
  *
- *   disagrees with its class ─▶ suspect: asked again with peers of its cluster ─▶ agrees with them: trusted
- *                                                                              └▶ disagrees five times: reported
+ * 1. A question usually goes to a sample that rarely has two agents of one cluster, so an agent is first compared with its class
+ * (agents of the same kind). The right answer may depend on the cluster, so a disagreement only makes it a *suspect*.
+ * 2. A suspect is asked again, together with peers from its cluster. If it agrees with them, it is trusted again. If it disagrees
+ * five times in a row, it is reported.
  *
- * An agent may correctly differ on one local fact, so a repeat counts only if the question or the peers' answer has changed. An
- * agent whose context (the broadcasts that it received) differs from the majority's is not compared. Nothing is stored, so all
- * agents are trusted again after a restart.
+ * An agent may correctly differ on one local fact, so a repeated disagreement counts only if the question or the peers' answer
+ * has changed. An agent is not compared if its context (the broadcasts that it received) differs from the majority's. Nothing is
+ * stored, so all agents are trusted again after a restart.
  */
 
 /** The share of peers that must agree before an answer can be contradicted. */
@@ -72,12 +73,14 @@ export class Suspicions {
     const majorityContext = mostCommonValue(responders.map((agent) => agentTraits.context[agent])).value;
     const peers = responders.filter((agent) => agentTraits.context[agent] === majorityContext);
     const overallConsensus = consensusAnswer(peers, answers);
+    // Stage 1: compare each agent with its class, or with all agents if too few of its class answered.
     for (const sameClass of grouped(peers, agentTraits.classOf)) {
       const consensus = sameClass.length < PEERS_MIN ? overallConsensus : consensusAnswer(sameClass, answers);
       if (consensus === null) continue;
       for (const agent of sameClass)
         if (answers.get(agent) !== consensus && !this.#suspects.has(agent)) this.#suspects.set(agent, NO_CONTRADICTIONS);
     }
+    // Stage 2: compare each agent with its cluster.
     const faulty: Contradiction[] = [];
     for (const cluster of grouped(peers, agentTraits.clusterOf)) {
       const consensus = consensusAnswer(cluster, answers);

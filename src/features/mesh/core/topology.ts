@@ -57,7 +57,7 @@ export class Topology {
     this.backupCoordinator = new Int32Array(sectors).fill(-1);
     this.#sectorClusters = Array.from({ length: sectors }, () => []);
     this.#sectorAgents = new Int32Array(sectors);
-    // Agents of one class share a cluster, and clusters are dealt out to the sectors round-robin. Losing one of 100 sectors then
+    // Clusters are dealt out to the sectors round-robin, and then filled in order, class by class. Losing one of 100 sectors then
     // costs 1 % of each class rather than all of one.
     for (let cluster = 0; cluster < sectors * clustersPerSector; cluster++) this.#openCluster(cluster % sectors);
     this.#reserve(total);
@@ -65,6 +65,7 @@ export class Topology {
     for (const [agentClass, count] of classCounts.entries())
       for (let i = 0; i < count; i++, agent++) this.#place(agentClass, Math.floor(agent / agentsPerCluster));
     for (let cluster = 0; cluster < this.clusters; cluster++) this.#fillRoles(cluster);
+    // Pick each sector's first coordinator.
     for (let sector = 0; sector < sectors; sector++) this.takeOver(sector, () => true);
   }
 
@@ -160,7 +161,7 @@ export class Topology {
     this.lead = ensureCapacity(this.lead, this.clusters);
     this.backupLead = ensureCapacity(this.backupLead, this.clusters);
     this.#members.push([]);
-    // Spread the backup sectors of a sector's clusters, so that its loss adds a little load to many others.
+    // Give a sector's clusters different backup sectors, so that losing the sector adds a little load to many others.
     const ordinal = this.#sectorClusters[sector]!.push(cluster) - 1;
     this.sectorOf[cluster] = sector;
     this.secondSectorOf[cluster] = sectors === 1 ? -1 : (sector + 1 + (ordinal % (sectors - 1))) % sectors;
@@ -196,6 +197,7 @@ function shapeCapacity({ sectors, clustersPerSector, agentsPerCluster }: Shape):
 
 /** Returns the default number of agents of each class for this total. The remainder from rounding goes to class A. */
 export function defaultClassCounts(agents: number): readonly number[] {
+  // `CLASS_COUNTS` is the standard mix for 30,000 agents.
   const [, ...others] = CLASS_COUNTS.map((count) => Math.floor((count * agents) / 30_000));
   return [agents - others.reduce((sum, count) => sum + count, 0), ...others];
 }

@@ -21,6 +21,7 @@ const TIMEOUT_MS = 60_000;
 export interface GatherPlan<R> {
   /** Builds the request. If it throws, the gather rejects. */
   readonly request: () => GatherRequest;
+  /** Lists the members that can be called for the request. */
   readonly source: GatherSource;
   /** Validates and copies an answer. If it throws, the member that answered counts as failed. */
   readonly accept: (answer: unknown, member: string) => R;
@@ -47,7 +48,7 @@ class GatherRun<R> {
   readonly #ended = new AbortController();
   readonly #outcomes: GatherOutcome<R>[] = [];
   readonly #answers = new Map<number, GatherAnswer<R>>();
-  /** The calls in flight. The key is `2 * member`, plus one for a hedge. */
+  /** The calls in flight. `member` is an index into `#targets`, and the key is `2 * member`, plus one for a hedge. */
   readonly #calls = new Map<number, AbortController>();
   readonly #abortReason = new CancelledError('the gather no longer needs this answer');
   /** Resolved when there is a new outcome or the gather ends, to wake the iterators. */
@@ -104,7 +105,8 @@ class GatherRun<R> {
         this.#reject(new TimeoutError(`gather: the members that offer ${request.type} were not listed within ${timeoutMs} ms`));
     }, timeoutMs);
     const { priority, approvedBy, members, labels } = this.#options;
-    // A gather with a `priority` is subject to the mesh's admission rules, so the source also gets the options that those need.
+    // A gather with a `priority` may be refused while the mesh is degraded. `source` checks that, so it gets the options that
+    // matter for the check.
     const admission = { ...(approvedBy && { approvedBy }), ...(members && { members }), ...(labels && { labels }) };
     const availableMembers = await this.#plan.source(
       priority === undefined ? request : { ...request, admission: { ...admission, priority } },
@@ -139,7 +141,7 @@ class GatherRun<R> {
 
   /**
    * Removes a finished call, and returns whether its outcome counts. It does not count if the call was aborted, or if it ended
-   * after the deadline but before the deadline's timer could fire.
+   * after the deadline. The deadline is checked here because its timer may fire late.
    */
   #acceptsOutcome(key: number): boolean {
     if (!this.#calls.delete(key)) return false;
@@ -150,6 +152,7 @@ class GatherRun<R> {
   #answered(member: number, value: R, hedged: boolean): void {
     const latencyMs = this.#elapsed();
     this.#tally!.answered(member, this.#agreementKey(value), latencyMs);
+    // The first answer wins, so abort the member's other call, if it has one.
     const otherCallKey = 2 * member + Number(!hedged);
     this.#calls.get(otherCallKey)?.abort(this.#abortReason);
     this.#calls.delete(otherCallKey);
@@ -168,7 +171,10 @@ class GatherRun<R> {
     this.#advance();
   }
 
-  /** Returns the key under which equal answers are grouped: '' if all answers agree, or null if this one agrees with no other. */
+  /**
+   * Returns the key under which equal answers are grouped. Without `agreeOn` it is always '', so all answers agree. Null means
+   * that this answer agrees with no other.
+   */
   #agreementKey(value: R): string | null {
     const { agreeOn } = this.#options;
     if (agreeOn === undefined) return '';

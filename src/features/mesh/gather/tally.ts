@@ -19,6 +19,7 @@ export interface TallyRule {
   readonly hedgeAfterMs: number | undefined;
 }
 
+/** Converts an amount, which is either a share of the invited members or `{ count }`, to a number of members. */
 export function amountToCount(amount: GatherAmount, invited: number): number {
   // The tolerance keeps floating-point error from rounding up: 0.07 * 100 is slightly more than 7.
   return typeof amount === 'number' ? Math.ceil(amount * invited * (1 - 1e-12)) : amount.count;
@@ -90,8 +91,9 @@ export class Tally {
   }
 
   /**
-   * Called when a member finishes. Unless the caller set a hedge delay, it schedules the hedges once half of the quorum has
-   * answered and the budget is enough to hedge as many members as are still needed.
+   * Called when a member finishes. Unless the caller set a hedge delay, it schedules the hedges once both of these hold:
+   * - Half of the quorum has answered, so that the median latency is meaningful.
+   * - The budget is enough to hedge as many members as are still needed.
    */
   #onMemberFinished(now: number): void {
     this.#open -= 1;

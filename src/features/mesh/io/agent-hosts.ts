@@ -1,12 +1,14 @@
 /**
- * Supervises the hosts of a numbered mesh: one worker thread per host, each running many agents, and the hub of the bus that
- * connects them to the root. It starts and stops the threads, and can inject failures. A thread that dies or hangs is reported
- * through `onEnded` and restarted under its next incarnation number. Its agents' state is in shared memory (`columns`), which
- * outlives it.
+ * Supervises the hosts of a numbered mesh. Each host is a worker thread that runs many agents, which either do synthetic work or
+ * call the user's module. This class starts and stops the threads, can inject failures, and owns the hub of the bus that connects
+ * them to the root.
  *
- * Agents either do synthetic work or call the user's module. Each thread shares a small array, its `pulse`, with this supervisor.
- * The array has a heartbeat counter, the agent whose code is running, and the number of commits in progress. Each host also has a
- * "gate", a second thread that commits its prepared agents at an operation's target time.
+ * A thread that dies or hangs is reported through `onEnded`, and restarted under its next incarnation number. Its agents' state
+ * survives that, because it is in shared memory (`columns`).
+ *
+ * Each thread also shares a small array, its `pulse`, with this class. The array has a heartbeat counter, the agent whose code is
+ * running, and the number of commits in progress. Each host has a second thread, its "gate", which commits the prepared agents at
+ * an operation's target time.
  */
 import { once } from 'node:events';
 import { mkdirSync } from 'node:fs';
@@ -32,8 +34,8 @@ import type { ModuleShape, WorkName } from './work.ts';
 /** The interval for following clock adjustments and checking for hung threads. */
 const CHECK_MS = 250;
 /**
- * A thread is hung after five missed heartbeats. Its agents count as lost after three, and a loop blocked this long rarely
- * recovers.
+ * A thread counts as hung after five missed heartbeats, because an event loop that is blocked this long rarely recovers. Its
+ * agents already count as lost after three.
  */
 const HUNG_MS = 5_000;
 /**
@@ -51,7 +53,10 @@ const STABLE_RUN_MS = 60_000;
 const ANSWER_MS_MAX = 5_000;
 /** The timeout of a traffic measurement, in addition to its planned duration. */
 const TRAFFIC_MS_MAX = 30_000;
-/** The size of a thread's young generation. With a larger one, V8 collects less often and pauses for many milliseconds. */
+/**
+ * The size of a thread's young generation in V8's heap. A larger one would be collected less often, but with pauses of many
+ * milliseconds.
+ */
 const YOUNG_MB = 24;
 /** The pause before delivery resumes to an actor whose inbox is full. It has enough work to do meanwhile. */
 const FULL_INBOX_PAUSE_MS = 1;
@@ -60,7 +65,7 @@ export interface AgentHostsOptions {
   /** Returns the current agent numbers of a host. */
   readonly agentsOn: (host: number) => Uint32Array;
   readonly hosts: number;
-  /** Each agent's class, in shared memory and sized for the largest that the mesh may grow. */
+  /** Each agent's class, in shared memory. The array is large enough for the mesh's maximum size. */
   readonly classOf: Uint8Array;
   readonly work: WorkName;
   readonly onUndelivered: (undelivered: Undelivered) => void;
@@ -111,7 +116,9 @@ export class AgentHosts {
   readonly columns: AgentColumns;
   /** What the module exports; null for synthetic agents. */
   module: ModuleShape | null = null;
-  /** Pairs of an agent and the hash of a text that made it fail. Such a broadcast is not replayed to that agent. */
+  /**
+   * Pairs of an agent and the hash of a message text that made it fail. A broadcast with that text is not replayed to that agent.
+   */
   readonly #poison = new Set<string>();
   readonly #options: AgentHostsOptions;
   readonly #hosts: readonly HostState[];
@@ -161,7 +168,8 @@ export class AgentHosts {
     const clock = embeddedClock();
     const ahead = new Float64Array(new SharedArrayBuffer(8));
     // The threads compute host time (the embedded clock) as the machine's monotonic time plus the shared offset `ahead`. Host
-    // time is rounded down to whole milliseconds, so the largest of many readings is the most exact offset.
+    // time is rounded down to whole milliseconds, so each reading of the offset is a little low, and the largest one is the most
+    // exact.
     const readClockOffset = (): number => clock.now() - machineMs();
     const updateClockOffset = (): void => {
       const seen = readClockOffset();
@@ -170,6 +178,7 @@ export class AgentHosts {
     };
     ahead[0] = readClockOffset();
     for (const until = machineMs() + 3; machineMs() < until;) updateClockOffset();
+    // Creates the bus credentials. Entry 0 is the root's, and entry `host + 1` is that of a host.
     const members = admitAll(hosts, crypto, clock.now());
     mkdirSync(socketHome(), { recursive: true, mode: 0o700 });
     const path = join(socketHome(), `mesh-${process.pid}-${(opened += 1)}.sock`);
@@ -224,7 +233,7 @@ export class AgentHosts {
     return Atomics.load(this.columns.calls, agent) !== 0;
   }
 
-  /** Like `goesOn`, without the calls that outlived their time limit. */
+  /** Like `goesOn`, but ignores abandoned calls, whose result is no longer awaited. */
   isBusy(agent: number): boolean {
     return Atomics.load(this.columns.calls, agent) > Atomics.load(this.columns.abandoned, agent);
   }
@@ -239,8 +248,8 @@ export class AgentHosts {
   }
 
   /**
-   * Whether a thread is in the middle of committing, and so may not have seen the latest halt. That lasts only briefly. Agents
-   * that were halted before the commit began are never part of it.
+   * Whether a thread is in the middle of committing, which lasts only briefly. Such a commit may include agents that were halted
+   * after it began, but never those that were halted before.
    */
   get isCommitting(): boolean {
     return this.#hosts.some(({ start }) => Atomics.load(start.pulse, PULSE.committing) !== 0);
@@ -363,6 +372,7 @@ export class AgentHosts {
               ? `its event loop was blocked for ${HUNG_MS / 1_000} s`
               : `its thread exited with code ${code}`;
         if (!isUp) reject(new Error(why));
+        // Restart the thread, unless its very first start failed. In that case `open` rejects.
         if (!this.#isClosing && (isUp || incarnation > 1)) this.#onThreadExit(state, why, hung && errorText === '');
       });
     });
@@ -375,6 +385,7 @@ export class AgentHosts {
 
   /** Reports a thread's exit along with the agent that caused it, if that is known, and schedules the restart. */
   #onThreadExit(state: HostState, why: string, wasBlocked: boolean): void {
+    // For a blocked thread, blame the agent that was sampled most often. For a crash, blame the one whose code ran last.
     const found = wasBlocked ? findCulprit(state.suspects) : readSuspect(state.start.pulse);
     const culprit = state.halted === '' ? found : null; // a halt is not the agent's fault
     if (culprit !== null) this.#poison.add(poisonKey(culprit.agent, culprit.textHash));

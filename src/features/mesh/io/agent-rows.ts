@@ -8,11 +8,12 @@
  *                 └──────────┴──────────┴─ halted ─▶ stopped, even if the halt ends before T
  *
  * Terms:
- *   slot     An invited agent's part in an operation. That agent is the slot's "owner", and a "standby" agent may fill in for it.
- *   table    One operation's rows on this host, with one row per instructed agent.
- *   job      A row whose work is in progress. Jobs have reusable numbers.
- *   context  A hash of the broadcasts that an agent has received. A broadcast "builds on" the context before it.
- *   probe    An operation that only measures latency and calls no user code.
+ *   slot      An invited agent's part in an operation. That agent is the slot's "owner", and a "standby" agent may fill in.
+ *   table     One operation's rows on this host, with one row per instructed agent.
+ *   job       A row whose work is in progress. Jobs have reusable numbers.
+ *   context   A hash of the broadcasts that an agent has received. A broadcast "builds on" the context before it.
+ *   conflict  An agent's report that it cannot take part, because its call failed or its context differs.
+ *   probe     An operation that only measures latency and calls no user code.
  *
  * A dead or halted agent sends no report, which its coordinator notices.
  */
@@ -36,7 +37,7 @@ import { decodeRuns, conflictReports, REPORTED_AT_ONCE, type HostReport, TICK_MS
 import type { Work } from './work.ts';
 
 const SLICE_MS = 1;
-/** Agents started between two reads of the clock. With the simplest work they take 10 us. */
+/** The number of agents that are started between two reads of the clock. With the simplest work, they take 10 microseconds. */
 const AGENTS_PER_CLOCK_READ = 256;
 /** If the gate has not fired this long after T, this thread commits instead. A healthy gate fires within 1 ms. */
 const GATE_LATE_MS = 5;
@@ -44,7 +45,7 @@ const GATE_LATE_MS = 5;
 const JOBS_MAX = 65_536;
 /** A call may run for this long after the window around T has closed. */
 const OVERTIME_MS = 1_000;
-/** The most active tables. An operation has one, or more if standbys or later agents did not fit. */
+/** The most active tables. An operation starts with one, and gets more if agents that are instructed later do not fit in it. */
 const TABLES_MAX = 1_024;
 const TABLE_ROWS_MIN = 1_024;
 /** Row states. `PARKED` and `COMMITTED` are defined in `gate.ts`. */
@@ -60,7 +61,10 @@ const COMMIT_REPORTED = 6;
 const STOPPED = 7;
 /** The number of finished tables kept, so that their reports can be resent. */
 const FINISHED_MAX = 8;
-/** The clock error bound of a host. All threads of a machine read one clock, so it only covers the time to pass on a reading. */
+/**
+ * A host's clock error bound, in microseconds. It is small because all threads of a machine read the same clock, so the only
+ * error is the time to pass on a reading.
+ */
 export const BOUND_US = 50;
 
 export interface RowsOptions {
@@ -82,7 +86,7 @@ export interface RowsOptions {
   /** Schedules `turn` to run soon, once per call. */
   readonly soon: (turn: () => void) => void;
   readonly later: (turn: () => void, ms: number) => void;
-  /** Machine time minus host time. */
+  /** The machine's monotonic time minus host time. The gate needs it, because it uses the monotonic clock. */
   readonly machineAhead: () => number;
 }
 
@@ -95,7 +99,7 @@ interface Table {
   readonly operation: string;
   readonly verb: string;
   readonly payload: unknown;
-  /** For a broadcast to all agents, its texts and the contexts before and after. Otherwise null. */
+  /** For a broadcast to all agents: its texts, and the contexts before and after it. Null for any other operation. */
   readonly told: DecodedBroadcast | null;
   readonly weight: number;
   readonly windowMs: number;
@@ -125,7 +129,9 @@ interface Table {
   hasFired: boolean;
   /** Whether the table has finished or was aborted. */
   isOver: boolean;
-  /** Maps `owner * 2 ** 20 + agent` to its row. It is built when the first agent is told to stand down. */
+  /**
+   * Maps `owner * 2 ** 20 + agent` to its row. It is needed only for cancelling rows (`#standDown`), and is built on first use.
+   */
   rows: Map<number, number> | null;
   /** Prepared rows that have not been reported yet. `late` has the rows that were parked after the gate fired. */
   ready: {
@@ -171,7 +177,7 @@ export class AgentRows {
     this.#timers = new TimingWheel(JOBS_MAX, options.now());
     this.agents = options.agents;
     ({ alive: this.alive, held: this.held, context: this.context, done: this.done, depth: this.depth } = options.columns);
-    // The previous thread's work in progress and its module's memory ended with it.
+    // If this thread replaces one that died, the work in progress and the module's memory were lost with that thread.
     for (const agent of options.agents) this.depth[agent] = 0;
     if (options.module !== null) this.#resetContexts(options.agents);
   }
@@ -237,7 +243,7 @@ export class AgentRows {
     if (table === undefined || table.isOver) return;
     table.hasFired = true;
     const committed: number[] = [];
-    // The gate does not know which agents died while it waited.
+    // Skip the agents that died while the gate waited, because the gate does not know about that.
     for (let row = 0; row < table.size; row++) {
       if (table.state[row] === COMMITTED && this.alive[table.agent[row]!] === 1) committed.push(row);
       else if (table.state[row] === PARKED) table.late.push(row); // it became ready just after the gate had passed
@@ -252,7 +258,7 @@ export class AgentRows {
    * an empty context rather than their peers', because they have not processed the broadcasts that their peers have.
    */
   restore({ agents, reload = false }: mesh.Restore): ReadonlySet<number> {
-    // After a thread restart the agents are already alive, and need no reset.
+    // Without `reload`, live agents are skipped. That includes all agents of a restarted thread, which the constructor has reset.
     const restarted = new Set(agents.filter((agent) => reload || this.alive[agent] === 0));
     this.drop((agent) => restarted.has(agent));
     for (const agent of restarted) this.alive[agent] = 1;
@@ -306,7 +312,8 @@ export class AgentRows {
       capacity = Math.max(capacity, 2 * table.agent.length); // grow geometrically, because each table costs the gate a timer
     }
     if (this.#tables.size >= TABLES_MAX) return null;
-    // One buffer holds all shared columns. The one-byte states come last, because the others need four-byte alignment.
+    // The columns that the gate shares are in one buffer, at 9 bytes per row: `agent` (4), `offUs` (4) and `state` (1). `state`
+    // comes last, because the others need four-byte alignment.
     const shared = new SharedArrayBuffer(capacity * 9);
     const table: Table = {
       id: (this.#ids += 1),
@@ -349,7 +356,8 @@ export class AgentRows {
   }
 
   /**
-   * Commits the parked rows on this thread if the gate is late. A machine with shared cores may stall the gate's core for 100 ms.
+   * Commits the parked rows on this thread if the gate is late. That can happen on a machine with shared cores, which may stall
+   * the gate's core for 100 ms.
    */
   #commitIfGateIsLate(table: Table): void {
     const { committing, now } = this.#options;
@@ -443,6 +451,7 @@ export class AgentRows {
         context: this.context[agent]!,
         at: table.isImmediate ? null : table.target,
         deadline: () => callDeadline(table),
+        // A replay of missed broadcasts (`isAgain`) stops when its operation ends. A new broadcast is still delivered.
         isStopped: () => (table.isOver && told?.isAgain === true) || this.#isStopped(table, row),
         onSkipped: (error, text, context) =>
           conflictReports(operation, to, [{ agent, context, ...errorToConflict(error, text) }]).forEach(say),
@@ -596,6 +605,7 @@ export class AgentRows {
     this.#options.say({ contract: mesh.CommittedEvent, to, data });
   }
 
+  /** After a committed broadcast, moves the agent's context on to include it. */
   #advanceContext({ told, agent: agents }: Table, row: number): void {
     const agent = agents[row]!;
     if (told === null || !buildsOn(told, this.context[agent]!)) return;

@@ -17,7 +17,10 @@ export interface BroadcastPayload {
 export interface ReplayPayload {
   readonly texts: readonly string[];
   readonly context: number;
-  /** The number of earlier broadcasts that are no longer kept. An agent with an empty context starts after them. */
+  /**
+   * The number of earlier broadcasts that are no longer kept. An agent with an empty context skips those, and starts with
+   * `texts`.
+   */
   readonly left_out: number;
 }
 

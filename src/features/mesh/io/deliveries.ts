@@ -10,8 +10,8 @@ import { Cancelled, type ModuleCalls } from './module-calls.ts';
 import type { AgentCall, AgentProgram } from './work.ts';
 
 /**
- * The time limit of a replayed broadcast. It is also how long a new broadcast's call is still awaited after its signal was
- * aborted.
+ * The time limit of a replayed broadcast's call. It is also the grace period of a new broadcast's call: how long its result is
+ * still awaited after its signal was aborted.
  */
 export const BROADCAST_MS_MAX = 60_000;
 
@@ -39,7 +39,7 @@ export class Deliveries {
   readonly #now: () => number;
   readonly #isPoison: (agent: number, textHash: number) => boolean;
 
-  /** `isPoison`: whether the agent was quarantined because of this text. */
+  /** `isPoison` tells whether the agent was quarantined because of the text with this hash. */
   constructor(
     program: AgentProgram,
     calls: ModuleCalls,
@@ -58,7 +58,8 @@ export class Deliveries {
     if (told === null) return this.#call(delivery, {}, delivery.deadline, 0);
     const answer = await this.tracker.deliver(agent, told.context, told.texts, async (text, context) => {
       if (isStopped()) throw new Cancelled('the agent was stopped');
-      // Only the first text that an agent with an empty context gets says how many older broadcasts are no longer kept.
+      // An agent with an empty context may have to skip old broadcasts that are no longer kept. Only its first text carries their
+      // number (`leftOut`).
       const isFirst = delivery.context === 0 && context === told.context;
       const fields = { text, context: isFirst ? 0 : context, leftOut: isFirst ? told.leftOut : 0, replay: told.isAgain };
       if (!told.isAgain) return this.#call(delivery, fields, delivery.deadline, BROADCAST_MS_MAX);
@@ -76,7 +77,10 @@ export class Deliveries {
     return typeof answer === 'string' ? answer : '';
   }
 
-  /** Calls the module once, with some fields of its argument overridden. `graceMs` is the wait after its signal is aborted. */
+  /**
+   * Calls the module once. `overrides` replaces fields of the module's argument. `graceMs` is how long the result is still
+   * awaited after the call's signal is aborted.
+   */
   async #call(delivery: Delivery, overrides: Partial<AgentCall>, deadline: () => number, graceMs: number): Promise<string> {
     const { agent, operation, verb, payload, context, at } = delivery;
     const controller = new AbortController();
@@ -91,8 +95,8 @@ export class Deliveries {
         encodeAnswer,
       );
     } catch (error) {
-      // If the module throws after its signal was aborted, report the cancellation instead of the error, which would count as a
-      // conflict. `ModuleCalls.run` wraps the module's own errors, so only those have a `cause`.
+      // If the module throws during its grace period, report the cancellation instead. The error would be counted against the
+      // agent, as a conflict. The module's own errors are recognized by their `cause`, because `ModuleCalls.run` wraps them.
       throw graceMs > 0 && signal.aborted && (error as Error).cause !== undefined ? signal.reason : error;
     }
   }

@@ -1,6 +1,7 @@
 /**
  * The "gate" of a mesh host: a separate thread that commits all prepared ("parked") agents at an operation's target time, however
- * busy the host's event loop is. It is 0.1 ms late at p99 on a quiet machine, where a timer on a busy loop is milliseconds late.
+ * busy the host's event loop is. On a quiet machine it is 0.1 ms late at p99, whereas a timer on a busy loop is milliseconds
+ * late.
  *
  * The host gives it a `GateOrder`: arrays in shared memory with one row per agent. The gate marks the parked rows as committed
  * and writes their commit times. It skips halted agents, which is the last halt check before a commit. The host decides which
@@ -56,8 +57,8 @@ export interface GateStart {
   /** By agent number: nonzero if the agent is halted. */
   readonly held: Uint8Array;
   /**
-   * A shared counter of commits in progress. It covers the time from before the halt check until the host has processed the
-   * commit.
+   * A shared counter of commits in progress, so that a halt can wait for them. A commit counts from before its halt check until
+   * the host has processed it.
    */
   readonly committing: Int32Array;
 }
@@ -75,6 +76,7 @@ export class Gate {
     this.#port = port1;
     this.ready = new Promise((resolve) =>
       port1.on('message', (fired: GateFiring | null) => {
+        // The thread posts null once it is running.
         if (fired === null) return resolve();
         onFired(fired);
         Atomics.sub(start.committing, 0, 1);

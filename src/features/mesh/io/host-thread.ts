@@ -32,6 +32,7 @@ import { countUndelivered, interleaveKinds, type Mix, type Undelivered } from '.
 import { type AgentProgram, type ModuleShape, loadWork, type WorkName } from './work.ts';
 
 export interface HostStart {
+  /** The host's number on the bus. The root has 0, so the hosts of agents count from 1. */
   readonly index: number;
   /** The key and the membership records with which the host authenticates on the bus. */
   readonly admitted: HostCredentials;
@@ -100,7 +101,10 @@ const EARLY_HEARTBEAT_MS = 5;
 const LAG_SAMPLE_MS = 5;
 /** The factor by which the reported event loop lag (`wakeLateUs`) decays with each heartbeat. */
 const LAG_DECAY = 0.7;
-/** Message ids remembered, about a minute's worth, so that a duplicate after a reconnect is not carried out twice. */
+/**
+ * The number of message ids that are remembered, so that a duplicate after a reconnect is not carried out twice. It is about a
+ * minute's worth.
+ */
 const SEEN_IDS_MAX = 65_536;
 /** Benchmark messages sent per event loop turn, which fill one frame. */
 const MESSAGES_PER_TURN = 256;
@@ -144,7 +148,8 @@ const committing = start.pulse.subarray(PULSE.committing);
 const gate = new Gate({ held: start.columns.held, committing }, (fired) => {
   gateLate.add(Math.max(0, fired.lateUs));
   rows.fired(fired.id);
-  // Commits change the agents' contexts; report them promptly, because restarted agents are restored to match their peers.
+  // Commits change the agents' contexts. Report those promptly, because the coordinator restores restarted agents to their peers'
+  // context.
   heartbeatSoon();
 });
 const sharedOptions = {
@@ -176,6 +181,7 @@ function hostModule(program: AgentProgram): { readonly calls: ModuleCalls; reado
   const poison = new Set(start.poison);
   const calls = new ModuleCalls({
     ...sharedOptions,
+    // Publish whose code is running, so that the parent can find an agent that blocks or crashes this thread. 0 means no agent.
     runAs: trackOrigins((origin) => {
       start.pulse[PULSE.agent] = origin === null ? 0 : origin.agent + 1;
       start.pulse[PULSE.textHash] = origin?.textHash ?? 0;
@@ -200,6 +206,7 @@ const seenIds = new KeyTable(SEEN_IDS_MAX);
 const hashPair = new Int32Array(2);
 /** Whether this message id is seen for the first time. Ids are remembered, as hashes, until their message expires. */
 function isNew({ id, time, ttl }: Envelope): boolean {
+  // Writes a 64-bit hash of the id into `hashPair`. The first argument is the hash function's key.
   hashKey([start.index, 1], id, hashPair);
   return seenIds.add(hashPair[0]!, hashPair[1]!, time + ttl, Math.floor(now())) === 'added';
 }
@@ -353,6 +360,7 @@ port.on('message', (order: ParentMessage) => {
   switch (order.do) {
     case 'fail':
       if (order.how === 'exit') process.exit(1);
+      // `hang`: block the event loop for good.
       for (;;);
     case 'halted':
       return stop((agent) => start.columns.held[agent] !== 0, 'the agent was halted');

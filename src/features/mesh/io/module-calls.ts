@@ -3,8 +3,10 @@
  * for them, enforces their time limits, and attributes their errors to the right agent.
  *
  * The counts are in `columns`, per-agent arrays in shared memory, where `held` marks halted agents. A call is "abandoned" once
- * its result is no longer awaited, although it may still be running. Each call runs under an `Origin`, which its promises and
- * timers inherit, so that their uncaught errors lead back to the agent.
+ * its result is no longer awaited, although it may still be running.
+ *
+ * Each call runs under an `Origin`, which identifies its agent. The call's promises and timers inherit that origin, so their
+ * uncaught errors can be traced to the agent.
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { AgentColumns } from './agent-columns.ts';
@@ -25,7 +27,7 @@ export interface WorkInProgress {
   readonly sinceMs: number;
 }
 
-/** An uncaught error from an agent's code, such as a timer, after the call that started that code had ended. */
+/** An uncaught error in code that outlived its call, such as a timer that an agent's call had started. */
 export interface AgentFault {
   readonly agent: number;
   readonly why: string;
@@ -90,7 +92,7 @@ export class ModuleCalls {
   ): Promise<T> {
     const { columns, now, runAs } = this.#options;
     const { agent } = request;
-    // Counted before the halt is checked, so that a halt either sees the call or prevents it.
+    // Count the call before checking for a halt, so that a concurrent halt either sees the call or prevents it.
     Atomics.add(columns.calls, agent, 1);
     if (Atomics.load(columns.held, agent) !== 0 && request.isCleanup !== true) {
       Atomics.sub(columns.calls, agent, 1);
@@ -160,6 +162,7 @@ export class ModuleCalls {
       onError: (error) => {
         if (isCancellation(error)) return; // not a fault: an unawaited promise was rejected by the aborted signal
         const why = excerpt(`uncaught error in the module: ${errorMessage(error)}`);
+        // If the call is still running, the error fails that call. Otherwise it is a fault of the agent.
         const running = this.#running.get(origin);
         if (running !== undefined) {
           running.abandon(new Error(why));

@@ -53,7 +53,7 @@ const heartbeat = kind(mesh.HeartbeatState, (_, agent, now) => ({
   },
 }));
 
-/** The summary of one cluster, with the latencies of its 30 agents in a few sketch buckets. */
+/** A report that summarizes one cluster. `leads` has its 30 agents' lead times, as a small histogram for each agent class. */
 const summary = kind(mesh.RegionStateReport, (number, agent, now) => ({
   coordinator: agent,
   sequence: number,
@@ -137,8 +137,9 @@ export type TrafficActor = (envelope: Envelope, done: (refusal: Refusal | null) 
 const AGENT_MESSAGE_TYPES = new Set([heartbeat, answer].map(({ contract }) => contract.type));
 
 /**
- * Receives benchmark messages and validates each against its contract. If an actor is given, heartbeats and answers are delivered
- * to it and count only once it has handled them. `all` resolves when `count` messages have been accepted or rejected.
+ * Receives benchmark messages. If an actor is given, heartbeats and answers are delivered to it, and count only once it has
+ * handled them. All other messages are just validated against their contract. `all` resolves when `count` messages have been
+ * accepted or rejected.
  */
 export class Sink {
   readonly all: Promise<void>;

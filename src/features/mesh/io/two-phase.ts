@@ -1,17 +1,21 @@
 /**
- * Runs broadcasts and tasks for the agents of one mesh host whose user module exports `prepare`, `commit` and `abort`. An agent
- * commits at the target time T only if it is prepared and the coordinator's decision has arrived by then. Every `prepare` that
- * returns is followed by either `commit` or `abort`, once.
+ * Runs broadcasts and tasks for the agents of one mesh host, if the user's module exports `prepare`, `commit` and `abort`. An
+ * agent commits at the target time T only if it is prepared and the coordinator's decision has arrived by then. Every `prepare`
+ * that returns is followed by either `commit` or `abort`, once.
  *
  *   preparing ─▶ prepared ─▶ ending (in commit or abort) ─▶ committed | failed | aborted | missed
  *       └─▶ refused (prepare threw) | missed
  *
- * The order's `timing` says when to commit. With `decided`, `target` is T. With `decided-open`, `target` is only a deadline until
- * the decision names T. With `at-once` there is no T and no decision: each agent commits as soon as it is prepared.
+ * The coordinator's instruction (`order`) has a `timing`, which says when to commit:
+ *   `decided`       `target` is T.
+ *   `decided-open`  `target` is only a deadline, until the decision names T.
+ *   `at-once`       There is no T and no decision. Each agent commits as soon as it is prepared.
  *
- * Errors are reported to the coordinator as "conflicts". So is a broadcast that does not follow on from the agent's "context", a
- * hash of the broadcasts that it has received. `columns` has each agent's state in shared memory: its `context`, its queue
- * `depth`, its number of commits (`done`), and whether it is `alive` or halted (`held`).
+ * An agent's "context" is a hash of the broadcasts that it has received. A broadcast that does not follow on from that context is
+ * reported to the coordinator as a "conflict", and so is an error in the module.
+ *
+ * `columns` has each agent's state in shared memory: its `context`, its queue `depth`, its number of commits (`done`), and
+ * whether it is `alive` or halted (`held`).
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -22,7 +26,7 @@ import { type CallRequest, Cancelled, type ModuleCalls } from './module-calls.ts
 import { decodeRuns, chunks, conflictReports, REPORTED_AT_ONCE, type HostReport, TICK_MS } from './reports.ts';
 import type { AgentActions, AgentCall } from './work.ts';
 
-/** The time limit of `commit` and `abort`, unless the operation's window is longer. */
+/** The time limit of `commit` and `abort`. It is extended to the end of the operation's commit window, if that is later. */
 export const ENDING_MS_MAX = 10_000;
 /** How long a cancelled `prepare` is awaited, so that `abort` can release its result. */
 const PREPARE_GRACE_MS = 60_000;
@@ -58,14 +62,17 @@ interface Part extends CallRequest {
   offUs: number;
 }
 
-/** One operation on this host. `to` is the coordinator's address, and `told` is the decoded payload of a mesh-wide broadcast. */
+/**
+ * One operation on this host; variables call it `action`. `to` is the coordinator's address. `told` is the decoded payload of a
+ * mesh-wide broadcast, and null for other operations.
+ */
 interface HostOperation {
   readonly order: mesh.Prepare;
   readonly to: string;
   readonly told: DecodedBroadcast | null;
   readonly parts: Map<number, Part>;
   target: number;
-  /** Whether `target` is T, rather than the start (`at-once`) or a deadline (`decided-open`). */
+  /** Whether `target` is T. It is not with `at-once`, where it is the start, or with `decided-open` before the decision. */
   hasT: boolean;
   /** `closed`: T has passed or the operation was aborted. */
   stage: 'undecided' | 'decided' | 'closed';
@@ -90,7 +97,10 @@ export class TwoPhase {
     this.#options = options;
   }
 
-  /** Whether this class handles the operation. Questions and replayed broadcasts go to the module's default export instead. */
+  /**
+   * Whether this class handles the operation. Questions (`observe`) and replayed broadcasts go to the module's default export
+   * instead.
+   */
   static takes({ verb, payload }: mesh.Prepare): boolean {
     return verb !== 'observe' && !(verb === 'sync' && decodeBroadcast(payload)?.isAgain === true);
   }
@@ -126,7 +136,10 @@ export class TwoPhase {
     this.#arm(action);
   }
 
-  /** Resends the known outcomes, and lists the agents for which this host never received the operation. */
+  /**
+   * Resends the known outcomes of the agents in `owners`. The report's field `nothing` lists those for which this host never
+   * received the operation.
+   */
   recount({ operation, owners }: mesh.Recount): void {
     const action = this.#actions.get(operation)!;
     this.#report(action);
@@ -160,7 +173,7 @@ export class TwoPhase {
     return action;
   }
 
-  /** T, or the deadline of an operation that has none. */
+  /** When the agents must be prepared: at `target`, or with `at-once` at the end of the time limit. */
   #closesAt({ order, target }: HostOperation): number {
     return order.timing === 'at-once' ? target + order.window_ms : target;
   }
@@ -290,6 +303,7 @@ export class TwoPhase {
     }
   }
 
+  /** Returns the request for a call of `commit` or `abort`, with its deadline. */
   #finalCallRequest(part: Part): CallRequest {
     const { target, order } = part.action;
     const deadline = Math.max(this.#options.now() + ENDING_MS_MAX, part.controller.signal.aborted ? 0 : target + order.window_ms);
@@ -358,6 +372,7 @@ export class TwoPhase {
     later(() => {
       this.#unreported.delete(action);
       this.#report(action);
+      // Once the operation is over, forget it after `KEPT_MS`.
       if (action.open > 0 || (action.stage !== 'closed' && action.order.timing !== 'at-once')) return;
       later(() => void (action.open === 0 && this.#actions.delete(action.order.operation)), KEPT_MS);
     }, TICK_MS);

@@ -1,6 +1,6 @@
 /**
- * What the agents of a mesh do for an operation: nothing, wait as long as their latency class usually takes, or call a user's
- * module. This file defines the API of such a `work` module and loads it.
+ * What the agents of a mesh do for an operation. They either do nothing, wait as long as their latency class usually takes, or
+ * call the user's module. This file defines the API of that `work` module, and loads it.
  */
 import { pathToFileURL } from 'node:url';
 import { naturalExp, seededRandom } from '../../../core/kernel/index.ts';
@@ -127,6 +127,7 @@ export function moduleWork(name: string, module: Exports): Work {
   for (const key of ['prepare', 'abort'])
     if (actions[key] !== undefined && typeof actions[key] !== 'function')
       throw new Error(`the export ${key} of ${name} must be a function, but is of type ${typeof actions[key]}`);
+  // A module without a default export ignores replayed broadcasts, and cannot answer questions.
   const withoutDefault: AgentProgram = ({ replay }) => {
     if (!replay) throw new Error(`${name} cannot answer questions, because it has no default function`);
   };

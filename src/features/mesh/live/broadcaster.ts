@@ -1,11 +1,12 @@
 /**
  * Runs the broadcasts of a running mesh one at a time, replays them to agents that missed them (a "catch-up"), and saves each
  * agent's progress. That progress is its "context", a hash chain over the broadcasts that it has received. An agent is "behind"
- * if its context differs from that of the `BroadcastHistory`. T is a broadcast's target time, at which the agents commit it.
+ * if its context differs from that of the `BroadcastHistory`.
+ *
+ * A mesh-wide broadcast uses the command `sync`. A broadcast to selected agents uses `record`, and is not part of the history.
  *
  * `hosts.columns` has the agents' state in shared memory: their `context`, their number of commits (`done`), and whether they are
- * `alive` or halted (`held`). A mesh-wide broadcast uses the command `sync`. A broadcast to selected agents uses `record`, and is
- * not part of the history.
+ * `alive` or halted (`held`).
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { type MeshStatus, HUMAN } from '../core/index.ts';
@@ -71,7 +72,10 @@ export class Broadcaster {
     return this.#enqueue(() => this.#broadcast(text, options));
   }
 
-  /** Replays missed broadcasts once the mesh has recovered. The returned promise waits at most `SETTLED_MS_MAX` for that. */
+  /**
+   * Replays missed broadcasts once the mesh has recovered. The returned promise resolves after at most `SETTLED_MS_MAX`, even if
+   * that has not happened yet.
+   */
   catchUp(healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     this.#recovered ??= this.#untilRecovered().finally(() => (this.#recovered = null));
     return withTimeout(this.#recovered.then(() => this.#enqueue(() => this.#deliverMissed(true, healed))));
@@ -103,9 +107,10 @@ export class Broadcaster {
     await this.#deliverMissed(false);
     const before = this.#history.context;
     const outcome = await this.#operations.run('sync', 'pipelined', { text, context: before }, options);
-    // Add the broadcast to the history unless it never started, was aborted or stopped between phases. The count of commits is
-    // not enough to tell, because agents commit at T even if a busy machine has not reported that yet. `outcome.picture` has the
-    // counts, and `outcome.timed` is false if there was no T.
+    // Decide whether the broadcast joins the history:
+    // - It never started (no `picture`), or was aborted without any commit: there is nothing to record.
+    // - It was aborted without a target time (`timed` is false), or stopped between phases: undo the commits that did happen.
+    // - Otherwise it joins. A low count of commits is no reason against that, because a busy machine may report them late.
     const isAborted = outcome.result.phases.every(({ status }) => status === 'ABORTED');
     if (outcome.picture === null || (isAborted && outcome.picture.committed === 0)) return outcome;
     if ((isAborted && !outcome.timed) || stoppedAfter(outcome.result, options.strategy) !== null) {
@@ -170,8 +175,8 @@ export class Broadcaster {
   }
 
   /**
-   * Replays missed broadcasts to the agents that are behind. With `retriesUnreachable`, it also retries those that could not be reached last
-   * time. An agent in `healed` whose context is not in the history starts again from the empty context.
+   * Replays missed broadcasts to the agents that are behind. With `retriesUnreachable`, that includes those that could not be
+   * reached last time. If an agent in `healed` has a context that is not in the history, it starts again from the empty context.
    */
   async #deliverMissed(retriesUnreachable = true, healed: Uint32Array = new Uint32Array(0)): Promise<void> {
     if (retriesUnreachable) this.#unreachable.clear();
@@ -196,7 +201,10 @@ export class Broadcaster {
   }
 }
 
-/** Bounds the wait, so that heal and thaw do not block on a broadcast with a distant target time. */
+/**
+ * Waits for `done` for at most `SETTLED_MS_MAX`, and ignores its errors. Otherwise a heal or thaw could block behind a broadcast
+ * with a distant target time.
+ */
 function withTimeout(done: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {
     const timer = setTimeout(resolve, SETTLED_MS_MAX);

@@ -1,6 +1,6 @@
 /**
- * Applies halts (signed stop orders in the shared halt record) to a running mesh. It freezes each order's scope, interrupts the
- * agents that are running, and acknowledges the order. An acknowledgement lists what was stopped by name, such as `agent/812`.
+ * Applies the orders in the shared halt file to a running mesh. For each order, it freezes the scope, interrupts the agents that
+ * are running, and acknowledges the order. An acknowledgement lists what was stopped by name, such as `agent/812`.
  */
 import { abortsWork } from '../../../core/protocol/halt-levels.ts';
 import type { mesh } from '../../../core/contracts/index.ts';
@@ -36,7 +36,7 @@ export class Halts {
     return coveringOrder?.[0] ?? null;
   }
 
-  /** Obeys the orders in the halt record at `path`, such as `skein halt sector/7`. */
+  /** Starts obeying the orders in the halt file at `path`, such as those from `skein halt sector/7`. */
   watch(path: string): void {
     const scopeToTarget = (scope: string): string | null =>
       scope === 'global' ? 'mesh' : /^(mesh|(sector|cluster|agent)\/\d+)$/.test(scope) ? scope : null;
@@ -46,8 +46,10 @@ export class Halts {
     /** The agents that were running user code when they were halted, by their name in the acknowledgement. */
     const interrupted = new Map<string, readonly number[]>();
     /**
-     * Stops the scope, and returns the names for the acknowledgement. All idle agents share one name. The first `NAMED_MAX` busy
-     * agents get a name each, and the other busy agents share one.
+     * Stops the scope, and returns the names for the acknowledgement:
+     * - one name for all idle agents
+     * - one name for each of the first `NAMED_MAX` busy agents
+     * - one name for all other busy agents
      */
     const stop = (id: string, scope: string, isHalt: boolean): readonly string[] => {
       const target = scopeToTarget(scope);
@@ -84,11 +86,13 @@ export class Halts {
       { path, who: 'mesh', scopes: ['mesh'] },
       {
         halt: (halt) => stop(halt.id, halt.scope, abortsWork(halt)),
-        // The names that have not stopped yet: busy agents whose call still runs, and idle ones while a commit is in progress.
+        // Returns the names that have not stopped yet. Busy agents have stopped once their call has ended (`goesOn` is false).
+        // Idle agents have stopped once no commit is in progress.
         left: (names) =>
           names.filter((name) => interrupted.get(name)?.some((agent) => hosts.goesOn(agent)) ?? hosts.isCommitting),
         over: ({ id }) => release(id),
-        // While the halt record cannot be read (`blind`), halt the whole mesh. `sees` is called when it is readable again.
+        // `blind` is called when the halt file cannot be read, and halts the whole mesh. `sees` is called when it is readable
+        // again.
         blind: () => void stop('blind', 'global', true),
         sees: () => release('blind'),
       },

@@ -1,8 +1,11 @@
 /**
- * The delegated work of a running mesh: tasks for one agent, pipelines of such tasks, jobs that run external programs, and
- * questions to people on call. A task is a mesh operation that picks an agent by capability. If that capability has an external
- * program (`parts.programs`), a job then runs the program for the agent. The job actor on the root host tracks the jobs and the
- * questions.
+ * The delegated work of a running mesh:
+ * - A *task* is a mesh operation that picks one agent by capability.
+ * - If that capability has an external program (`parts.programs`), a *job* then runs the program for the agent.
+ * - A *pipeline* is a series of tasks, its stages, each of which gets the previous answer.
+ * - A question to a person on call is a job too.
+ *
+ * The job actor on the root host tracks the jobs.
  */
 import { mesh } from '../../../core/contracts/index.ts';
 import { InvalidOptionError, type Json } from '../../../core/kernel/index.ts';
@@ -38,6 +41,8 @@ export class Jobs {
     text: string,
     { stages, ...options }: WorkOptions & { readonly stages?: readonly string[] } = {},
   ): Promise<Begun> {
+    // A pipeline with an external program is driven from here, stage by stage, because it must wait for jobs. Any other pipeline
+    // is a single operation.
     if (stages?.some((each) => this.#parts.programs.includes(each)) === true) return this.#stage(text, '', stages, options);
     if (stages !== undefined)
       return { ...(await this.#operations.run('act', 'pipeline', { text }, { ...options, stages })), jobs: [] };
@@ -51,6 +56,7 @@ export class Jobs {
     return (await this.#stageAfter.get(job)) ?? null;
   }
 
+  /** Picks a sample of agents by asking them, and then starts a job for each. */
   async consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
     const outcome = await this.#ask(text, { sample: 1, ...options });
     return { ...outcome, jobs: await this.#startJobs(text, options.capability, outcome, options) };

@@ -24,8 +24,8 @@ export class Operations {
   }
 
   /**
-   * Runs one operation and returns its result. `verb` is the command, such as `observe` for a question, and `name` starts the
-   * operation's id. Rejects if the mesh fails or closes, if `onAnswer` throws, or if no result arrives in time.
+   * Runs one operation and returns its result. `verb` is the command, such as `observe` for a question, and `name` is the prefix
+   * of the operation's id. Rejects if the mesh fails or closes, if `onAnswer` throws, or if no result arrives in time.
    */
   async run(
     verb: mesh.Begin['verb'],
@@ -37,7 +37,7 @@ export class Operations {
     const { strategy = defaultStrategy, stages, where, capability, priority, at, approvedBy, lateCost } = options;
     const { root, hosts, waiting, answers, failed, picture } = this.#parts;
     // `module` describes the user's module, or is null for synthetic agents. A catch-up repeats a broadcast that is already
-    // decided, so it never uses the two-phase protocol.
+    // decided, so it never uses two-phase commit (the module's `prepare` and `commit`).
     const module = name === CATCH_UP && hosts.module !== null ? { twoPhase: false } : hosts.module;
     const timing = operationTiming(module, verb, defaultStrategy, options);
     const operation = `${name}-${randomBytes(6).toString('hex')}`;
@@ -52,7 +52,7 @@ export class Operations {
         interruption.reject(error);
       }
     });
-    // An unknown strategy has no phases here, and is rejected when the request is sent.
+    // Count the phases, for the time limit. An unknown strategy counts as one, and is rejected when the request is sent.
     const phases = stages?.length ?? resolveStrategy({ strategy })?.phases.length ?? 1;
     const timeLimitMs = RESULT_MS_MAX + untilT(at) + phases * ((timing.window_ms ?? 0) + (timing.timeout_ms ?? 0));
     const timeout = setTimeout(
@@ -84,6 +84,7 @@ export class Operations {
       hosts.flushAnswers();
       await Promise.race([interruption.promise, Promise.resolve()]); // `onAnswer` may have thrown on the answers that were just flushed
       return {
+        // The result has only shortened answers of a module, so replace them with the full ones.
         result: module === null ? result : { ...result, answers: answers.grouped(operation, strategy === 'pipeline') },
         picture: picture.operation(operation),
         synthetic: module === null,

@@ -36,7 +36,10 @@ import type { MeshOptions } from './types.ts';
 export const MESH = 'mesh'; // the actor's name
 const TREE_MS = 25;
 const TREE_MS_MAX = 200;
-/** The assumed delay to a local agent before the first measurement. It is high because thousands are instructed at once. */
+/**
+ * The assumed delay of a message to a local agent, before the first measurement. It is high because thousands are instructed at
+ * once.
+ */
 const FORWARD_MS = 30;
 
 export interface MeshParts {
@@ -74,7 +77,8 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
   const home = options.home ?? mkdtempSync(join(tmpdir(), 'skein-mesh-'));
   const shape = shapeForAgents(agents);
   const me = meshAddress(0);
-  // The expected work time by agent class; a user's module has none, and its time is learned from real calls.
+  // The expected work time by agent class. For a user's module it is unknown, so start as if there were no work, and learn it
+  // from real calls.
   const expectedWorkMs = usualMs(work) ?? usualMs('none')!;
   const layout: MeshLayout = {
     shape,
@@ -87,8 +91,8 @@ export async function startMesh(options: MeshOptions, onAlarm: (detail: string) 
     hosts: Array.from({ length: count }, (_, index) => meshAddress(index + 1)),
   };
   const places = new MeshPlacement(layout);
-  // Each agent's latency class, in memory shared with the worker threads. The actor keeps a topology of its own, so `onCommitted`
-  // below updates this array and `places` from the actor's records.
+  // Each agent's latency class, in memory shared with the worker threads. The actor has its own copy of the topology. When that
+  // changes, `onCommitted` below applies the change to this array and to `places`.
   const classOf = new Uint8Array(new SharedArrayBuffer(AGENTS_MAX));
   classOf.set(places.topology.classOf.subarray(0, agents));
   const counters = new Metrics();

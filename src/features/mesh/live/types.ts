@@ -41,9 +41,11 @@ export interface MeshOptions {
 export type Where = mesh.Where;
 
 /**
- * The order in which agents are reached. `pipelined` uses one target time for all, and `parallel` does too, with a wider window
- * and a lower quorum. `wave` reaches the sector coordinators, then the cluster leads, then the rest. `priority-first` goes
- * through the agents' latency classes one by one.
+ * The order in which agents are reached.
+ * - `pipelined`: all agents, at one target time.
+ * - `parallel`: the same, with a wider window and a lower quorum.
+ * - `wave`: the sector coordinators, then the cluster leads, then the rest.
+ * - `priority-first`: the agents' latency classes, one by one.
  */
 export type Cascade = 'pipelined' | 'parallel' | 'wave' | 'priority-first';
 
@@ -72,9 +74,9 @@ export interface AskOptions {
    */
   readonly quorum?: number | { readonly count: number };
   /**
-   * The time limit for a module's calls in milliseconds, at most 30 minutes. For a module with `prepare` and `commit`, it limits
-   * `prepare` if `at` is not set. Default: 2 minutes for a question, 10 for `prepare`, 30 for `delegate`, and otherwise 30
-   * seconds.
+   * The time limit for a module's calls in milliseconds, at most 30 minutes. If the module has `prepare` and `commit` and `at` is
+   * not set, it limits `prepare`. Default: 2 minutes for a question, 10 minutes for `prepare`, 30 minutes for `delegate`, and
+   * otherwise 30 seconds.
    */
   readonly timeoutMs?: number;
   /** The time limit in minutes, if `timeoutMs` is not set. */

@@ -1,6 +1,6 @@
 /**
- * The tool calls into which an operator's natural-language sentence to a mesh is translated. The built-in grammar and a language
- * model both produce these calls, and both are validated here.
+ * The commands that an operator can give a mesh in natural language, in the form of tool calls. Either the built-in grammar or a
+ * language model translates a sentence into these calls, and this file validates them.
  */
 import type { TObject, TProperties } from 'typebox';
 import { Type } from '../../../core/protocol/schema.ts';

@@ -41,9 +41,11 @@ const REASONS: readonly (readonly [RegExp, string])[] = [
 
 export function parseSentence(sentence: string): Reading {
   if (sentence.length > LENGTH_MAX) return { kind: 'refused', why: `a sentence can have at most ${LENGTH_MAX} characters` };
+  // Collapse whitespace, except inside quotation marks.
   const spaced = sentence.trim().replaceAll(/"[^"]*"|\u201c[^\u201d]*\u201d|\B'[^']*'\B|\s+/g, (part) => part.trim() || ' ');
   const text = spaced.replace(/[\s.!?]+$/, '');
   const isQuestion = spaced.slice(text.length).includes('?');
+  // "Don't" followed by a command counts as a no.
   const forbidden = DONT.exec(text)?.[1];
   if (NO.test(text) || (forbidden !== undefined && matchClause(forbidden) !== null)) return { kind: 'no' };
   const yes = isQuestion ? undefined : YES.exec(text)?.[0];
@@ -59,8 +61,9 @@ export function parseSentence(sentence: string): Reading {
 }
 
 /**
- * Parses clauses joined by connectors, trying each connector as the split point. Returns null if `text` does not parse. `failed`
- * holds the lengths of the sentence's suffixes that are already known not to parse, so that none is tried twice.
+ * Parses clauses joined by connectors, trying each connector as the split point. Returns null if `text` does not parse. `text` is
+ * always a suffix of the sentence, so its length identifies it. `failed` has the lengths of those that did not parse, so that
+ * none is tried twice.
  */
 function parseClauses(text: string, failed: Set<number>): readonly Call[] | null {
   if (failed.has(text.length)) return null;

@@ -1,6 +1,6 @@
 /**
- * Turns a tool call from an operator's sentence that would change the mesh into a plan: its description (`says`), and the action
- * that runs once the operator confirms.
+ * Plans the changes that an operator requests in natural language. Each tool call that would change the mesh becomes a `Plan`,
+ * with a description (`says`) and an action (`act`) that runs once the operator confirms.
  */
 import type { MeshCommandReply, MeshCommandRequest, Line } from '../commands/types.ts';
 import { count, pluralize } from '../format.ts';
@@ -151,7 +151,7 @@ export class Planner {
     return { says, key: says, targets: [], act };
   }
 
-  /** Returns the plan for one request. The second argument becomes `Plan.loosens`. */
+  /** Returns the plan for one request, described by a dry run. `loosens` is copied into the plan. */
   async #planSingleRequest(request: MeshCommandRequest, loosens: boolean): Promise<Plan> {
     const [says = ''] = await this.#dryRun([request]);
     return { ...this.commands(says, [request], []), loosens };

@@ -11,10 +11,12 @@ type Rule = readonly [pattern: RegExp, call: (groups: Groups) => Call];
 
 /** Captures a phrase that selects agents, such as "sectors 1 to 3", in the group `t`. `targetsIn` turns it into target names. */
 const T = `(?<t>${TARGETS})`;
+/** An optional place, such as " in sector 7". */
 const IN = `(?: (?:in|with|on|for|of) ${T})?`;
 const EXCEPT = `(?:,? (?:except(?: for)?|but(?: not)?|other than|apart from|excluding) (?<except>${TARGETS}))?`;
 const SHOW = '(?:show(?: me)?|list|give me|tell me|display)';
 const IS = "(?:'s| is|'re| are)";
+/** The optional opening of a request for a list, such as "show me the " or "are there any ". */
 const ANY = `(?:${SHOW} |what${IS} |(?:are there |do we have )?any )?(?:the |all (?:the )?)?`;
 const HEALTH = '(?:ok|okay|alright|all right|well|fine|healthy|up|down|frozen|paused|slow|running|working|active|offline)';
 const DOWN = '(?:offline|failed|dead|crashed|lost)';
@@ -43,6 +45,7 @@ function rules(forms: readonly string[], call: Rule[1]): Rule[] {
   return forms.map((form) => [wholeClausePattern(`(?:${form})${TAIL}`), call]);
 }
 
+/** Returns the targets that a rule captured, or `absent` if the clause named none. */
 const targets = ({ t }: Groups, absent = 'mesh'): string[] => (t === undefined ? [absent] : targetsIn(t));
 const scope = (groups: Groups): Scope => ({
   targets: targets(groups),
@@ -178,6 +181,9 @@ export function matchClause(clause: string): Call | null {
  * "tell every agent that is slow", where it would select agents.
  */
 const THAT = ' that(?! (?:is|are|was|were|has|have|had|can|cannot|does|do|did|failed|missed|runs?)\\b)[:,]?';
+/**
+ * Broadcasts without quotation marks. The message (`text`) follows "that", a colon or "to", or starts with a word such as "the".
+ */
 const UNQUOTED = [
   wholeClausePattern(`${TELL}(?:${THAT}|:| (?<not>not )?to|(?= (?:the|we|our|there)\\b\\S* \\S+ \\S)) (?<text>[^"\u201c]+)`),
   wholeClausePattern(`(?:broadcast|announce)(?: to ${T})?(?:${THAT}|:) (?<text>[^"\u201c]+)`),

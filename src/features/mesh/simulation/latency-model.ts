@@ -25,18 +25,24 @@ export const LATENCY_MODEL = {
   /** The scale of the half-normal jitter as a share of the outbound delay, times a log-normal factor per agent. */
   jitterShare: [0.06, 0.1, 0.1, 0.1, 0.2],
   jitterSpreadOfAgents: 0.5,
-  /** 2 % of the messages add a Pareto(1.8) multiple of the jitter scale, and 0.3 % are redelivered after 250 ms. */
+  /**
+   * `tailShare` of the messages get an extra delay: a Pareto-distributed multiple of the jitter scale, with the shape
+   * `tailShape`. `redeliveredShare` of them are redelivered after `redeliveredMs`.
+   */
   tailShare: 0.02,
   tailShape: 1.8,
   redeliveredShare: 0.003,
   redeliveredMs: 250,
   /** The amplitude of a slow sine wave in each sector's network delay, with a period of 200 rounds. */
   slowShare: 0.1,
-  /** An agent's route changes every 180 rounds on average, which scales its delay by 0.7 to 1.4. */
+  /**
+   * The probability per round that an agent's route changes, which is once in 180 rounds. A change scales its delay by 0.7 to
+   * 1.4.
+   */
   routeJumpShare: 0.005_556,
   /**
-   * The service time, in which an agent handles a message, is the class's base time, times a log-normal factor per agent and
-   * another per message. The two `Spread` values are the sigmas of those factors.
+   * The service time is how long an agent takes to handle a message. It is the class's base time, multiplied by two log-normal
+   * factors: one per agent and one per message. These two values are the sigmas of those factors.
    */
   serviceSpreadOfAgents: 0.4,
   serviceSpread: [0.15, 0.25, 0.3, 0.3, 0.4],
@@ -66,8 +72,8 @@ export const LATENCY_MODEL = {
   ],
   prefillMsPerToken: 0.1,
   /**
-   * The range of an agent's utilisation. `queueRelaxMs` is the time constant with which its queue depth becomes independent of an
-   * earlier depth. `depthAgeMs` is the range of the age of the depth that it reported.
+   * The range of an agent's utilisation, which determines its queue depth. The depth that an agent has reported is stale, with an
+   * age in the range `depthAgeMs`. The chance that it still holds decays with the time constant `queueRelaxMs`.
    */
   utilisation: [0.15, 0.75],
   queueRelaxMs: 4_000,
@@ -78,7 +84,10 @@ export const LATENCY_MODEL = {
    */
   downShare: 0.01,
   downMs: 100_000,
-  /** The standard deviation of the residual clock error. Class E is accurate only if its host's clock is. */
+  /**
+   * By class: the standard deviation of the clock error that remains after synchronization. Class E is accurate only if its
+   * host's clock is.
+   */
   clockMs: [0.3, 0.3, 0.3, 2, 1],
   /** The mean of the exponential delay with which the commit timer fires. */
   gateLateMs: 0.3,
@@ -135,6 +144,7 @@ export class LatencyModel {
     this.#sectorOf = Int32Array.from({ length: this.agents }, (_, agent) => topology.sectorOf[topology.clusterOf[agent]!]!);
     this.#random = seededRandom(seed);
     this.#normal = Float32Array.from({ length: NORMAL_TABLE_SIZE }, () => {
+      // The Box-Muller transform.
       const [u, v] = [this.#random.unit(), this.#random.unit()];
       return Math.sqrt(-2 * Math.log(1 - u)) * Math.cos(2 * Math.PI * v);
     });
@@ -277,6 +287,7 @@ export class LatencyModel {
     return depth;
   }
 
+  /** Draws a prompt length, interpolating between the quantiles in `LATENCY_MODEL.tokens`. */
   #drawTokens(): number {
     const u = this.#random.unit();
     let i = 1;

@@ -1,12 +1,12 @@
 /**
  * Simulates the mesh's planner and latency estimator alone, without hosts or messages, against the latency model in
  * `latency-model.ts` (`truth`). Every ten simulated seconds, the agents must commit one operation within `WINDOW_MS` of its
- * target time T. Agents are in six classes with different latencies, of which index 3 runs language models and the last, people,
- * takes no part.
+ * target time T. Agents are in six classes with different latencies. Class 3 runs language models, and class 5 is people, who
+ * take no part.
  *
- * An agent's "lead time" (`leadMs`) is its predicted time to be ready, so it is instructed that long before T. Each invited agent
- * has a "slot" in the plan, and a "standby" agent that can fill the slot. The standby either substitutes for an unavailable agent
- * from the start, or is instructed as a "hedge" if the invited agent has not reported ready in time.
+ * Each agent is instructed its lead time (`leadMs`) before T. Each invited agent has a "slot" in the plan, and a "standby" agent
+ * that can fill the slot. If the invited agent is known to be down, the standby substitutes for it from the start. If it does not
+ * report ready in time, the standby is instructed as a "hedge".
  */
 import {
   criticalTau,
@@ -52,11 +52,11 @@ export interface Round {
   prepared: number;
   live: number;
   /**
-   * For comparison: the agents that would be in the window if they acted as soon as they were ready, without waiting for T, and
-   * the lead time came from a naive formula.
+   * A baseline for comparison, in which agents act as soon as they are ready instead of waiting for T. It counts those that would
+   * still be in the window, if their lead time came from a naive formula.
    */
   seedHits: number;
-  /** Like `seedHits`, but with the estimator's median as the lead time. */
+  /** The same baseline as `seedHits`, but with the estimator's median as the lead time. */
   ungatedHits: number;
   /**
    * `changed` counts the live agents that are marked in `PlannerRounds.changed`, and `changedLate` those of them that were late.
@@ -219,6 +219,7 @@ export class PlannerRounds {
         }
       }
       if (committer === -1) continue;
+      // The commit's offset from T: the agent's lateness, or else the error of its clock and timer.
       const error = Math.max(committerReady - T, truth.gateErrorMs(committer));
       if (Math.abs(error) <= WINDOW_MS) counts.hits += 1;
       if (Math.abs(error) <= 1) counts.hits1 += 1;

@@ -31,8 +31,8 @@ export interface SimulatedOperation {
   /** Additional messages to standbys, which are spare agents that can replace a late agent. */
   readonly extra: number;
   /**
-   * For comparison: how many agents would be in the window if they did not wait for the target time, but acted on a message that
-   * was sent early by their predicted latency. Null if the `protocol` option is set.
+   * A baseline for comparison, in which agents act on receipt instead of waiting for the target time, and each message is sent
+   * early by the predicted latency. It counts those that would still be in the window. Null if the `protocol` option is set.
    */
   readonly onReceipt: number | null;
 }
@@ -89,7 +89,8 @@ function runProtocol(shape: Shape, hosts: number, { seed, warmUp, operations }: 
     script(world) {
       const beginNextOperation = (): void => {
         const { weight, tokens } = world.truth;
-        // `share` is in thousandths of the agents. `weight` and `tokens` are the size of this round's payload.
+        // `share: 999` chooses a target time at which 99.9 % of the agents can be ready. `weight` and `tokens` are the size of
+        // this round's payload.
         world.begin({ strategy: 'pipelined', share: 999, window_ms: WINDOW_MS, weight, tokens }, (operationResult) => {
           // Count the hits, which are commits within the window, from the simulation's own records (`world.books`) and not from
           // what the mesh reported.

@@ -48,7 +48,10 @@ export interface MeshWorldOptions {
   readonly treeMs?: Millis;
   /** Whether a dead agent comes back when its host restarts it. If not, it stays down for as long as the model says. */
   readonly restorable?: boolean;
-  /** By host: its clock's offset in milliseconds and drift in parts per million. */
+  /**
+   * Each host's clock offset in milliseconds and drift in parts per million. The order is the root, the regions, then the hosts
+   * of agents.
+   */
   readonly clocks?: readonly { readonly offset: Millis; readonly ppm: number }[];
   /** Records in `CommitRecords.seats` which agent committed for which slot, to detect an agent that commits twice. */
   readonly keepsSeats?: boolean;
@@ -62,8 +65,11 @@ export interface MeshWorldOptions {
 }
 
 /**
- * Hooks with which a test injects a bug or a faulty agent. `room` wraps the actor of the root or a region, `agents` the actor of
- * a host of agents, and `crew` the model of that host's agents. `work` alters the timings and answer of one agent.
+ * Hooks with which a test injects a bug or a faulty agent.
+ * - `room` wraps the actor of the root or of a region.
+ * - `agents` wraps the actor of a host of agents.
+ * - `crew` wraps the model of that host's agents.
+ * - `work` alters the timings and the answer of one agent.
  */
 export interface MeshFaultHooks {
   room?(actor: MeshActor): Actor;
@@ -96,6 +102,7 @@ export function runMesh(options: MeshWorldOptions): { readonly result: Simulatio
   const result = simulate(
     {
       seed: options.seed,
+      // `storm` is the phase with faults, which here is the whole simulation. The two phases after it last only 1 ms.
       storm: options.lasts,
       quiet: 1,
       afterglow: 1,
@@ -127,6 +134,7 @@ export class MeshWorld implements Scenario {
   readonly #actors = new Map<string, MeshActor>();
   readonly #oscillators = new Map<string, Oscillator>();
   readonly #options: MeshWorldOptions;
+  /** By agent: 1 if it has been restarted. It then stays up, even when the latency model has it down. */
   readonly #revived: Uint8Array;
   readonly #deafUntil: Float64Array;
   /** By agent: the time until which it cannot be restarted, or 0 if it has not been killed. */
@@ -144,6 +152,7 @@ export class MeshWorld implements Scenario {
     this.truth = new LatencyModel(this.topology, options.seed);
     // Size the arrays so that the mesh can double. An added agent uses the latency model of one of the original agents.
     const agentsMax = 2 * this.topology.agents;
+    // All agents start with the same arbitrary context.
     this.contexts = new Uint32Array(agentsMax).fill(0xc0ffee);
     this.#revived = new Uint8Array(agentsMax);
     this.#brokenUntil = new Float64Array(agentsMax);
@@ -305,7 +314,7 @@ export class MeshWorld implements Scenario {
 
   #isUp(agent: number): boolean {
     const until = this.#brokenUntil[agent]!;
-    if (until !== 0) return false; // a killed agent stays down until it is restarted
+    if (until !== 0) return false; // even after that time, a killed agent stays down until it is restarted
     return !this.truth.isDown(agent % this.truth.agents) || this.#revived[agent] === 1;
   }
 

@@ -1,14 +1,16 @@
 /**
- * Decides which model server gets each request (`ask`), and when. It picks the lowest predicted time to first token, from the
- * server's backlog of prefill (prompt processing) and the part of the prompt that it has not cached. Routing by longest prefix
- * alone would overload one server, because most prompts begin alike. NVIDIA Dynamo's router uses the same rule;
- * bench/routing.bench.ts compares it with others.
+ * Decides which model server gets each request (`ask`), and when. It picks the server with the lowest predicted time to first
+ * token. The prediction uses the server's backlog of prefill (prompt processing), and the part of the prompt that the server has
+ * not cached. Routing by longest cached prefix alone would overload one server, because most prompts begin alike. NVIDIA Dynamo's
+ * router uses the same rule; bench/routing.bench.ts compares it with others.
  *
  *   request ──▶ fair queue ──next──▶ send ──▶ begun ──▶ ended
  *                  ▲                   └── failed or busy before the first token: retry on another server
  *
- * A server may have a budget of tokens in its KV cache, and then takes a request only if the request's tokens fit. `KvMarket`
- * sets the callers' shares of the queue in that case, and runs an auction in which a request can pay credits to skip the queue.
+ * A server may have a *budget* of tokens in its KV cache, and then takes a request only if the request's tokens fit. With
+ * budgets, `KvMarket` does two things. It decides what share of the tokens each waiting caller gets, and it runs auctions in
+ * which a request can pay credits to skip the queue.
+ *
  * Each server has a circuit breaker, whose state `closed` means that the server is up.
  *
  * This is a plain state machine, not an actor: its state concerns connections that end with the process, so nothing is stored. It
@@ -36,15 +38,15 @@ export interface RouterOptions {
 
 interface RequestState {
   /**
-   * The key of its queue within the fair queue. All requests with one key have the same caller and can go to the same servers,
-   * which avoids head-of-line blocking.
+   * The fair queue has several lines, and this is the key of the request's line. All requests in a line have the same caller and
+   * can go to the same servers, so the first one does not block others that could be sent.
    */
   line: string;
   /** The servers that have failed or rejected it. */
   readonly tried: Set<number>;
   failures: number;
   sent: Dispatch | null;
-  /** By server: the fraction of the prompt that was cached there when the request's market share was first computed. */
+  /** By server: the fraction of the prompt that is cached there. `#marketShare` computes it once, on first use. */
   cached?: readonly number[];
 }
 
@@ -60,7 +62,8 @@ interface Dispatch {
   isBegun: boolean;
 }
 
-// Per request, so that a request that crashes servers does not reach all of them; two bad servers are tolerated.
+// The most server failures for one request. It tolerates two bad servers, but stops a request that crashes servers from reaching
+// all of them.
 const FAILURES_MAX = 3;
 
 export class Router<A extends Ask> {
@@ -100,11 +103,12 @@ export class Router<A extends Ask> {
     // A `cut` (abort) step is skipped if its request has meanwhile ended, moved or begun its response.
     for (let due; (due = this.#pendingSteps.shift()) !== undefined;)
       if (due.kind !== 'cut' || this.#isWaitingFor(due.ask, due.server)) return due;
-    // Servers that are reserved for an earlier request, so that small requests cannot starve a large one.
+    // The servers that are kept free for a request that is earlier in the queue but does not fit yet. Without that, small
+    // requests could starve a large one.
     const reservedServers = new Set<number>();
     let best: number | 'none' | null = null;
     const fits = (ask: A): boolean => (best = this.#bestServer(ask, reservedServers, now)) !== null;
-    // The winner of an auction goes ahead of the fair order. `fits` stores the chosen server in `best`.
+    // Try the winner of an auction first, ahead of the fair order. As a side effect, `fits` stores the chosen server in `best`.
     const sale = this.#queue.size > 1 ? this.#market.auction(now) : null;
     if (sale !== null && fits(sale.ask) && best !== null) {
       this.#queue.remove(this.#requests.get(sale.ask)!.line, sale.ask);
@@ -114,7 +118,8 @@ export class Router<A extends Ask> {
     }
     const ask = this.#queue.take(fits, this.#hasBudget() ? (each) => this.#marketShare(each, now) : undefined);
     if (ask === null || best === null) return null;
-    // No earlier request was passed over for lack of tokens, so the fair order has had its turn and another auction may follow.
+    // Auctions alternate with the fair order. Allow the next auction only if the fair order really had its turn, which means that
+    // no earlier request was passed over for lack of tokens.
     if (reservedServers.size === 0) this.#market.reopenAuction();
     return best === 'none' ? this.#refuse(ask) : this.#send(ask, best, now);
   }
@@ -128,7 +133,8 @@ export class Router<A extends Ask> {
   }
 
   /**
-   * Reports how a request ended. Returns true if it was queued again for another server. `retryAfterMs` is a busy server's retry delay.
+   * Reports how a request ended. Returns true if it was queued again for another server. Besides `done` and `failed`, `end` can
+   * be `gone` (the server is unreachable), `busy` (it is overloaded for `retryAfterMs`) or `left` (the caller disconnected).
    */
   ended(ask: A, end: End, now: number, retryAfterMs = 0): boolean {
     const state = this.#requests.get(ask);
@@ -140,6 +146,7 @@ export class Router<A extends Ask> {
     else {
       const server = this.#servers[sent.server]!;
       server.ended(sent.reading, end === 'done' || sent.isBegun);
+      // After a disconnect, the server may still be working on the request, so its tokens are released with a delay.
       if (end === 'left') server.kv.releaseSoon(sent.tokens, now);
       else server.kv.release(sent.tokens);
       if (end === 'busy') server.busyUntil = Math.max(server.busyUntil, now + retryAfterMs);
@@ -191,6 +198,7 @@ export class Router<A extends Ask> {
     state.line = [ask.caller, ask.model, tokens > 0, ...state.tried].join('\n');
     if (this.#queue.size === 0) this.#market.reopenAuction();
     this.#market.enter(ask);
+    // The last argument is the request's cost in the fair queue. If the queue is full, it evicts and returns a request.
     const refused = this.#queue.add(
       state.line,
       ask,
@@ -249,9 +257,9 @@ export class Router<A extends Ask> {
   }
 
   /**
-   * The servers that could take the request once they have capacity: those that are up, have not been tried, and have a large
-   * enough budget. If no budget covers all of `tokens`, the servers with the largest budget qualify, provided that the prompt
-   * alone (`tokensMin`) fits.
+   * Returns the servers that could take the request once they have capacity. They are up, have not been tried, and have a large
+   * enough budget. Normally the budget must cover all of `tokens`. If no budget does, the largest one is enough, provided that
+   * the prompt alone (`tokensMin`) fits.
    */
   #eligible(ask: A, now: number): readonly number[] {
     const { tried } = this.#requests.get(ask)!;
@@ -262,8 +270,10 @@ export class Router<A extends Ask> {
   }
 
   /**
-   * The best server for a request, or `none` if no server is eligible. Returns null if the request has to wait, and then adds the
-   * server with the most free tokens to `reservedServers`.
+   * Chooses a server for a request. Returns:
+   * - the index of the best server that has capacity
+   * - `none` if no server is eligible
+   * - null if the request has to wait. If it needs tokens, the server with the most free ones is added to `reservedServers`.
    */
   #bestServer(ask: A, reservedServers: Set<number>, now: number): number | 'none' | null {
     const eligible = this.#eligible(ask, now);
@@ -289,8 +299,9 @@ export class Router<A extends Ask> {
   }
 
   /**
-   * The request's share of the KV-cache market, in which the first request of each queue is a buyer. To a buyer, a token is worth
-   * up to twice as much on a server that has its prompt cached.
+   * Returns the share of all KV-cache tokens to which this request's line is entitled. The shares come from a market in which the
+   * first request of each line is a buyer. To a buyer, a token is worth 1 on an eligible server, and up to 2 if that server has
+   * its prompt cached.
    */
   #marketShare(ask: A, now: number): number {
     const demands = this.#queue.heads().flatMap((head) => {

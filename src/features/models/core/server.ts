@@ -28,8 +28,11 @@ const BLOCK_MS = 1; // the initial estimate; optimistic, so that every server is
 const DECAY = 0.95; // the factor by which each new measurement discounts earlier ones, so that about the last 20 requests count
 
 /**
- * The prefill of one request. `at` is when it was sent, and `work` is in blocks. `dueAt` plus the server's current
- * `#correctionMs` is the predicted time of its first token. `isAwaited` is true until a stream's first token arrives.
+ * The prefill of one request.
+ * - `at`: when it was sent.
+ * - `work`: its size in blocks.
+ * - `dueAt`: the predicted time of its first token, minus `#correctionMs`. Adding the current value applies later corrections.
+ * - `isAwaited`: true for a stream until its first token arrives.
  */
 export interface Prefill {
   readonly at: number;
@@ -76,8 +79,8 @@ export class Server {
   }
 
   /**
-   * The predicted time to first token for a prompt, in milliseconds. Each running request slows the others and counts as one
-   * block; otherwise all short prompts would go to a server that is only slightly faster.
+   * The predicted time to first token for a prompt, in milliseconds. Each running request adds the cost of one block, because it
+   * slows the others. Without that, all short prompts would go to a server that is only slightly faster.
    */
   cost(blocks: readonly number[], now: number): number {
     const uncached = blocks.length - this.cache.cachedPrefixLength(blocks);

@@ -1,6 +1,6 @@
 /**
- * The routes that the model proxy forwards, and how it extracts the prompt from a request for cache-aware routing. The prompt's
- * parts are in the order in which servers feed them to the model. The request itself is forwarded unchanged.
+ * The routes that the model proxy forwards, and how it extracts the prompt from a request for cache-aware routing. The parts of a
+ * prompt are listed in the order in which servers feed them to the model. The request itself is forwarded unchanged.
  */
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
@@ -103,6 +103,10 @@ function batchSize(fields: readonly string[], request: Readonly<Record<string, u
   return list.some((each) => typeof each === 'number') ? 0 : list.length;
 }
 
+/**
+ * Returns the most tokens that the response can have: the request's limit, times its prompts, times the completions for each
+ * (`n`).
+ */
 function maxOutputTokens(request: Readonly<Record<string, unknown>>, prompts: number): number {
   const nested = request['sampling_params'];
   const settings: Readonly<Record<string, unknown>> = typeof nested === 'object' ? { ...request, ...nested } : request;

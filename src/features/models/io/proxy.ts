@@ -28,8 +28,8 @@ export interface Call extends inference.InferenceRequest {
   /** False for a route that only runs the tokenizer, whose token counts are not usage. */
   readonly usesModel: boolean;
   /**
-   * Aborts the request at its server, or removes it from the queue. The function is replaced when the request is sent or queued
-   * again.
+   * Aborts the request. While it is queued, this removes it from the queue. While it is at a server, it is replaced by a function
+   * that closes that connection.
    */
   cut: (why: string) => void;
 }
@@ -70,8 +70,8 @@ const BODY_BYTES_MAX = 16 * 2 ** 20; // a million tokens, or a dozen images
 const BUFFERED_BYTES_MAX = 512 * 2 ** 20; // for all request bodies together; each body is buffered until its request is answered
 const REQUESTS_PER_SECOND = 2_000;
 const ARRIVAL_MS_MAX = 60_000; // the time limit for receiving a whole request
-// The time limit for the first byte; it is long because an unstreamed response comes only when complete, and health checks find
-// dead servers sooner.
+// The time limit for the first byte. It is long because an unstreamed response arrives only when it is complete. Health checks
+// find dead servers sooner.
 const FIRST_BYTE_MS_MAX = 600_000;
 const PAUSE_MS_MAX = 120_000; // the longest pause within a response
 const RETRY_AFTER_MS = 1_000; // the wait after a busy response without Retry-After
@@ -111,6 +111,7 @@ export async function serveModels(options: ProxyOptions): Promise<ModelProxy> {
     requestMsMax: ARRIVAL_MS_MAX,
     requestsPerSecond: REQUESTS_PER_SECOND,
     credentialOf: () => undefined, // the model servers check API keys
+    // The guard answers 421 for a wrong Host header, which is sent as 403.
     refuse: (response, status, message) => refuse(response, status === 421 ? 403 : status, message),
   };
   const server = createGuardedServer(guard, (request, response) => proxy.answer(request, response));
@@ -286,8 +287,8 @@ class ProxyServer {
   }
 
   /**
-   * Forwards a request to the server at `index`, and relays the response. `held` is the number of prompt blocks that the server
-   * probably has cached. `price` is the credits paid, if the request won an auction.
+   * Forwards a request to the server at `index`, and relays the response. `cachedBlocks` is the number of prompt blocks that the
+   * server probably has cached. `price` is the credits paid, if the request won an auction.
    */
   #send(call: Call, index: number, cachedBlocks: number, price?: number): void {
     const { response, body } = call;
@@ -297,12 +298,14 @@ class ProxyServer {
     const usage = new UsageReader();
     const cancelQueued = call.cut;
     let isBegun = false;
-    // The request's state at this server. `asked`: it is in progress. `told`: it has ended, and the routing knows. `moved`: it
-    // has ended here, and is queued for another server.
+    // The request's state at this server:
+    // - `asked`: it is in progress.
+    // - `told`: it has ended, and the routing has been told.
+    // - `moved`: it has ended here, and is queued for another server.
     let state: 'asked' | 'told' | 'moved' = 'asked';
     /**
-     * Reports to the routing how the request ended at this server (see `inference.End`; `left` means that the client
-     * disconnected). Returns true if the request was queued again for another server.
+     * Reports to the routing how the request ended at this server. `left` means that the client disconnected, and `gone` that the
+     * server is unreachable. Returns true if the request was queued again for another server.
      */
     const reportEnd = (how: inference.End, retryDelayMs?: number): boolean => {
       tally[how] += 1;

@@ -63,8 +63,8 @@ export class TokenCounter {
         redirect: 'error',
       });
       const answer = await response.text();
-      // A 404 normally means that the server has no tokenizer, so it is not asked for a while. The exception is an error that
-      // names the model: vLLM also answers 404 for an unknown model.
+      // A 404 normally means that the server has no tokenizer, so it is not asked again for a while. But vLLM also answers 404
+      // for an unknown model, so an error that names the model does not count.
       if (response.status === 404 && (model === '' || !answer.includes(model)))
         this.#pausedUntil.set(server, performance.now() + PAUSE_MS);
       const { tokens } = (response.ok ? JSON.parse(answer) : {}) as { readonly tokens?: unknown };
@@ -78,8 +78,8 @@ export class TokenCounter {
 }
 
 /**
- * Takes a prompt's parts, which are JSON texts. Returns their text without JSON's escapes, the number of media files in them, and
- * the number of parts that are token ids instead of text.
+ * Extracts the content from a prompt's parts, which are JSON texts. Returns their `text` without JSON's escapes and without
+ * media, the number of `media` files, and the number of parts that are token `ids` instead of text.
  */
 function extractContent(parts: readonly string[]): { readonly text: string; readonly media: number; readonly ids: number } {
   const texts: string[] = [];

@@ -1,6 +1,6 @@
 /**
- * Finds the main declarations of a source file with line patterns instead of a parser: a module's exports or top-level
- * definitions, and the methods of its types. They are used in agents' prompts, so a signature ends before the body or value and
+ * Finds the main declarations of a source file, with line patterns instead of a parser. These are a module's exports or top-level
+ * definitions, and the methods of its types. They are used in agents' prompts, so a signature ends before the body or value, and
  * includes none of the file's data.
  */
 export interface Declaration {
@@ -87,7 +87,8 @@ export function findDeclarations(path: string, text: string): Declaration[] {
   const top = isJavaScript && !/^\uFEFF?export /m.test(text) ? [...language.top, UNEXPORTED] : language.top;
   const lines = text.replace(/^\uFEFF/, '').split(/\r?\n/);
   const found: Declaration[] = [];
-  // In JavaScript, a call inside a function looks like a method, so methods count only at the first indentation level of a type.
+  // In JavaScript, a call inside a function looks like a method. Methods therefore count only inside a class or interface
+  // (`isInType`), and only at its first indentation level (`memberIndent`).
   let memberIndent: string | null = null;
   let isInType = false;
   for (const [at, line] of lines.entries()) {
@@ -109,8 +110,9 @@ export function findDeclarations(path: string, text: string): Declaration[] {
 }
 
 /**
- * Returns the signature at line `at`. It ends at the first character outside brackets that occurs in `terminators`. Comments are removed
- * and strings are elided, except for a short word, which may be a literal type.
+ * Returns the signature that starts at line `at`. It ends at the first of the characters in `terminators` that is outside
+ * brackets. Comments are removed, and the contents of strings are replaced by an ellipsis. A string that is one short word and
+ * does not follow `=` is kept, because it may be a literal type.
  */
 function signatureAt(lines: readonly string[], at: number, terminators: string): string {
   const text = lines
@@ -128,6 +130,7 @@ function signatureAt(lines: readonly string[], at: number, terminators: string):
     const char = text[end]!;
     if (depth === 0 && char === '=' && equalsToSkip-- > 0) continue;
     if (depth === 0 && terminators.includes(char)) break;
+    // Angle brackets count only around type arguments: `<` must follow a name, and `>` must not end an arrow.
     if ('([{'.includes(char) || (char === '<' && /\w/.test(text[end - 1] ?? '') && text.includes('>', end))) depth += 1;
     else if (')]}'.includes(char) || (char === '>' && !'=-'.includes(text[end - 1]!))) depth = Math.max(0, depth - 1);
   }

@@ -55,6 +55,7 @@ export class GitObjects {
     const all: FileVersions[][] = [];
     for (let i = 0; i < fields.length - 1; i++) {
       const [, oldMode, newMode, oldId, newId, letter] = /^:(\d+) (\d+) (\w+) (\w+) (\w)/.exec(fields[i]!) ?? [];
+      // The output has a commit id to start each commit, followed by two fields for each file: its modes and ids, then its path.
       if (letter === undefined) all.push([]);
       else {
         const status = letter === 'A' ? 'added' : letter === 'D' ? 'deleted' : 'modified';
@@ -92,6 +93,7 @@ export class GitObjects {
       if (bytes.toString('latin1', at, at + header.length) !== header)
         throw new Error(`git cat-file did not return the object ${id}`);
       const content = bytes.subarray(at + header.length + 1, at + header.length + 1 + Number(size));
+      // Each object is a header line, its content and a line feed.
       at += header.length + content.length + 2;
       if (!content.includes(0)) texts.set(id!, content.toString('utf8'));
     }
@@ -103,6 +105,7 @@ export function isCredentialFile(path: string): boolean {
   return CREDENTIALS.test(path);
 }
 
+/** Returns the blob id of a regular file, whose git mode is 100644 or 100755. Returns null for anything else. */
 function regularFileBlob(mode: string, id: string): string | null {
   return mode.startsWith('100') ? id : null;
 }

@@ -26,7 +26,8 @@ export function withChangeSummaries(land: WorkTable['work.land']): WorkTable['wo
       const changes = await Promise.all((await objects.changes(commits)).map((files) => describeChange(objects, files)));
       return { ...result, changes };
     } catch {
-      // The changes have landed, so do not fail; without a summary, later tasks are told the files that the attempt changed.
+      // The changes have already landed, so do not fail. Without a summary, later tasks are just told which files the attempt
+      // changed.
       return result;
     }
   };
@@ -45,6 +46,7 @@ export async function describeChange(
   const texts = await objects.texts(sources.flatMap(({ before, after }) => [before ?? [], after ?? []].flat()));
   const signaturesByPath = new Map<string, work.ChangedSignature[]>();
   for (const { path, before, after } of sources) {
+    // A side without a regular file counts as empty. A side that could not be read is undefined, and the file gets no signatures.
     const [was, now] = [before, after].map((blob) => (blob === null ? '' : texts.get(blob)));
     if (was !== undefined && now !== undefined) signaturesByPath.set(path, changedSignatures(path, was, now));
     // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files

@@ -1,7 +1,7 @@
 /**
  * Stores the memory entries that wait for the outcome of an attempt, one file each. They are kept out of the run's records and
- * ledger, from which they could not be erased. A file is deleted once its entry is in the memory store ("learned"), so that no
- * fork, restore or replay of the run can store the entry again.
+ * ledger, because they could not be erased from there. A file is deleted once its entry is in the memory store ("learned"), so
+ * that no fork, restore or replay of the run can store the entry again.
  */
 import { randomUUID } from 'node:crypto';
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
@@ -14,7 +14,12 @@ import { proposalsDirectory } from '../../../memory/location.ts';
 export interface PendingMemory {
   /** The path of its file, whose name is also its idempotency key. */
   readonly path: string;
-  /** An agent's proposal, a person's reason for rejecting a change, or the reviewer agent's reason for holding one. */
+  /**
+   * Where the text comes from.
+   * - `proposal`: a note that an agent wants to be remembered.
+   * - `rejection`: a person's reason for rejecting a change.
+   * - `objection`: the reviewer agent's reason for holding a change.
+   */
   readonly kind: 'proposal' | 'rejection' | 'objection';
   readonly task: string;
   /** The attempt number. */
@@ -48,11 +53,12 @@ export function runsWithPending({ home }: Places): string[] {
 }
 
 /**
- * Decides whether to learn or drop a pending entry, or to wait. An objection is always learned. A rejection is learned once the
- * run has recorded it. A proposal is learned if the change of its attempt lands, also through later attempts that continue that
- * attempt.
+ * Decides whether to learn or drop a pending entry, or to wait.
+ * - An objection is always learned.
+ * - A rejection is learned once the run has recorded it.
+ * - A proposal is learned if its attempt's change lands. That includes landing through later attempts that continue it.
  *
- * `learn` and `drop` are final, so any process may act on the result. It must have read `task` after it read the entry's file.
+ * `learn` and `drop` are final, so any process may act on the result, provided that it read `task` after the entry's file.
  */
 export function pendingMemoryAction(
   { kind, fence }: PendingMemory,
@@ -66,6 +72,7 @@ export function pendingMemoryAction(
     if (proposingAttempt.violations.some(({ rule }) => rule === 'rejected-in-review')) return 'learn';
     return proposingAttempt.outcome === 'held' ? 'wait' : 'drop';
   }
+  // Follow the chain of continued attempts to its end. If there is none yet, the next attempt has still to start.
   const last = [proposingAttempt, ...later].find((attempt) => !isContinued(attempt));
   if (last?.outcome === 'landed') return 'learn';
   return task.state !== 'failed' && ['running', 'candidate', 'held', 'asked'].includes(last?.outcome ?? 'running')
@@ -79,8 +86,8 @@ export function isContinued({ outcome, resumable }: work.AttemptRecord): boolean
 }
 
 /**
- * Records the ids of the entries that the run received or produced. Its transcripts may quote them, which matters when an entry
- * is erased.
+ * Records the ids of the memory entries that the run received or produced. The run's transcripts may quote those entries, so
+ * erasing one must be able to find the run.
  */
 export function noteUse(places: Places, run: string, ids: readonly string[]): void {
   if (ids.length > 0) appendFileSync(join(places.runDirectory(run), 'memories'), `${ids.join('\n')}\n`);

@@ -42,8 +42,8 @@ export async function repositoryMap(objects: GitObjects, files: readonly TreeFil
     // oxlint-disable-next-line no-await-in-loop -- lets the host handle other work between files
     await nextTurn();
   }
-  // `imports` counts how many files mention each word in an import line. A file is matched by its bare name, so files with the
-  // same name split the count.
+  // Estimate how often each file is imported. `imports` counts the files that mention each word in an import line. A file is
+  // matched by its bare name, so files with the same name split the count.
   const filesByName = Map.groupBy(sources, ({ path }) => importName(path));
   const importCount = (stem: string): number => (imports.get(stem) ?? 0) / filesByName.get(stem)!.length;
   const ranked = ordered
@@ -73,7 +73,8 @@ export function mapText(files: readonly MappedFile[], chars: number, unread = 0)
   };
   const outline = directoryOutline(files, chars / 5);
   if (fileCount === 0) return '';
-  // Prefer listing every file name to showing more symbols, as long as a third of the map remains for symbols.
+  // If all file names fit in two thirds of the map, list them all, and use the rest for symbols. Otherwise list only the files
+  // whose symbols fit. `mayFit` avoids rendering a huge list: each file takes at least three characters.
   const mayFit = fileCount <= chars / 3;
   if (mayFit && render(fileCount, fileCount).length <= chars) return render(fileCount, fileCount);
   const hasAllNames = mayFit && render(fileCount, 0).length <= (2 * chars) / 3;

@@ -1,7 +1,7 @@
 /**
  * Connects a live run to the memory store. It answers the agents' recall requests, and stores ("learns") two kinds of entries:
- * notes that agents propose, and the reasons of reviewers. An entry first waits in a file as "pending" until the outcome of its
- * attempt is known (pending-memories.ts). `fence` is an attempt's number.
+ * notes that agents propose, and reviewers' reasons for rejecting or holding a change. An entry first waits in a file as
+ * "pending", until the outcome of its attempt is known (pending-memories.ts). `fence` is an attempt's number.
  *
  * The run's actor is not involved. If the store fails or hangs, the run's summary gets a note, and no task fails.
  */
@@ -57,13 +57,15 @@ export class SharedMemory {
   constructor(options: SharedMemoryOptions) {
     this.#options = options;
     this.#repositoryMemory = repositoryMemory(options.places.home);
+    // Mark the run, so that a later session does not put its entries into the repository's store.
     if (options.supplied !== undefined) writeFileSync(suppliedMemoryMarker(options.places, options.run), '');
   }
 
   /**
-   * Handles a memory request, and never rejects. The agent sends `recall` and `propose`. The activity that runs the agent sends
-   * `match`, to get the entries for the task's prompt, and `unreachable`, to report that it could not open the agent's socket for
-   * these requests.
+   * Handles a memory request, and never rejects. The agent itself sends `recall` and `propose`. The activity that runs the agent
+   * sends two more:
+   * - `match` gets the entries for the task's prompt.
+   * - `unreachable` reports that the agent's socket for memory requests could not be opened.
    */
   async answer(payload: work.AgentPayload, { verb, text, question }: ControlRequest): Promise<ControlAnswer> {
     if (this.#isOff) return { ok: false, detail: 'SKEIN_AGENT_MEMORY is off' };
@@ -143,11 +145,12 @@ export class SharedMemory {
     const task = view()?.tasks.find(({ spec }) => spec.id === payload.task.id);
     const earlier = task?.attempts.filter(({ fence }) => fence < payload.fence) ?? [];
     const before = earlier.at(-1);
-    // This attempt was meant to continue the previous attempt, but those edits no longer apply and it starts afresh. Drop the
-    // proposals that came with those edits.
+    // This attempt was meant to continue the previous one, but that attempt's edits no longer apply, so it starts afresh. Drop
+    // the proposals that came with those edits.
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
       for (const { kind, task: id, fence, path } of readPending(places, run))
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
+    // `learnLeftovers` processes the pending entries that other runs left behind. It runs once.
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
     return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), PROMPT_LIMITS);
@@ -160,14 +163,15 @@ export class SharedMemory {
       { text, limit: bounds.limit },
       memoryIdentity('coding', agent.name),
     );
+    // The store reports a failed search in `gaps`, its notes on what it could not supply.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
     let charsLeft = bounds.all;
     const notes = found.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
       const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(fullText)];
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
-      // Skip an entry that does not fit. Also hide the proposals of coding agents from the reviewer: nobody reviews them, so they
-      // must not influence the review of later changes.
+      // Skip an entry that does not fit. Also hide the coding agents' proposals from the reviewer agent. Nobody has checked them,
+      // so they must not influence the review of later changes.
       if (shown.length > charsLeft || (role === 'reviewer' && name.startsWith('coding/'))) return [];
       charsLeft -= shown.length;
       return [{ id, text: shown, author: name, date: new Date(Math.min(at, Date.now())).toISOString().slice(0, 10) }];

@@ -20,8 +20,8 @@ const MESSAGES_MAX = 300;
 const MERGES_MAX = 50;
 
 /**
- * Returns the task that receives a message addressed to `id`. A reply to a landed task creates a follow-up task, whose `follows`
- * names the original. The result is the newest follow-up if there is one.
+ * Returns the task that receives a message addressed to `id`. That is the newest follow-up, or the task itself if it has none. A
+ * follow-up's `follows` names the original task.
  */
 export function currentTask(tasks: readonly work.TaskRecord[], id: string): work.TaskRecord | undefined {
   const first = tasks.find(({ spec }) => spec.id === id)?.follows ?? id;
@@ -44,7 +44,7 @@ export function replyRejectionReason(
   if (cancelledBy !== undefined) return `${name} was cancelled by ${cancelledBy}`;
   if (spec.judge.length > 0 || taskRivals(agents, spec).length > 0)
     return `${name} belongs to a goal or to competing agents, so it has no conversation`;
-  // An agent with `only` set works for one goal only, and so cannot act on a reply.
+  // An agent with `only` set is limited to that goal's tasks, so it cannot act on a reply.
   if (!agents.some(({ only }) => only === null)) return `run ${run} was started without an agent`;
   if (attempts.length >= ATTEMPTS_MAX || messages.length >= MESSAGES_MAX)
     return `${name} has reached the limit of ${ATTEMPTS_MAX} attempts or ${MESSAGES_MAX} messages`;
@@ -54,7 +54,8 @@ export function replyRejectionReason(
     return `${name} has not landed, and ${MERGES_MAX} merges wait for it, which is the limit`;
   if (totalChars(unreadReplies(task)) + text.length > UNREAD_CHARS_MAX)
     return `${name} would have more than ${UNREAD_CHARS_MAX} characters of replies that its agent has not read`;
-  // Edits are refused while the task is in progress, or if it has moved on since they were prepared (`step` differs).
+  // Edits are refused while the task is in progress. They are also refused if the task has moved on since they were made, which
+  // shows in `step`, its count of activities.
   const isInProgress = isBusy(task) || state === 'landing' || (task.edit != null && state !== 'open') || task.workspace !== null;
   return edit !== undefined && (isInProgress || edit.step !== task.step)
     ? `${name} is being worked on, so it cannot take edits now`
@@ -81,24 +82,26 @@ export function withMessage(task: work.TaskRecord, message: work.TaskMessage): w
   return { ...task, messages: kept.toReversed() };
 }
 
-/** Marks all unread replies as received by the current attempt. */
+/** Marks all unread replies as received by the current attempt. A message that already has a `fence` keeps it. */
 export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
   if (task.messages === undefined) return task;
   return { ...task, hasNewReply: false, messages: task.messages.map((one) => ({ fence: task.fence, ...one })) };
 }
 
 /**
- * Whether the task should wait for a reply: its last attempt made no new edits, and the agent's final message (`said`) asks a
- * question or answers a person. `taken` is the diff collected from the agent's workspace. A task that no person requested
- * (`given` is false) never waits.
+ * Whether the task should wait for a reply. It does if its last attempt made no new edits, and the agent's final message (`said`)
+ * either asks a question or answers a person. `taken` is the diff collected from the agent's workspace.
+ *
+ * A task never waits if questions are turned off, if no person requested it (`given` is false), if the attempt failed, or if the
+ * attempt was a person's own edit.
  */
 export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {
   const [attempt, before] = [task.attempts.at(-1)!, task.attempts.at(-2)];
   const { said = '', failure, editedBy } = attempt;
   if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
     return false;
-  // In a merge, resolving every conflict in favour of the other commit changes no files. That still counts as work, so the task
-  // waits only if the agent asks a question.
+  // In a merge, resolving every conflict in favour of the other commit changes no files. That still counts as work. A merge
+  // therefore waits only if no file changed and the agent asks a question.
   if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
   // A diff that equals the previous attempt's contains no new edits.
   if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);

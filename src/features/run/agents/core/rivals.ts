@@ -1,11 +1,12 @@
 /**
- * Chooses the agent for a task's next attempt, and holds the rules for rivals. Rivals try one task one after another and from the
- * same base commit, in a "round".
+ * Chooses the agent for a task's next attempt, and holds the rules for rivals. Rivals try one task one after another, each from
+ * the same base commit. Together these attempts are a *round*.
  *
- * A goal's task asks to fix "findings", which are problems that its probe reported. "Vetting" (`vet`) runs the goal's judge and
- * the affected tests on an attempt's change, and lists the findings that the change closes (fixes). An attempt that passes
- * vetting becomes a candidate. The candidate that closes the most findings is queued for landing first. `fence` is an attempt's
- * number. These functions keep no state.
+ * A goal's task asks to fix *findings*, which are problems that its probe reported. *Vetting* (`vet`) runs the goal's judge and
+ * the affected tests on an attempt's change, and lists the findings that the change *closes* (fixes). An attempt that passes
+ * vetting becomes a *candidate*. The candidate that closes the most findings is queued for landing first.
+ *
+ * `fence` is an attempt's number. These functions keep no state.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
@@ -13,7 +14,7 @@ type Agents = readonly work.AgentSpec[];
 
 const RIVAL_FAILURES_MAX = 2; // per round: a first attempt, and one retry with the reason for the rejection
 const RECORDED_IN_FULL = 2; // how many attempts fit in a task's record with all their details
-/** The characters that a task's 256 KiB record may spend on the lists of closed findings. */
+/** How many characters of a task's record, which is limited to 256 KiB, may go to the lists of closed findings. */
 const CLOSED_CHARS = 96 * 1024;
 
 /** The next attempt at a task. */
@@ -45,8 +46,10 @@ export function chooseNextAttempt(agents: Agents, task: work.TaskRecord): Attemp
     return { agent, tier: again === null ? 1 : 2, again };
   }
   const tier = task.failures === 0 ? 1 : task.failures === 1 ? 2 : 3;
-  // An agent with `only` set works for one goal only.
+  // An agent with `only` set is limited to that goal's tasks, where it is one of the rivals.
   const generalAgents = agents.filter(({ only }) => only === null);
+  // A retry (tier 2) starts from the last attempt's edits, unless those hit a merge conflict. An attempt that was interrupted
+  // without any edits is skipped.
   const before = task.attempts.findLast(({ outcome, change }) => outcome !== 'interrupted' || change !== null) ?? null;
   const again = tier === 2 && before?.outcome !== 'conflict' ? before : null;
   const { agent } = task.spec;
@@ -100,8 +103,9 @@ export function maxRivalFailures(agents: Agents, task: work.TaskRecord): number 
 }
 
 /**
- * Creates a follow-up task for the findings that other candidates closed but the winner did not. Its id has a numeric suffix,
- * such as `lint.2` after `lint`. It starts after the winner's change has landed. Returns null if there are no such findings.
+ * Creates a further task for the findings that other candidates closed but the winner did not. Those candidates' agents are its
+ * rivals. It starts after the winner's change has landed, and its id has a numeric suffix, such as `lint.2` after `lint`. Returns
+ * null if there are no such findings.
  */
 export function followUp(
   task: work.TaskRecord,
@@ -118,6 +122,7 @@ export function followUp(
   const [, root, suffix] = /^(.*?)(?:\.(\d{1,4}))?$/s.exec(spec.id)!;
   let n = Number(suffix ?? 1) + 1;
   while (isIdTaken(`${root}.${n}`)) n += 1;
+  // `given: false`: no person requested this task, so it does not determine the run's exit code.
   return { ...spec, id: `${root}.${n}`, needs: [spec.id], rivals: [...new Set(rivals)], agent: null, given: false };
 }
 
@@ -135,7 +140,8 @@ export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
       return attempt;
     const vet =
       attempt.vet === null || attempt.outcome === 'candidate' ? attempt.vet : { ...attempt.vet, closed: [], failure: '' };
-    // Interrupted attempts have no failure text, so they must not displace the failures that the next attempt needs.
+    // Keep the failure texts of the last attempts that were not interrupted, because the next attempt is shown them. Interrupted
+    // attempts have no such text, so they are not counted.
     const failure = i >= keepFailuresFrom ? attempt.failure : '';
     const clearedFields = attempt.outcome === 'candidate' ? {} : { review: [], said: '' };
     return { ...attempt, vet, failure, files: [], violations: attempt.violations.slice(0, 3), ...clearedFields };
@@ -143,8 +149,8 @@ export function compactAttempts(task: work.TaskRecord): work.AttemptRecord[] {
 }
 
 /**
- * Returns one attempt's share of the task's record. `max` is the size limit for a task with up to `RECORDED_IN_FULL` rivals, and
- * is scaled down if there are more.
+ * Scales a size limit for one attempt's details, so that all rivals fit in the task's record. It is `max` for up to
+ * `RECORDED_IN_FULL` rivals, and proportionally less for more.
  */
 export function attemptShare(task: work.TaskSpec, max: number): number {
   return Math.ceil((max * RECORDED_IN_FULL) / Math.max(RECORDED_IN_FULL, task.rivals.length));

@@ -44,8 +44,8 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
     const { memory: askMemory } = dependencies;
     let memory = NO_MEMORY;
     try {
-      // Recorded agents, which only apply a stored patch, and a goal's own programs (those with `only` set) read no prompt, so
-      // they get no memories.
+      // Two kinds of agent read no prompt, and so get no memories: a recorded agent, which only applies a stored patch, and a
+      // goal's own program, which has `only` set.
       if (askMemory !== undefined && payload.agent.kind !== 'recorded' && payload.agent.only === null)
         memory = await openMemoryAccess((request) => askMemory(payload, request), scratch, temp, io.signal);
       const result =
@@ -63,8 +63,8 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
 type AgentOutcome = Omit<work.AgentResult, 'touched'>;
 
 /**
- * Runs the agent program and builds its result. If the agent no longer has the session that it was to resume, starts the program
- * again with a new session. `over` in the result is the limit that the program exceeded.
+ * Runs the agent program and builds its result. If the program cannot resume its earlier conversation (`session`) because that no
+ * longer exists, it is started again with a new one. `over` in the result is the limit that the program exceeded.
  */
 async function runAgent(
   payload: work.AgentPayload,
@@ -119,8 +119,9 @@ const GEMINI_EXIT_LOGIN = 41;
 const NOT_LOGGED_IN = /^(?:Error: )?No (?:API key found|authentication information found)/;
 
 /**
- * Returns the error that ended the program, if any. aider, pi and older versions of OpenCode exit with 0 even after an error.
- * `isOwn` marks a message that is the program's own, and not an error from the model provider.
+ * Returns the error that ended the program, if any. Exit code 0 means no error, except for aider, pi and older versions of
+ * OpenCode, which exit with 0 regardless. `isOwn` marks a message that is the program's own, and not an error from the model
+ * provider.
  */
 function findAgentError(
   { usage: format }: work.AgentSpec,
@@ -141,8 +142,8 @@ function findAgentError(
 }
 
 /**
- * Returns a hint for a read-only file system error. The full sandbox hides the state folders of known agents and makes most paths
- * outside HOME read-only.
+ * Returns a hint to append to a read-only file system error, or '' for other errors. The likely cause is the full sandbox, which
+ * hides the state folders of known agents and makes most paths outside HOME read-only.
  */
 function stateHint(message: string, { agent, sandbox }: work.AgentPayload): string {
   const isRefused = /EROFS|read-only file system/i.test(message) && sandbox === 'full' && agent.kind !== 'model';
@@ -150,8 +151,9 @@ function stateHint(message: string, { agent, sandbox }: work.AgentPayload): stri
 }
 
 /**
- * Appends a suggested fix if the model provider's `refusal` is a login error. A login that works outside Skein fails inside it if
- * the sandbox hides the credentials or the environment variable is not passed on.
+ * Appends a suggested fix if the model provider's `refusal` is a login error. A login that works outside Skein can fail inside it
+ * for two reasons: an environment variable is not passed on, or the sandbox hides the folder with the cloud provider's
+ * credentials.
  */
 function withRemedy(
   refusal: work.ProviderRefusal | null,

@@ -26,7 +26,8 @@ export interface CommandValues {
   readonly usd: string;
 }
 
-// Only for the prompt; the JSON file that describes the task to the agent has the untruncated failures.
+// The limit for the failures of earlier attempts in a prompt. The JSON file that describes the task to the agent has them in
+// full.
 const FAILURE_BYTES_MAX = 48 * 1024;
 /** Linux limits one argument or variable to 128 KiB. This leaves space for the text around the value. */
 const ARGUMENT_BYTES_MAX = 120 * 1024;
@@ -102,7 +103,7 @@ export function commandVariables(values: CommandValues): Record<string, string> 
 export function expandCommand(argv: readonly string[], values: CommandValues): string[] {
   if (argv[0] !== 'sh' || argv[1] !== '-c' || argv[2] === undefined)
     return argv.map((argument) => fillPlaceholders(argument, values));
-  // The values that a program could mistake for an option.
+  // The placeholders whose value starts with a dash, so that a program could mistake it for an option.
   const dashed = new Set((['task', 'files', 'prompt'] as const).filter((name) => values[name].startsWith('-')));
   return ['sh', '-c', shellLine(argv[2], dashed), ...argv.slice(3).map((argument) => fillPlaceholders(argument, values))];
 }

@@ -2,8 +2,9 @@
  * Tracks an agent's token usage by polling its session log files while it runs, so that a token limit can stop it in time. In
  * this file, "journal" means such a log of the agent program, not a host's journal, and "session" is the agent's conversation.
  *
- * Codex, Gemini and Copilot print their usage late or never, and omit sub-agents, but they append it to these files after each
- * model response. The files are only read. A file is counted only if its first line or its directory names the session.
+ * The logs are needed because Codex, Gemini and Copilot print their usage late or never, and leave out their sub-agents. They do
+ * append the usage to these files after each model response. The files are only read. A file is counted only if its first line or
+ * its directory names the session.
  */
 import { constants } from 'node:fs';
 import { glob, open, readdir } from 'node:fs/promises';

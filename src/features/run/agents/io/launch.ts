@@ -1,9 +1,12 @@
 /**
- * Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions.
+ * Prepares the launch of an agent process: its arguments, environment, stdin and sandbox permissions. "Session" here means the
+ * agent's conversation, which a later attempt can resume.
  *
- * `agent.kind` says what is started. A `preset` is an agent CLI, such as Claude Code, for which Skein has a built-in
- * configuration. A `model` agent is Skein's own program that calls a model API. An `acp` agent speaks the Agent Client Protocol.
- * Any other agent is the user's own command. "Session" here means the agent's conversation, which a later attempt can resume.
+ * `agent.kind` says what is started:
+ *   `preset`   An agent CLI, such as Claude Code, for which Skein has a built-in configuration.
+ *   `model`    Skein's own program, which calls a model API.
+ *   `acp`      A program that speaks the Agent Client Protocol.
+ *   any other  The user's own command.
  */
 import { randomUUID } from 'node:crypto';
 import { existsSync, lstatSync, writeFileSync } from 'node:fs';
@@ -33,8 +36,8 @@ import { presetForAgent, presetInShellCommand } from './presets/preset-table.ts'
 import { resolveStatePath, prepareState } from './state-folders.ts';
 import { findUndeclaredLogins, type LoginFolder } from './undeclared-logins.ts';
 
-// The credits that a critical task bids to skip the queue of Skein's model proxy, `skein models serve`. This is a quarter of what
-// a client usually has.
+// The credits that a task marked `critical` bids to skip the queue of Skein's model proxy, `skein models serve`. This is a
+// quarter of what a client usually has.
 const CRITICAL_BID = '25';
 
 export interface Launch {
@@ -43,7 +46,10 @@ export interface Launch {
   readonly stdin?: string;
   readonly sandbox: Sandbox;
   readonly stopSignal?: 'SIGINT' | undefined;
-  /** The session id that Skein chose, for a program that accepts one but reports it only on exit. */
+  /**
+   * The session id that Skein chose. It is set for a program that accepts an id, because that program reports its own only on
+   * exit.
+   */
   readonly session?: string;
   /** The files that store the agent's subscription logins. */
   readonly logins: readonly string[];
@@ -99,7 +105,8 @@ export async function prepareLaunch(
   const baseEnv = await dependencies.environment([...agent.passEnv, ...settings], join(scratch, 'tmp'));
   const state = await prepareState(preset, baseEnv, payload);
   // The memory tools are offered through an MCP server. Claude Code refuses to start with additional MCP servers if an
-  // administrator manages its server list, so the MCP configuration is left out in that case.
+  // administrator manages its server list. The MCP configuration is therefore left out if one of the `managedSettings` files
+  // exists.
   const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
   const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
   const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
@@ -124,6 +131,7 @@ export async function prepareLaunch(
     writable: [workspace, scratch, temp, ...state.writable],
     network: agent.network,
     ...(readable.length === 0 ? {} : { readable }),
+    // Paths inside `writable` whose changes the full sandbox discards.
     preserved: state.preserved,
     ...extension,
     home: baseEnv.HOME ?? homedir(),
@@ -154,6 +162,7 @@ export async function prepareLaunch(
       isResuming,
       isRepository: existsSync(join(workspace, '.git')),
       usd: values.usd,
+      // A program with a `fileFlag` cannot open files itself, so name the claimed files that exist.
       files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
       env,
     });
@@ -229,8 +238,9 @@ function isFileIn(workspace: string, claim: string): boolean {
 }
 
 /**
- * Builds the stdin and environment of a model agent. `prefix` and `delta` are the repository context before and after the task.
- * The API key is moved to stdin, because every child process could read it from the environment.
+ * Builds the stdin and environment of a model agent. `prefix` and `delta` describe the repository: `prefix` goes before the task
+ * in the prompt, and `delta` after it. The API key is moved from the environment to stdin, because every child process could read
+ * it from the environment.
  */
 function modelInput(
   { agent, budget, repository, sandbox, task }: work.AgentPayload,
@@ -240,7 +250,8 @@ function modelInput(
 ): Pick<Launch, 'env' | 'stdin'> {
   const model = parseModelArgv(agent.argv);
   const { [model?.keyFrom ?? '']: key = '', ...env } = baseEnv;
-  // Node ignores the proxy variables unless `NODE_USE_ENV_PROXY` is set. A proxy cannot reach a model server on this machine.
+  // Node ignores the HTTP proxy variables unless `NODE_USE_ENV_PROXY` is set. It is not set for a model server on this machine,
+  // which a proxy could not reach.
   const isLocal = /^https?:\/\/(?:localhost|127\.|\[::1\])/.test(model?.baseUrl ?? '');
   const proxy = hasProxy(env) && !isLocal ? { NODE_USE_ENV_PROXY: '1' } : {};
   // A check executes code that the model wrote, so the model gets its tool for running checks only in the full sandbox.

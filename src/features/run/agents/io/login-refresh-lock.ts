@@ -17,8 +17,8 @@ export interface RefreshLock {
   /** Resolves when the lock is released, whether or not the login was refreshed. */
   readonly over: Promise<void>;
   /**
-   * Releases the lock. Pass `isUnused` if the agent worked without refreshing (on an API key or another account), so that other
-   * agents need not wait for these tokens.
+   * Releases the lock. `isUnused` means that the agent worked without refreshing the tokens, because it used an API key or
+   * another account. Later agents then do not wait for those tokens.
    */
   end(isUnused: boolean): void;
 }
@@ -34,8 +34,8 @@ const STOP_DELAY_MS_MAX = 5_000;
 const unusedTokens = new Set<string>();
 
 /**
- * Acquires the lock, waiting while another agent has it. `files` are the agent's login files. Returns null if no login in them
- * needs a refresh, possibly because the other agent has just refreshed it, or if `signal` is aborted.
+ * Acquires the lock, waiting while another agent has it. `files` are the agent's login files. Returns null if `signal` is aborted
+ * or no login needs a refresh, which includes the case that the other agent has just refreshed it.
  */
 export async function acquireRefreshLock(
   files: readonly string[],
@@ -53,8 +53,8 @@ export async function acquireRefreshLock(
 }
 
 /**
- * Returns a signal that delays the abort until the lock is released, for at most `STOP_DELAY_MS_MAX`. A program that is killed
- * between redeeming a token and saving the new one loses both.
+ * Returns a signal that follows `signal`, but aborts only once the lock is released or `STOP_DELAY_MS_MAX` has passed. The delay
+ * protects the login: a program that is killed between redeeming the old token and saving the new one loses both.
  */
 export function deferAbortUntilRefreshed(signal: AbortSignal, lock: RefreshLock | null): AbortSignal {
   if (lock === null || signal.aborted) return signal;

@@ -13,7 +13,7 @@ import { findKnownAgent } from './known-agents.ts';
 /** What the client reads from stdin, as JSON. */
 export interface AcpJob {
   readonly prompt: string;
-  /** The session that an earlier attempt reported, or null to start a new one. */
+  /** The id of the agent's conversation (its ACP session) that an earlier attempt reported, or null to start a new one. */
   readonly session: string | null;
   readonly sandbox: work.RunSpec['sandbox'];
   /** Time limit for the whole attempt. */
@@ -41,7 +41,7 @@ export function parseAcpCommand(
     return refuse('unknown', 'an ACP command is not run by a shell', `put shell syntax in quotes: --agent "acp:sh -c '...'"`);
   const [program = '', ...args] = [...words, ...request.args];
   if (program === '') return refuse('unknown', 'acp: needs a command', "write --agent 'acp:gemini --acp'");
-  // The agent runs in a clone, where a relative path to an untracked program would not exist.
+  // Resolve a relative path now, because the agent runs in a clone, which does not have untracked programs.
   const isPath = program.includes('/');
   const folders = isPath ? [from.cwd] : from.path.split(delimiter).filter((folder) => folder !== '');
   if (!folders.some((folder) => isExecutable(resolve(folder, program)))) {
@@ -53,8 +53,8 @@ export function parseAcpCommand(
 }
 
 /**
- * Returns the name of the preset (Skein's built-in configuration for an agent CLI) whose environment variables and state folders
- * this command needs, or null if the program is unknown.
+ * Returns the name of the preset that matches this command, or null if the program is unknown. A preset is Skein's built-in
+ * configuration for an agent CLI, and tells which environment variables and state folders it needs.
  */
 export function acpPresetName(argv: readonly string[]): string | null {
   return findKnownAgent(argv)?.preset ?? null;
@@ -69,8 +69,8 @@ export function acpClientCommand(argv: readonly string[]): string[] {
 }
 
 /**
- * Returns the paths that the sandbox must leave readable, even under /tmp: Skein's installation and the files named in the
- * command.
+ * Returns the paths that the sandbox must leave readable, even under /tmp. These are Skein's installation, and the folder of each
+ * absolute path in the command. For a file directly in / or /tmp, it is only that file.
  */
 export function acpReadablePaths(argv: readonly string[]): string[] {
   const named = argv

@@ -21,8 +21,8 @@ export interface PermissionDecision {
 }
 
 /**
- * Allows or denies one tool call. An "always allow" option, which the agent would remember, is chosen only in the full sandbox
- * and only if there is no "allow once" option.
+ * Allows or denies one tool call, by choosing one of the options that the agent offers. It prefers "allow once", because the
+ * agent would remember "always allow". The latter is chosen only in the full sandbox, and only if there is no "allow once".
  */
 export function decidePermission(
   call: ToolCallUpdate,
@@ -83,6 +83,7 @@ function realPath(path: string): string | null {
   const parent = realPath(dirname(path));
   if (parent === null) return null;
   const joined = join(parent, basename(path));
+  // If `path` had `..` or links in it, the joined path may exist after all, so resolve it again.
   return joined === path ? joined : realPath(joined);
 }
 

@@ -15,7 +15,7 @@ export type SessionOutcome = Omit<Extract<AcpLine, { type: 'end' }>, 'type'>;
 export interface SessionEnvironment {
   /** The directories that the agent may use, and whether it runs in the full sandbox. */
   readonly confines: PermissionScope;
-  /** The quirks of this agent program, if Skein knows it. */
+  /** The peculiarities of this agent program, if Skein knows the program. */
   readonly known: KnownAgent | undefined;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly print: (line: AcpLine) => void;
@@ -122,6 +122,7 @@ export class AcpSession {
       try {
         const loaded = await this.#agent.request<acp.LoadSessionResponse | null>(method, { ...sessionParams, sessionId });
         this.#sessionId = sessionId;
+        // The agent will report the whole session's cost, unless it restarts its count in each process.
         if (this.#environment.known?.hasCostPerProcess !== true) this.#costBefore = Number(cost);
         await this.#awaitReplay();
         return loaded?.modes ?? null;
@@ -144,7 +145,11 @@ export class AcpSession {
     }
   }
 
-  /** Finds a non-interactive authentication method: one whose id, such as `openai-api-key`, matches a variable that is set. */
+  /**
+   * Finds a non-interactive authentication method whose id matches an environment variable that is set, as `openai-api-key`
+   * matches `OPENAI_API_KEY`. An agent with `skipsAuthenticate` gets none, because the request would overwrite the user's stored
+   * login.
+   */
   #findApiKeyAuthMethod(methods: readonly acp.AuthMethod[]): acp.AuthMethod | undefined {
     if (this.#environment.known?.skipsAuthenticate === true) return undefined;
     return methods.find((method) => {
@@ -169,6 +174,7 @@ export class AcpSession {
     await wait(0); // let updates that arrived just before the response be handled first
     // Token usage is not yet a stable part of the protocol.
     const tokens = (response as { usage?: { totalTokens?: unknown } | null }).usage?.totalTokens;
+    // An agent with `hasPartialTokens` reports only its last response, so the total stays unknown.
     if (typeof tokens === 'number' && this.#environment.known?.hasPartialTokens !== true) this.#tokens = tokens;
     this.#printUsage();
     const { stopReason } = response;
@@ -210,7 +216,8 @@ export class AcpSession {
 }
 
 /**
- * Sets a dummy context size on usage updates. Some gateways report null, and the SDK would then drop the update with its cost.
+ * Sets dummy values for the context window (`used` and `size`) in usage updates. Some gateways report null there, and the SDK
+ * would then drop the whole update, including its cost.
  */
 function preserveUsageUpdates(): TransformStream<acp.AnyMessage, acp.AnyMessage> {
   return new TransformStream({

@@ -56,7 +56,7 @@ export class UpdatePrinter {
     if (update.sessionUpdate !== 'tool_call' && update.sessionUpdate !== 'tool_call_update') return;
     const call = this.#merge(update);
     const { status, rawInput, toolCallId } = call.fields;
-    // The first notification of a pending call often lacks its arguments.
+    // The first notification of a pending call often lacks its arguments, so print the call only once it has them or has started.
     const hasArguments = update.sessionUpdate === 'tool_call_update' && hasFields(rawInput);
     if ((status ?? 'pending') !== 'pending' || hasArguments) this.#printCall(call);
     if (status !== 'completed' && status !== 'failed') return;

@@ -33,9 +33,11 @@ const HEADING =
 const MCP_SERVER_PATH = fileURLToPath(new URL(`./main${extname(import.meta.url)}`, import.meta.url));
 
 /**
- * Fetches the memories that match the task, and opens the socket. `sendToRun` sends a request to the run's process. The script and
- * configuration that start the MCP server for the memory tools are written to `scratch`. Returns `NO_MEMORY` if the run's process
- * refuses the `match` request, as it does when memory is disabled.
+ * Fetches the memories that match the task, and opens the socket. It also writes a script and a configuration to `scratch`, with
+ * which the agent starts the MCP server for the memory tools.
+ *
+ * `sendToRun` sends a request to the run's process. If that process refuses the `match` request, as it does when memory is
+ * disabled, the result is `NO_MEMORY`.
  */
 export async function openMemoryAccess(
   sendToRun: (request: ControlRequest) => Promise<ControlAnswer>,
@@ -59,6 +61,7 @@ export async function openMemoryAccess(
       ? sendToRun(request)
       : { ok: false, detail: 'an agent can only recall and propose memories' },
   ).catch(async (error: Error) => void (await sendToRun({ verb: 'unreachable', text: error.message })));
+  // Without the socket, the agent still gets the matching memories, but no tools.
   if (server === undefined) return { ...NO_MEMORY, memories };
   const mcp = hasMcpServer() ? { SKEIN_MCP_COMMAND: command, SKEIN_MCP_CONFIG: config } : {};
   return { memories, env: { SKEIN_MEMORY_SOCKET: socket, ...mcp }, close: () => server.close() };
