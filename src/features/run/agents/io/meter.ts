@@ -62,6 +62,7 @@ export class Meter {
    */
   begin(task: string, agent: string, budget: number | null = null): MeteredAttempt {
     const attemptLimits = this.#limits.each ?? {};
+    // True if the reserved amount, not the configured cost limit, is what caps this attempt.
     const isBudgetShare = budget !== null && budget < (attemptLimits.cost ?? Infinity);
     const { wallTime: max, ...agentLimits }: Partial<work.AgentAllowance> =
       this.#limits.agents?.find(({ name }) => name === agent) ?? {};
@@ -98,8 +99,8 @@ export class Meter {
 }
 
 /**
- * If `share` is true, marks the exceeded limit as the attempt's reserved share of a budget, rather than the configured
- * per-attempt limit.
+ * If `share` is true, marks the exceeded limit as the amount that the attempt reserved from a budget, as opposed to the
+ * configured cost limit per attempt.
  */
 function withShare(found: work.Over | null, share: boolean): work.Over | null {
   return found === null || !share ? found : { ...found, share };

@@ -21,8 +21,9 @@ import { journalReader, usageReader, type Usage } from './usage.ts';
 export const OUTPUT_BYTES_MAX: number = 64 * 1024 * 1024; // a long session with whole files in tool results prints about 20 MiB
 /** How much of the process's output is kept in its result. */
 export const KEEP_BYTES: number = 1024 * 1024;
-// Rate limit for loop detection: the burst size in lines (about 3 ms of work) and the refill rate, which no real agent reaches.
-// Lines beyond this rate are not examined, so heavy output cannot stall the host. `OUTPUT_BYTES_MAX` ends such a process.
+// Loop detection is rate-limited by a token bucket, so that heavy output cannot stall the host. These are the burst size in lines
+// (about 3 ms of work) and the refill rate, which no real agent reaches. Excess lines are not examined for loops. A process that
+// keeps printing that fast is stopped at `OUTPUT_BYTES_MAX`.
 const LOOP_CHECK_BURST = 512;
 const LOOP_CHECKS_PER_MS = 2;
 const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; too short for another request to the model
@@ -71,8 +72,8 @@ async function monitor(
   const usage = (): Usage => {
     const printed = reader.usage();
     if (journalTokens === null) return printed;
-    // Prefer the session log's count, because what Codex prints includes earlier attempts of a resumed session. Gemini prints
-    // this attempt's total, including model-routing calls that its log omits, so take the larger value there.
+    // Both stdout and the session log have a count. The log's count normally wins, because Codex prints a total that includes
+    // earlier attempts of a resumed session. For Gemini the larger count wins, because its log omits model-routing calls.
     return {
       ...printed,
       tokens: payload.agent.usage === 'gemini-json' ? Math.max(journalTokens, printed.tokens ?? 0) : journalTokens,
@@ -92,15 +93,15 @@ async function monitor(
   const checkUsage = (): void => {
     if (payload.agent.usage === 'none') return;
     const used = usage();
-    // The agent is getting answers from its model, so other agents need not wait for a login refresh.
+    // The model is answering, so the login works. Release the lock, so that other agents stop waiting for a refresh.
     if ((used.tokens ?? 0) > 0) refreshLock?.end(true);
     const isEstimate = used.cost === null && (used.estimate ?? 0) > 0;
     reports.update({ ...used, cost: used.cost ?? used.estimate, ...(isEstimate ? { isEstimate } : {}) });
     if (attemptMeter === undefined) return;
     over ??= attemptMeter.at(used);
     if (over === null) return;
-    // Allow a grace period for the final output. Stop the agent at once if it uses more tokens without reporting that it has
-    // finished (`saidDone`).
+    // The agent is over a limit. Give it a grace period for its final output, but stop it at once if it keeps using tokens and
+    // has not reported that it is finished (`saidDone`).
     graceTimer ??= setTimeout(() => stop.abort(), STOP_GRACE_MS);
     if ((used.tokens ?? 0) > tokensAtLimit && !used.saidDone) stop.abort();
     tokensAtLimit = Math.min(tokensAtLimit, used.tokens ?? 0);
@@ -113,6 +114,7 @@ async function monitor(
     lastRefillAt = now;
     if (looped || over !== null || loopCheckBudget < 1) return;
     loopCheckBudget -= 1;
+    // The tool call or other action in this line, in a form in which repeats compare equal.
     const action = reader.trajectory(line);
     if (action !== null && detector.feed(action)) {
       looped = true;
@@ -143,6 +145,7 @@ async function monitor(
     ...(attemptMeter === undefined ? {} : { accounts: attemptMeter.accounts }),
     sandbox,
     ...(stopSignal === undefined ? {} : { stopSignal }),
+    // Makes a kill wait briefly for a login refresh in progress. `turn` is the path of the lock.
     ...(refreshLock === null ? {} : { refresh: { turn: refreshLock.path, files: logins } }),
     ...(stdin === undefined ? {} : { stdin }),
     signal: AbortSignal.any([deferAbortUntilRefreshed(io.signal, refreshLock), stop.signal]),
@@ -162,6 +165,7 @@ async function monitor(
     await reports.close(isInterrupted);
   }
   if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
+  // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not from the attempt's own timeout.
   const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
   return { result, usage: usage(), looped, over: over ?? result.over ?? timeViolation ?? null };
 }

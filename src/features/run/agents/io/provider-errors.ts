@@ -23,8 +23,8 @@ const MESSAGE_MAX = 400;
 const SHORT_WAIT_MS_MAX = 15 * 60_000; // a longer wait is treated as an exhausted quota, whatever the provider calls it
 
 /**
- * `BAD_KEY` and `NO_CREDIT` are matched whatever the status, because these errors can arrive with status 400. Any other text of a
- * 400 response is ignored, because it may quote the request.
+ * `BAD_KEY` and `NO_CREDIT` are matched whatever the status, because these errors can arrive with status 400. The other patterns
+ * are not applied to a 400 response, because its text may quote the request.
  */
 const BAD_KEY = /API key (?:not valid|expired)|API_KEY_INVALID|incorrect API key/i;
 const NO_CREDIT =
@@ -34,7 +34,9 @@ const LOGIN =
   /invalid (?:x-)?api.?key|API key is missing|not logged in|(?:log|sign) ?in again|unauthori[sz]ed|unauthenticated|authentication (?:failed|required|error)|token (?:has |is |was )?(?:expired|invalid|revoked)|invalid_grant|missing environment variable|could not load .{0,30}credentials/i;
 const LONG_QUOTA =
   /insufficient[_ ](?:quota|credits?|funds|balance)|(?<!not your )usage[_ ]limit|hit your .{0,30}limit|(?:daily|weekly|monthly) (?:quota|limit)|per.?day|spend(?:ing)? (?:limit|cap)|out of (?:credits|extra usage)/i;
-/** Wording for an exhausted quota. Google also uses it for per-minute limits, but then includes a retry delay. */
+/**
+ * Wording for an exhausted quota. Google also uses it for per-minute limits, so it counts as a quota only without a retry delay.
+ */
 const QUOTA = /exceeded your current quota|quota exceeded|exhausted your (?:capacity|quota)/i;
 const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high demand|resource.{1,10}exhausted/i;
 
@@ -48,7 +50,7 @@ export function classifyProviderError(error: AgentError): work.ProviderRefusal |
 
 export function oneLine(message: string): string {
   const line = message.replaceAll(/\s+/g, ' ').trim();
-  // The UTF-8 round trip replaces a split surrogate pair, which a record cannot store.
+  // Truncation may split a surrogate pair, which a record cannot store. The UTF-8 round trip replaces the leftover half.
   return Buffer.from(line.length <= MESSAGE_MAX ? line : `${line.slice(0, MESSAGE_MAX - 1)}…`).toString();
 }
 
@@ -61,6 +63,7 @@ function refusalKind(
   if (status === 401 || BAD_KEY.test(message)) return 'login';
   if (status === 402 || NO_CREDIT.test(message)) return 'quota';
   const isLimited = kind === 'rate-limit' || status === 429 || status === 503 || status === 529;
+  // The text is examined only after a rate limit, a 403 or an error without a status.
   if (!isLimited && status !== null && status !== 403) return null;
   if (LONG_QUOTA.test(message)) return 'quota';
   if (QUOTA.test(message) && retryAfterMs === null && !/per.?minute/i.test(message)) return 'quota';

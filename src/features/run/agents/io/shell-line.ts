@@ -15,9 +15,10 @@ export const PLACEHOLDER: RegExp = new RegExp(`\\{(${NAMES.join('|')})\\}`, 'g')
 const UNTRUSTED: ReadonlySet<string> = new Set(['task', 'files', 'failure', 'prompt']);
 
 /**
- * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`. `startsWithDash` names the placeholders whose values start with a dash. If
- * such a placeholder starts an argument and no `--` precedes it, it gets a leading space (`./` for `{files}`), so that the
- * program cannot mistake the value for an option.
+ * Rewrites `./fix.sh {task}` to `./fix.sh "${SKEIN_TASK}"`.
+ *
+ * `startsWithDash` names the placeholders whose values start with a dash. A program could mistake such a value for an option, if
+ * it starts an argument and no `--` precedes it. In that case it gets a leading space, or `./` for `{files}`.
  */
 export function shellLine(line: string, startsWithDash: ReadonlySet<string> = new Set()): string {
   let rewritten = line;
@@ -37,7 +38,8 @@ export function placeholderInCode(line: string): { readonly placeholder: string;
 
 /**
  * Returns a warning for each `{word}` in an agent's shell command that is not a placeholder. It is not an error, because the
- * program may interpret it. Inside longer single-quoted text, such as an awk or jq program, only likely typos are reported.
+ * program may interpret it. Braces are common inside single-quoted text, such as an awk or jq program, so there only likely typos
+ * of a placeholder are reported.
  */
 export function placeholderNotes({ name, kind, argv }: Pick<work.AgentSpec, 'name' | 'kind' | 'argv'>): string[] {
   if (kind !== 'shell') return [];
@@ -63,7 +65,7 @@ interface Atom {
   readonly text: string;
   /** Position in the user's line. */
   readonly index: number;
-  /** The enclosing quote character, as seen by the shell that is being parsed. */
+  /** The enclosing quote character, from the viewpoint of the shell (outer or inner) whose script is being parsed. */
   readonly quote: Quote;
   /** Escapes text so that it passes through the outer shells unchanged. */
   readonly encode: (text: string) => string;
@@ -80,12 +82,12 @@ interface Command {
 interface Replacement {
   readonly atom: Atom;
   readonly text: string;
-  /** The program that would run the value as code. */
+  /** The program that would run the value as code, or null if there is none or the value is trusted. */
   readonly runBy: string | null;
 }
 
 const SHELL = /(?:^|[/`])(?:(?:a|ba|da|k|mk|z)?sh|\$\{?SHELL\}?)$/;
-/** Programs that accept a script with `-c`, even after other operands. */
+/** Programs other than shells that run a shell script given with `-c`, even after other operands. */
 const SHELL_STARTER = /(?:^|\/)(?:su|runuser|sg|flock|script|nix-shell|npx)$/;
 const SCRIPT_FLAG = /^(?:-[a-zA-Z]*c[a-zA-Z]*|--command|--run)$/;
 const INTERPRETER = /(?:^|\/)(?:python[\d.]*|node|bun|deno|perl|ruby|php|lua|fish|t?csh|pwsh)$/;
@@ -115,8 +117,8 @@ function rewrite(atoms: readonly Atom[], startsWithDash: ReadonlySet<string>, is
       const expand = (atom: Atom, runBy: string | null): Replacement => {
         const name = placeholderName(atom)!;
         const looksLikeOption = atom === word[0] && startsWithDash.has(name) && !before.includes('--');
-        // In an inner shell, use `${VAR?}`. The variable may be unset in a container or under sudo, which must fail rather than
-        // pass an empty task.
+        // In an inner shell, `${VAR?}` fails if the variable is unset, as it may be in a container or under sudo. That is better
+        // than passing an empty task.
         const variable = `${looksLikeOption ? (name === 'files' ? './' : ' ') : ''}\${SKEIN_${name.toUpperCase()}${isNested ? '?' : ''}}`;
         const text = atom.quote === '' ? `"${variable}"` : atom.quote === '"' ? variable : `'"${variable}"'`;
         return { atom, text: atom.encode(text), runBy: isUntrusted(atom) ? runBy : null };
@@ -126,8 +128,8 @@ function rewrite(atoms: readonly Atom[], startsWithDash: ReadonlySet<string>, is
       // be run. It is expanded like any other argument.
       const isWholeScript = word.length === 1 && !(before.includes('eval') && words.length > 2);
       if (!isWholeScript && isShellScript(before)) {
-        // This word is a script for an inner shell. The outer shell expands the trusted placeholders. The script is parsed again,
-        // with `_` in their place, so that the inner shell expands the untrusted ones.
+        // This word is a script for an inner shell. Trusted placeholders are expanded by the outer shell, and untrusted ones by
+        // the inner shell. So the word is rewritten recursively, with `_` standing in for each trusted placeholder.
         const trusted = placeholders.filter((atom) => !isUntrusted(atom));
         const inner = word.map((atom) => ({
           ...atom,
@@ -136,8 +138,8 @@ function rewrite(atoms: readonly Atom[], startsWithDash: ReadonlySet<string>, is
         }));
         return [...trusted.map((atom) => expand(atom, null)), ...rewrite(inner, startsWithDash, true)];
       }
-      // Find a program that would run the value as code: `ssh`, whose arguments a remote shell parses, or an interpreter whose
-      // source text contains the placeholder.
+      // Find a program that would run the value as code. `ssh` always would, because a remote shell parses its arguments. An
+      // interpreter would if the placeholder is part of a longer word in its source text.
       const runBy =
         findProgram(before) === 'ssh' ? 'ssh' : word.length === 1 ? null : (inlineCodeInterpreter(before) ?? stdinReader);
       return placeholders.map((atom) => expand(atom, runBy));

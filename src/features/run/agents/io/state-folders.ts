@@ -23,7 +23,10 @@ export interface PreparedState {
   readonly preserved: readonly string[];
   /** The login files, which may not exist yet. */
   readonly logins: readonly string[];
-  /** The variables that selected the folders, made absolute because the agent runs in another directory. */
+  /**
+   * The environment variables that selected the folders, such as `CODEX_HOME`. Their values are made absolute because the agent
+   * runs in another directory.
+   */
   readonly env: Readonly<Record<string, string>>;
 }
 
@@ -50,8 +53,8 @@ export function validateStatePath(path: string, env: Env): string | null {
 }
 
 /**
- * Returns the state folders of presets that contain a login file and to which `paths` refer. A path refers to a folder if it
- * names the folder itself, its login file, or `~/.NAME` for the preset's name.
+ * Returns those presets' state folders that `paths` refer to and that contain a login file. A path refers to a folder if it is
+ * the folder itself, its login file, or `~/.NAME`, where NAME is the preset's name.
  */
 export function loginFoldersAmong(paths: readonly string[], env: Env): string[] {
   const named = paths
@@ -86,13 +89,14 @@ export async function prepareState(
         throw new ActivityError(`${what}; give the agent a folder of its own`, { retryable: false });
       }
       if (folder.isFile !== true) await mkdir(join(path, folder.sessions ?? ''), { recursive: true, mode: 0o700 });
-      // If only some entries are preserved, add the user's scripts to them. `.` preserves the whole folder.
+      // If only some entries of the folder are preserved, preserve the user's own scripts too. `.` already preserves the whole
+      // folder.
       const preservesAllOrNothing = folder.preserved.length === 0 || folder.preserved.includes('.');
       const names = preservesAllOrNothing ? folder.preserved : [...folder.preserved, ...(await findUserScripts(path, folder))];
       return {
         writable: existsSync(path) ? [path] : [],
         // Some programs keep git worktrees in their state folder, so the user's repository may be inside it. The repository is
-        // then preserved too.
+        // then preserved too, so that the agent cannot change it.
         preserved: [...new Set([...names.map((name) => join(path, name)), ...(contains(repository) ? [repository] : [])])],
         logins: folder.login === undefined ? [] : [join(path, folder.login)],
         env: variable === undefined ? [] : [[variable, resolveStatePath({ paths: [env[variable]!] }, env)] as const],
@@ -129,8 +133,8 @@ function selectingVariable(paths: readonly string[], env: Env): string | undefin
 }
 
 /**
- * Lists the entries of a state folder that the program's settings might run: scripts, executables, and anything that the settings
- * files refer to.
+ * Lists the entries of a state folder that the program might run: scripts, executables, and anything that is mentioned in its
+ * settings files.
  */
 async function findUserScripts(path: string, { preserved, sessions, login }: StateFolder): Promise<string[]> {
   const entries = await Promise.all(

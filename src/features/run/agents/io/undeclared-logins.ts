@@ -38,8 +38,8 @@ const POLL_MS = 100;
 const ENTRIES_MAX = 64;
 
 /**
- * Finds the folders that are named after a word in `argv` and contain a login, such as `~/.myagent` or `~/.config/myagent` for
- * `myagent`. Files that the sandbox hides or that are already `writable` are excluded.
+ * Finds login folders by guessing their names from the words in `argv`: for `myagent`, it tries folders such as `~/.myagent` and
+ * `~/.config/myagent`. Files that the sandbox hides or that are already `writable` are excluded.
  */
 export function findUndeclaredLogins(argv: readonly string[], env: Env, writable: readonly string[]): LoginFolder[] {
   const home = env.HOME ?? homedir();
@@ -67,13 +67,13 @@ export async function followLogins(folders: readonly LoginFolder[]): Promise<Log
   const overlayDirectory = mkdtempSync(join(viewStore(), `${process.pid}-`));
   const caches = folders.map(({ path }, index) => ({ path, scratch: join(overlayDirectory, String(index)) }));
   for (const { scratch } of caches) mkdirSync(scratch);
-  // An overlay keeps the files that were written in its `upper` directory. `recordCopies` lists them on disk, for recovery after
-  // a crash.
+  // An overlay keeps written files in its `upper` directory. `recordCopies` saves the list of these copies to disk, so that their
+  // tokens can be recovered after a crash.
   const copies = folders.flatMap(({ path, files }, index) =>
     files.map((file) => ({ real: join(path, file), copy: join(caches[index]!.scratch, 'upper', file) })),
   );
   recordCopies(overlayDirectory, copies);
-  // For each login file, the refresh tokens that it has contained, so that an old token is never restored.
+  // For each login file, the refresh tokens seen in it so far, so that an old token never overwrites a newer one.
   const seenTokens = copies.map(() => new Set<string>());
   const save = (): string[] => copies.flatMap((copy, index) => collectErrors(() => saveTokens(copy, seenTokens[index]!)));
   save();

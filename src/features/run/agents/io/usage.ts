@@ -1,12 +1,12 @@
 /**
  * Extracts cost, tokens, session id and errors from an agent program's output, one line at a time. There is one parser for each
  * output format, named after the program. Some programs also log their tokens to a session log file, which the `...Journal`
- * functions read. The parsers never throw.
+ * functions read. The parsers never throw, and a value that was not reported is null, never 0.
  *
- * A value that was not reported is null, never 0. `sum`, `text` and `object` read a field of untrusted JSON and return null if it
- * is invalid, so `sum(x)` also serves to validate a single number. `saidDone` is only the agent's own claim that it has finished;
- * the checks decide whether the task is done. `isOwn` marks an error of the program itself, as opposed to an error from its model
- * provider.
+ * - `sum`, `text` and `object` read a field of untrusted JSON and return null if it is invalid. `sum(x)` thus validates a single
+ * number.
+ * - `saidDone` means that the agent reported that it has finished. The checks decide whether the task is done.
+ * - `isOwn` marks an error of the program itself, as opposed to an error from its model provider.
  */
 import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -104,8 +104,8 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
   let [tokens, estimate] = [0, 0];
   /**
    * Updates the token count and the estimated cost from one response. Claude Code prints a response once per content block, each
-   * time with the same usage, so only the difference from its earlier copy is added. `chars` gives a lower bound for the output
-   * tokens.
+   * time with the same usage, so only the difference from the previous copy is added. `chars` counts the characters that the
+   * model has written, from which the estimate derives a minimum for the output tokens.
    */
   const countResponse = (message: Fields, usage: Fields, content: readonly unknown[]): void => {
     const id = text(message.id) ?? String(responses.size);
@@ -121,14 +121,15 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
   const applyResultEvent = (event: Fields): void => {
     for (const model of Object.values(object(event.model_usage_since_last_result) ?? {}).map(object))
       if (model !== null) models.push(model);
-    // Prefer `model_usage_since_last_result`. `total_cost_usd` and `usage` cover the whole session, which may include earlier
-    // attempts.
+    // Prefer `model_usage_since_last_result`, because `total_cost_usd` and `usage` cover the whole session, which may include
+    // earlier attempts.
     const isPerResult = models.length > 0 || object(event.model_usage_since_last_result) !== null;
     const cost = isPerResult ? models.reduce((all, { costUSD }) => all + Number(costUSD), 0) : event.total_cost_usd;
     state.cost = micros(cost) ?? state.cost;
     state.tokens = (isPerResult ? sum(...models.flatMap(modelTokens)) : claudeTokens(object(event.usage))) ?? state.tokens;
     state.saidDone = event.subtype === 'success' && event.is_error !== true;
     const status = sum(event.api_error_status);
+    // An error is the provider's if it has an HTTP status or follows an earlier error message. Otherwise it is the program's own.
     if (event.is_error !== true) {
       state.error = null;
       recordMessage(state, event.result);
@@ -149,7 +150,7 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
     const content: unknown[] = Array.isArray(message.content) ? message.content : [];
     const usage = object(message.usage);
     if (usage !== null && claudeTokens(usage) !== null) countResponse(message, usage, content);
-    if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message
+    if (text(event.parent_tool_use_id) !== null) return; // a sub-agent's message counts for usage only
     state.error = null;
     if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
     else recordError(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
@@ -254,7 +255,8 @@ function gemini(state: MutableUsage): (line: string) => void {
       if (event.type === 'result') state.saidDone = event.status === 'success';
       return;
     }
-    // `--output-format json` prints one multi-line document, possibly after other text.
+    // The line is not a streamed event. `--output-format json` prints one multi-line document, possibly after other text, so
+    // collect its lines in `document`.
     if (document === '' && !line.startsWith('{')) return;
     if (document.length + line.length > DOCUMENT_BYTES_MAX) return;
     document += `${line}\n`;
@@ -337,8 +339,8 @@ function aider(state: MutableUsage): (line: string) => void {
 }
 
 /**
- * Parses the output of Skein's built-in model agent and its Agent Client Protocol client. They print running totals, which are
- * null if a response had no usage report.
+ * Parses the output of Skein's built-in model agent and its Agent Client Protocol client. They print running totals. A total is
+ * null if any response lacked a usage report.
  */
 function skeinLines(state: MutableUsage): (line: string) => void {
   return (line) => {

@@ -39,8 +39,8 @@ export interface PlacementOptions {
 }
 
 /**
- * A clone on this machine. `request` created it, and a worker needs the same request to make its own clone. `ms` is how long it
- * took to prepare here.
+ * A clone on this machine. `request` is the request that created it, which a worker needs to make its own clone. `ms` is how long
+ * it took to prepare here.
  */
 interface Clone {
   readonly request: work.WorkspacePayload;
@@ -77,8 +77,8 @@ export function withRemoteAgents(
     const stealableAt = performance.now() + PREPARE_MS + PREPARE_FACTOR * ms;
     const isStolen = (): boolean => performance.now() >= stealableAt && hasIdleMachine();
     const usageReports: Promise<void>[] = [];
-    // Report the usage without the agent's session id. The edits of an interrupted attempt stay on the remote machine, so its
-    // session must not be resumed.
+    // Report the usage without the id of the agent program's conversation (`session`), so that no later attempt resumes it. The
+    // edits of an interrupted attempt stay on the remote machine.
     const recordUsage = (usage: work.AgentUsage): void => void usageReports.push(onUsage(payload, { ...usage, session: null }));
     const remoteAttempt = machine.runAttempt({ workspace: request, agent: payload, limits }, io, {
       halted: describeHalt,
@@ -97,6 +97,7 @@ export function withRemoteAgents(
     const { result, change, violations, printed, transcript = 0 } = done;
     keepTranscript(payload, body.subarray(printed, printed + transcript));
     await importPack(io, payload.repository, body.subarray(printed + transcript));
+    // Prepare the local clone again, with the worker's commit applied.
     await table['work.workspace']({ ...request, from: change }, io);
     const output = result.output === null ? null : await io.blobs.put(body.subarray(0, printed));
     return { ...result, output, machine: machine.name, ...(violations.length === 0 ? {} : { violations }) };
@@ -104,12 +105,13 @@ export function withRemoteAgents(
 
   const agent: ActivityFunction<work.AgentPayload, work.AgentResult> = async (payload, io) => {
     const clone = clones.get(payload.workspace);
-    // A goal's own programs (`only` is set) and recorded agents, which apply stored patches, need files on this machine.
+    // Agents that belong to a goal (`only` names it) need files on this machine. So do recorded agents, which apply stored
+    // patches.
     if (clone === undefined || payload.agent.only !== null || payload.agent.kind === 'recorded')
       return local['work.agent'](payload, io);
     const reportWait = (why: string): Promise<void> =>
       onWait({ run: payload.run, task: payload.task.id, fence: payload.fence, why });
-    // The machines that this attempt has tried. It comes back here only if a machine was too slow.
+    // The workers that this attempt has already tried and left because they were too slow.
     const triedMachines = new Set<Machine>();
     const hasLocalSlot = (): boolean => staged.hasSlot(agentScopes(payload.agent));
     const isHalted = (): boolean => halts.read().inForce(haltScopesFor(payload)).length > 0;
@@ -120,8 +122,10 @@ export function withRemoteAgents(
       // agents run only on this machine, which enforces them.
       const isStaged = halts.read().stage(haltScopesFor(payload)).share < 100;
       const machine = isStaged ? null : machines.free(isWaiting ? new Set() : triedMachines);
-      // Wait if no slot is free. An attempt that is already waiting also keeps waiting during a halt. The halt frees the slots of
-      // the agents that it stops, and an attempt that took such a slot would be charged and then stopped.
+      // Wait in two cases:
+      // - No machine has a free slot.
+      // - The attempt is already waiting and a halt is in force. The halt frees the slots of the agents that it stops, but an
+      // attempt that took such a slot would be charged and then stopped.
       if ((machine === null && !isStaged && !hasLocalSlot()) || (isWaiting && isHalted())) {
         if (!isWaiting) await reportWait('waits for its turn: no machine has a free slot');
         isWaiting = true;

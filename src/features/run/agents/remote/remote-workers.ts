@@ -31,7 +31,7 @@ const CONNECT_MS = 60_000; // allows for `npx` and a login over a slow link
 const CLOSE_MS = 15_000;
 /** The delay before reconnecting, and how long a faulty machine gets no attempts. */
 const RETRY_MS = 10_000;
-const WATCH_MS = 100; // how often a remote attempt is checked for halts and for an idle machine that steals it
+const WATCH_MS = 100; // how often a remote attempt is checked for a halt, and for whether it should be stolen
 
 type Ended = FromWorker & { readonly do: 'done' | 'failed' };
 
@@ -204,9 +204,11 @@ export class Machine {
       if (io.signal.aborted || haltReason !== '') stop();
       const [message, body] = (await ended.promise) ?? [];
       if (message?.do === 'done') return { done: message, body: body! };
-      // The attempt did not succeed, perhaps because the worker could not store this commit, so send it again next time.
+      // The attempt did not succeed, perhaps because the worker could not store these commits, so send them again next time.
       for (const commit of missing) tips.delete(commit);
+      // There is no message if the attempt was stolen.
       if (message === undefined) return null;
+      // An interruption that this side did not request suggests a faulty machine.
       if (message.interrupted && haltReason === '' && !io.signal.aborted) this.#pausedUntil = performance.now() + RETRY_MS;
       if (message.interrupted) throw new InterruptedError(haltReason === '' ? message.detail : haltReason);
       throw new ActivityError(`on ${this.name}: ${message.detail}`, message);

@@ -85,19 +85,17 @@ export type FromWorker =
       readonly interrupted: boolean;
     };
 
-// The start of the names under which remote runs are kept here, which separates them from this repository's own, numbered runs.
+// Prefix of the names under which other machines' runs are kept here. It separates them from this repository's own, numbered
+// runs.
 const PREFIX = 'for-';
 
 /**
- * The rules whose violations only the worker can detect, and therefore reports. The run's machine finds all other violations
- * itself when it screens the change.
+ * The screening rules that the worker reports, because only it can detect their violations. The run's machine finds all other
+ * violations itself when it screens the change.
  */
 const WORKER_ONLY_RULES: ReadonlySet<string> = new Set(['unsafe-path', 'too-large', 'secret']);
 
-/**
- * Serves the run at the other end of the stream `stream` until the connection closes. `top` is the root of this machine's
- * repository.
- */
+/** Serves the run at the other end of `stream` until the connection closes. `top` is the root of this machine's repository. */
 export async function workFor(
   top: string,
   stream: TwoWayStream,
@@ -138,7 +136,8 @@ export async function workFor(
     },
     () => disconnected.resolve(),
   );
-  // By run name: the run's activities on this machine. They are "unrecorded": the run's own machine keeps its records.
+  // The activity functions of each run that is served here, by run name. These runs are "unrecorded": their records are kept only
+  // on the run's own machine.
   const openRuns = new Map<string, ReturnType<typeof openUnrecordedRun>>();
   /** The id of each running attempt, by its workspace. */
   const attemptIds = new Map<string, number>();
@@ -189,7 +188,7 @@ export async function workFor(
         await table['work.discard']({ run, task: agent.task.id, fence: workspace.fence }, io);
         throw new InterruptedError('the attempt was stopped before its agent started');
       }
-      // Paths into the repository of the run's machine become paths into this machine's repository.
+      // Rewrite paths in the agent's arguments from the run's repository to this machine's repository.
       const argv = agent.agent.argv.map((word) => word.replaceAll(`${agent.repository}/`, `${top}/`));
       attemptIds.set(path, id);
       const working = table['work.agent']({ ...agent, ...localFields, agent: { ...agent.agent, argv }, workspace: path }, io);

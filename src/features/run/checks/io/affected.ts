@@ -19,7 +19,7 @@ export interface ModuleGraph {
 
 export interface ModuleNode {
   readonly imports: readonly { readonly path: string; readonly kind: Import['kind'] }[];
-  /** Why some import could not be resolved, or '' if all were. A module with such an import is called "open". */
+  /** Describes an import that could not be resolved. '' if all imports were resolved. */
   readonly open: string;
 }
 
@@ -102,6 +102,7 @@ function buildModuleNode(path: string, text: string, tracked: ReadonlySet<string
   for (const { specifier, kind } of imports) {
     const targets = resolve(specifier, path, tracked, packages);
     if (targets === null) {
+      // Type imports and path strings load no code, so it does not matter if they cannot be resolved.
       if (open === '' && kind !== 'type' && kind !== 'path' && !path.endsWith('.d.ts')) open = `${specifier} is not in the tree`;
     } else for (const target of targets) if (target !== path) found.push({ path: target, kind });
   }
@@ -123,8 +124,8 @@ function resolve(
     const target = join(parentDirectory(from), specifier);
     if (target === null) return [];
     const file = fileAt(target);
-    // A missing non-code file, such as an asset, is not a module of this tree. Any other missing path may be generated, so it is
-    // unknown.
+    // If the file is missing and has a non-code extension, it is an asset and not a module. Any other missing file may be
+    // generated code, so the result is null.
     return file !== null ? [file] : /\.[a-z]+$/i.test(target) && !CODE.test(target) ? [] : null;
   }
   if (specifier.startsWith('#') && ownPackage !== undefined) return resolveMapped(ownPackage.imports, specifier, ownPackage);
@@ -221,8 +222,8 @@ export function affectedTests(graph: ModuleGraph, tests: readonly string[], chan
     for (const path of reached) for (const importer of importers.get(path) ?? []) reached.add(importer);
     return reached;
   };
-  // `certain` are the files that are known to import a changed file. A module with an unresolved import may import one too, so
-  // its importers count as well. `why` then names one such module.
+  // `certain` holds the changed files and their known importers. A module with an unresolved import might import a changed file
+  // too, so `reached` adds such modules and their importers. If that adds a test, `why` names the module responsible.
   const certain = withImporters(changed);
   const unresolvedModules = [...graph.modules]
     .filter(([path, node]) => node.open !== '' && !certain.has(path))
@@ -263,8 +264,8 @@ const OPTIONS_WITH_VALUE: Readonly<Record<Runner, RegExp>> = {
 };
 
 /**
- * Parses a shell command that starts one test runner, or returns null. Coverage wrappers (`c8`, `nyc`) and options are dropped,
- * because coverage thresholds apply only when all tests run.
+ * Parses a shell command that starts one test runner, or returns null. Coverage wrappers (`c8`, `nyc`) and coverage options are
+ * dropped, because coverage thresholds apply only when all tests run.
  */
 function testCommand(command: string): TestCommand | null {
   if (splitChain(command)?.length !== 1 || /[$\\]/.test(command)) return null;
@@ -380,8 +381,8 @@ export interface Narrowing {
 }
 
 /**
- * Returns the check's command restricted to `files`, or for all its test files if `files` is null. Returns null if the command
- * cannot be rewritten. The result must be run in the check's directory.
+ * Returns the check's command restricted to `files`, or with its original test files if `files` is null. Returns null if `files`
+ * is empty or the command cannot be parsed. The result must be run in the check's directory.
  */
 export function narrow(
   check: Pick<work.CheckSpec, 'command' | 'directory'>,
@@ -404,7 +405,7 @@ export function narrow(
     );
   if (files !== null && runner === 'jest') extra.push('--runTestsByPath');
   const env = runner === 'tap' ? ['TAP_ALLOW_INCOMPLETE_COVERAGE=1', 'TAP_ALLOW_EMPTY_COVERAGE=1', ...command.env] : command.env;
-  // Leave a glob unquoted if the original command had the shell expand it.
+  // If the original file arguments are kept and the command had no quotes, leave them unquoted so that the shell expands globs.
   const fileArguments = chosen.map((file) => (files === null && !/['"]/.test(check.command) ? file : shellWord(file)));
   return [...env, ...[...command.words, ...extra].map(shellWord), ...fileArguments].join(' ');
 }

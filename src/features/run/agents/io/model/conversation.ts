@@ -40,9 +40,8 @@ export type ModelAgentEvent =
   | ({ readonly type: 'end' } & ConversationOutcome & EndDetails);
 
 /**
- * Details of a failure. `status` is the HTTP status if the endpoint rejected the request. Every other failure sets `isOwn`, which
- * marks the message as this program's own. Such a message may quote the model, so it must not be classified as a provider's
- * error.
+ * Details of a failure. If the endpoint rejected the request, `status` is the HTTP status. Otherwise `isOwn` is set: this program
+ * wrote the message. Such a message may quote the model, so it must not be classified as a provider's error.
  */
 type EndDetails = Pick<AgentError, 'status' | 'retryAfterMs' | 'isOwn'>;
 
@@ -98,12 +97,13 @@ export async function runConversation(
     io.say({ type: 'end', ok, why, ...(ok ? {} : details) });
     return { ok, why };
   };
-  // The size limit for `messages` in characters: the context window, less the instructions.
+  // The size limit for `messages` in characters: the context window, less the instructions. It is never less than a quarter of
+  // the window (one character per token).
   let charsMax =
     limits.window === undefined ? undefined : Math.max(limits.window, limits.window * CHARS_PER_TOKEN - instructions.length);
   /**
-   * Shortens a request that the endpoint rejected as too long. Drops old tool results first, then `prefix`, then the latest
-   * results. Returns false if nothing is left to drop.
+   * Shortens a request that the endpoint rejected as too long. Each call drops the first of these that is left: old tool results,
+   * `prefix`, or the latest tool results. Returns false if nothing is left to drop.
    */
   const shorten = (): boolean => {
     const rejectedChars = historyChars(messages);
@@ -116,6 +116,7 @@ export async function runConversation(
     );
     let dropped = fitHistory(messages, historyChars(messages) - 1)?.chars ?? 0;
     messages.push(...latest);
+    // If no old result was left, drop `prefix` from the instructions. Otherwise keep later requests below the rejected size.
     if (dropped === 0) [dropped, instructions] = [instructions.length - INSTRUCTIONS.length, INSTRUCTIONS];
     else charsMax = rejectedChars - 1;
     dropped ||= fitHistory(messages, rejectedChars - 1)?.chars ?? 0;
@@ -173,7 +174,10 @@ function isTooLong(answer: ModelResponse): boolean {
   return !answer.ok && (answer.status === 413 || ([400, 422, 429].includes(answer.status ?? 0) && TOO_LONG.test(answer.what)));
 }
 
-/** Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. */
+/**
+ * Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. A request that is too long or exceeds
+ * the provider's quota is not retried.
+ */
 async function askWithRetries(
   request: Pick<ModelRequest, 'instructions' | 'messages' | 'signal'>,
   limits: ConversationLimits,

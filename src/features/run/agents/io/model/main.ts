@@ -23,8 +23,12 @@ export interface ModelJob {
   readonly budget: number | null;
   /** Time limit for the whole attempt. */
   readonly timeoutMs: number;
-  /** The task's own check commands. Empty unless the full sandbox confines them. */
+  /**
+   * The task's own check commands, which the model can run with the `check` tool. They execute code that the model wrote, so the
+   * list is empty unless the agent runs in the full sandbox.
+   */
   readonly checks: readonly string[];
+  /** Whether the model gets the `check` tool even if `checks` is empty. */
   readonly offersCheck: boolean;
   /** Sent with every request to an `openai-compatible` endpoint. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -46,6 +50,7 @@ const printEvent = (event: ModelAgentEvent): void => void process.stdout.write(`
 // Disables the SDK's warnings, which are meant for developers and would pollute the output.
 Object.assign(globalThis, { AI_SDK_LOG_WARNINGS: false });
 
+/** Older versions of Node ignore `NODE_USE_ENV_PROXY`, so apply the proxy variables here. */
 if (process.env.NODE_USE_ENV_PROXY === '1' && !process.allowedNodeEnvironmentFlags.has('--use-env-proxy'))
   globalThis.fetch = proxyFetch(process.env, fetch);
 

@@ -22,11 +22,14 @@ export interface TokenPrice {
 export type CacheStyle = 'auto' | 'anthropic' | 'openai' | 'llama.cpp' | 'none';
 
 export interface ContextSettings {
-  /** Size in characters of the repository map, the list of files and their main symbols in the prompt. 0 disables the map. */
+  /**
+   * Size in characters of the repository map, a list of files and their main symbols that is added to the prompt. 0 disables the
+   * map.
+   */
   readonly map: number;
   /**
-   * If true, all tasks share one map of the run's base commit, placed before the task. If false, each attempt gets an up-to-date
-   * map after the task.
+   * If true, all tasks share one map of the run's base commit. It precedes the task in the prompt, so the provider can cache it.
+   * If false, each attempt gets an up-to-date map after the task.
    */
   readonly share: boolean;
   /** Whether obsolete tool results are dropped from the conversation. */
@@ -70,7 +73,7 @@ const SDK = { name: 'ai', major: 7 } as const;
 const DEFAULT_STEPS_MAX = 60; // published agents finish well-specified tasks on one or two files within 40 responses
 const DEFAULT_TOKENS_MAX = 2_000_000; // each request resends the conversation: 60 steps of about 30,000 tokens
 
-// The default size of the repository map is no larger than the size limit of one tool result.
+// The default size of the repository map equals the size limit of one tool result.
 const DEFAULT_CONTEXT: ContextSettings = { map: 24_000, share: true, prune: false, cache: 'auto', window: 100_000 };
 
 /** Key variables of the providers that do not use `<PROVIDER>_API_KEY`. */
@@ -273,5 +276,6 @@ export function modelAgentCommand(argv: readonly string[]): string[] {
 export function installationPaths(): string[] {
   const root = join(dirname(entry), '../../../../../..');
   const above = dirname(root);
+  // If Skein is installed as a package, its dependencies are beside it, so expose the whole `node_modules`.
   return [basename(above) === 'node_modules' && existsSync(above) ? above : root];
 }

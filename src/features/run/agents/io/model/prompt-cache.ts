@@ -30,7 +30,10 @@ export function selectCacheHints(model: Model): CacheHints {
   return provider === OPENAI_COMPATIBLE && /claude|anthropic/i.test(name) ? 'anthropic' : 'none';
 }
 
-/** Adds caching options for a provider that has its own SDK package. `openai-compatible` uses `withCacheFields` instead. */
+/**
+ * Adds caching options for a provider that has its own SDK package. `openai-compatible` uses `withCacheFields` instead. A
+ * "breakpoint" tells the provider to cache the prompt up to that point.
+ */
 export function withCacheOptions(hints: CacheHints, model: Model, instructions: string, messages: ModelMessage[]): Prompt {
   const system = (providerOptions: ProviderOptions): SystemModelMessage => ({
     role: 'system',
@@ -47,8 +50,7 @@ export function withCacheOptions(hints: CacheHints, model: Model, instructions: 
     };
   }
   if (hints !== 'anthropic') return { instructions, messages };
-  // A breakpoint tells the provider to cache the prompt up to that point. Set one after the instructions, which all tasks share,
-  // and one after the latest message.
+  // Set one breakpoint after the instructions, which all tasks share, and one after the latest message.
   const marked = { anthropic: { cacheControl: EPHEMERAL } };
   return { instructions: system(marked), messages: [...messages.slice(0, -1), { ...messages.at(-1)!, providerOptions: marked }] };
 }
@@ -64,7 +66,7 @@ export function withCacheFields(hints: CacheHints, body: Record<string, unknown>
   if (hints === 'llama.cpp') return { ...body, cache_prompt: true };
   if (hints === 'openai') return { ...body, prompt_cache_key: cacheKey(JSON.stringify(messages[0]?.content ?? '')) };
   if (hints !== 'anthropic') return body;
-  // Gateways take the breakpoint on a content part, not on the message. An empty part would be rejected.
+  // Gateways that relay to Anthropic expect the breakpoint on a content part, not on the message. They reject an empty part.
   const marked = messages.map((message, i) =>
     (i === 0 || i === messages.length - 1) && typeof message.content === 'string' && message.content !== ''
       ? { ...message, content: [{ type: 'text', text: message.content, cache_control: EPHEMERAL }] }

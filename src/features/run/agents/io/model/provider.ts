@@ -82,8 +82,8 @@ const RESPONSE_CHARS_MAX = 2_000_000; // per response, including tool arguments;
 const DETAIL_MAX = 500;
 
 /**
- * Returns a function that sends requests to `model`. Packages not installed beside Skein are resolved from the directory
- * `project`. Prompt caching is requested only if the options in `attempt` are given.
+ * Returns a function that sends requests to `model`, with `key` as the API key. Packages not installed beside Skein are resolved
+ * from the directory `project`. Prompt caching is requested only if `attempt` is given.
  */
 export async function connectModel(model: Model, key: string, project: string, attempt?: AttemptOptions): Promise<AskModel> {
   let cacheHints: CacheHints = attempt === undefined ? 'none' : selectCacheHints(model);
@@ -105,6 +105,7 @@ export async function connectModel(model: Model, key: string, project: string, a
   });
   const languageModel = provider(model.name);
   const askOnce: AskModel = (request) => {
+    // An `openai-compatible` endpoint gets its caching fields from `transformRequestBody` instead.
     const prompt = withCacheOptions(isCompatible ? 'none' : cacheHints, model, request.instructions, [...request.messages]);
     return streamResponse(sdk, languageModel, request, prompt);
   };

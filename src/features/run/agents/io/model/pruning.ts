@@ -28,9 +28,10 @@ const TEXT_CHARS_MIN = 200; // replacing a shorter text with a note saves almost
 const HISTORY_CHARS_MAX = 400_000; // about 100,000 tokens, the context window of smaller models
 
 /**
- * Drops obsolete text, starting at the earliest position after which at least half of the conversation is obsolete. The server
- * must process everything after that position again, once. The rule ensures that this costs no more than the dropped text would
- * cost in each later request. Modifies `messages` in place. Returns null if nothing was dropped.
+ * Drops obsolete text from `messages`, in place. Returns null if nothing was dropped.
+ *
+ * Changing a message makes the server process everything after it again, once. Dropping therefore starts at the earliest position
+ * after which at least half of the text is obsolete. That one-time cost is then no more than what each later request saves.
  */
 export function prune(messages: ModelMessage[], exchanges: readonly ToolExchange[], step: number): Pruned | null {
   const reasons = obsoleteMessages(messages, exchanges, step);
@@ -57,8 +58,8 @@ export function fitHistory(messages: ModelMessage[], charsMax: number = HISTORY_
   let [size, count] = [before, 0];
   const latest = messages.findLastIndex(({ role }) => role === 'assistant');
   for (const [at, message] of messages.entries()) {
-    // Shrink to half the limit, or every later request would trim again and miss the cache. Results that the model has not seen
-    // yet are kept if they fit.
+    // While dropping results that the model has seen, shrink to half the limit. Otherwise every later request would trim again
+    // and miss the cache. Results that it has not seen yet (from `latest` on) are dropped only to meet the limit itself.
     if (size <= (at < latest ? charsMax / 2 : charsMax)) break;
     if (message.role !== 'tool') continue;
     messages[at] = withoutText(message, 'the conversation became too long; ask again if you need it');
@@ -101,8 +102,10 @@ function obsoleteMessages(
 }
 
 /**
- * Whether a later call makes an earlier result obsolete. A run of the `check` tool replaces an earlier one, and so does an
- * identical call. A `read` is replaced when its file is written or removed, or when the same lines are read again.
+ * Whether a later call makes an earlier result obsolete:
+ * - a `check` is replaced by any later `check`;
+ * - a `read` is replaced when its file is written or removed, or when the same lines are read again;
+ * - any other result is replaced by an identical call that succeeded.
  */
 function supersedes(later: ToolExchange, earlier: ToolExchange): boolean {
   if (later.tool === 'check') return earlier.tool === 'check';

@@ -27,7 +27,7 @@ export interface ToolContext {
   readonly root: string;
   /** The task's check commands. The caller passes none unless a sandbox stops them from writing outside the clone. */
   readonly checks: readonly string[];
-  /** Offers the tool `check` also to a task without checks, so that all tasks of a run have the same tools. */
+  /** Offers the `check` tool even if `checks` is empty, so that all tasks of a run have the same tools. */
   readonly offersCheck?: boolean;
   readonly env: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
@@ -144,6 +144,7 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
         return success('all of them pass');
       },
     );
+  // If the agent has access to Skein's shared memory, add the tools that use it.
   const socket = context.env['SKEIN_MEMORY_SOCKET'];
   if (socket !== undefined)
     for (const { name, description, input } of MEMORY_TOOLS)

@@ -37,7 +37,7 @@ export function presetCommand(
   const env: Record<string, string> = {};
   const { budgetFlag, fileFlag } = preset;
   // Pass the remaining budget, unless the user's flags already set a lower cap. The last occurrence of the flag wins, so adding
-  // it would raise that cap.
+  // it would raise that cap. The comparison is negated because an absent flag gives NaN.
   if (
     budgetFlag !== undefined &&
     launch.usd !== '' &&
@@ -49,6 +49,7 @@ export function presetCommand(
   for (const option of preset.options) {
     if (!applies(option, launch) || isOverridden(option, flags)) continue;
     const args = option.args.map((argument) => argument.replace(/\$(\w+)/, (_, name: string) => launch.env[name]!));
+    // Unconditional defaults go before the user's flags, as in `presetArgv`.
     if (option.when === undefined) flags.unshift(...args);
     else flags.push(...args);
     Object.assign(env, option.env);
@@ -61,8 +62,8 @@ export function presetCommand(
 }
 
 /**
- * Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. Version 0.1.0 stored a
- * different prefix, `released.command`. Its `argv` is recognised by that prefix and by the absence of the argument
+ * Extracts the flags from a stored `argv`: everything between the subcommand and the prompt arguments. Skein 0.1.0 stored a
+ * different subcommand. An `argv` has that old format if it starts with `released.command` and does not contain the argument
  * `released.lacks`.
  */
 function storedFlags({ command, message, released }: Preset, argv: readonly string[]): string[] {
@@ -73,7 +74,9 @@ function storedFlags({ command, message, released }: Preset, argv: readonly stri
   return flags;
 }
 
-/** Whether an option's `when` condition holds for this launch. A condition `$NAME` holds if that variable is set. */
+/**
+ * Whether an option's `when` condition holds for this launch. `starting` always holds, and `$NAME` holds if that variable is set.
+ */
 function applies({ when = 'starting' }: PresetOption, launch: PresetLaunchContext): boolean {
   if (when === 'sandboxed' || when === 'unsandboxed') return (launch.sandbox === 'full') === (when === 'sandboxed');
   if (when === 'resuming') return launch.isResuming;
@@ -82,8 +85,8 @@ function applies({ when = 'starting' }: PresetOption, launch: PresetLaunchContex
 }
 
 /**
- * Whether `flags` make a default option unnecessary: they contain its flag or a name in `unless`. If the option has an `only`
- * list, just those names count.
+ * Whether the user's `flags` override a default option. Normally they do if they contain the option's own flag or a name in its
+ * `unless` list. If the option has an `only` list, just the names in that list override it.
  */
 function isOverridden({ args, unless = [], only }: PresetOption, flags: readonly string[]): boolean {
   const names = only ?? [...args.slice(0, 1).map((flag) => flag.split('=')[0]!), ...unless];

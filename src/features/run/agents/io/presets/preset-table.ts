@@ -20,8 +20,9 @@ export interface Preset {
   /** Replaces `message` if the prompt is too long for an argument. The prompt is then on stdin and in `{scratch}/prompt.md`. */
   readonly longMessage?: readonly string[];
   /**
-   * Recognises a command line that Skein 0.1.0 stored for this preset: it starts with this `command`, and does not contain the
-   * argument in `lacks`. That prefix is then replaced by the current command and options.
+   * Describes the older command line that Skein 0.1.0 stored for this preset. A stored command line has that format if it starts
+   * with this `command` and does not contain the argument `lacks`. Its prefix is then replaced by the current command and
+   * options.
    */
   readonly released?: { readonly command: readonly string[]; readonly lacks: string };
   /** Arguments inserted before `message` when resuming a session. */
@@ -45,7 +46,9 @@ export interface Preset {
   readonly journal?: string;
   /** Environment variables that contain credentials. */
   readonly keys: readonly string[];
-  /** The `keys` that are used only if the program's own settings select that provider. Their presence does not imply a login. */
+  /**
+   * Those of `keys` that the program uses only if its own settings select their provider. Their presence does not imply a login.
+   */
   readonly providerKeys?: readonly string[];
   /** Other environment variables to pass on. A name may end in `*`. */
   readonly variables: readonly string[];
@@ -62,8 +65,9 @@ export interface Preset {
    */
   readonly managedSettings?: readonly string[];
   /**
-   * For a program that reads MCP servers only from its settings: where to put the manifest of an extension that adds Skein's
-   * memory server. The path is relative to the first folder in `state`, and lies within one of its `preserved` entries.
+   * For a program that reads MCP servers only from its settings. Skein adds its memory server as an extension, and writes the
+   * extension's manifest to this path. The path is relative to the first folder in `state`, and lies within one of that folder's
+   * `preserved` entries.
    */
   readonly mcpExtension?: string;
   /** Name prefixes of files that the program creates for itself at the workspace root. They are not part of the change. */
@@ -73,20 +77,20 @@ export interface Preset {
   readonly credentials: string;
 }
 
-/** A default option. It is omitted if the command line already has the same flag or one listed in `unless`. */
+/** A default option. It is omitted if the user's command line already has the same flag or one listed in `unless`. */
 export interface PresetOption {
   /** `{scratch}` expands to a directory outside the workspace that exists for the duration of the attempt. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   /**
-   * A condition evaluated at each launch. `starting` always holds, and `$NAME` means that the variable is set. An option without
-   * a condition becomes part of the stored spec instead.
+   * A condition evaluated at each launch. `starting` always holds, and `$NAME` holds if that variable is set. An option without a
+   * condition is written into the stored spec once, when the agent is resolved.
    */
   readonly when?: 'starting' | 'sandboxed' | 'unsandboxed' | 'resuming' | 'no-repository' | `$${string}`;
   readonly unless?: readonly string[];
   /**
-   * For a flag that may be repeated: the option is omitted only if the command line has one of these arguments. This replaces the
-   * test for the same flag and for `unless`.
+   * If present, the option is omitted only if the command line has one of these arguments. Its own flag and `unless` are then
+   * ignored. This is for flags that may be repeated.
    */
   readonly only?: readonly string[];
 }
@@ -101,8 +105,9 @@ export interface StateFolder {
   /** File that exists after a login. */
   readonly login?: string;
   /**
-   * Files and subfolders that the program would execute or obey the next time that the user starts it, such as hooks. An agent's
-   * changes to them are discarded. `.` is the whole folder.
+   * Entries that are preserved as the user left them: an agent's changes to them are discarded. They are the files and
+   * subfolders, such as hooks, that the program would execute or obey the next time that the user starts it. `.` is the whole
+   * folder.
    */
   readonly preserved: readonly string[];
 }
@@ -119,8 +124,8 @@ export function presetForAgent({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'ar
 }
 
 /**
- * Returns the preset that a user's shell command starts, as in `claude -p {prompt}`. The program needs its login in that case
- * too.
+ * Returns the preset whose program a user's shell command starts, as in `claude -p {prompt}`. The program still needs its login
+ * when it is started that way.
  */
 export function presetInShellCommand({ kind, argv }: Pick<work.AgentSpec, 'kind' | 'argv'>): Preset | undefined {
   if (kind !== 'shell') return undefined;

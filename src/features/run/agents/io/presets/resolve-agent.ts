@@ -55,9 +55,9 @@ const DEFAULT_TIMEOUT_MS = 30 * 60_000; // per attempt; published agent runs on 
 export function resolveAgent(request: AgentRequest, context: ResolveContext): AgentResolution {
   const answer = buildAgentSpec(request, context);
   if (!answer.ok || request.state !== undefined || !['shell', 'acp'].includes(answer.agent.kind)) return answer;
-  // The command may be a wrapper script around a known agent program. If the user made that program's login folder readable, make
-  // it writable too by adding it to `state`. A program that could read its login but not save it would use up the single-use
-  // refresh token, and so log the user out.
+  // If the command starts no known agent program directly, it may still be a wrapper script around one. So any login folder that
+  // the user made readable is made writable too, by adding it to `state`. A program that could read its login but not save it
+  // would use up the single-use refresh token, and so log the user out.
   const isKnown = (presetForAgent(answer.agent) ?? presetInShellCommand(answer.agent)) !== undefined;
   const state = isKnown ? [] : loginFoldersAmong(context.read ?? [], context.env ?? {});
   return state.length === 0 ? answer : { ok: true, agent: { ...answer.agent, state } };
@@ -72,6 +72,7 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
     usage: 'none' as const,
     passEnv: [...request.passEnv],
     network: false,
+    // Not restricted to the tasks of one goal.
     only: null,
     ...(request.state === undefined ? {} : { state: [...request.state] }),
   };
@@ -99,6 +100,7 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
   if (preset !== undefined) {
     const words = splitWords(request.spec);
     if (words === null) return unknown(`a quote is not closed in: ${request.spec}`, 'close it, or put a backslash before it');
+    // Skip the program's name, and its subcommand if the user wrote that too.
     const flags = [...words.slice(words[1] === preset.command[1] ? 2 : 1), ...request.args];
     // Reject a positional argument, which the program would mistake for its prompt. Only a preset with `fileFlag` (aider) accepts
     // positional arguments, as file names.
@@ -185,9 +187,11 @@ export function agentsOnPath(path: string): readonly { name: string; command: st
 }
 
 /**
- * Looks for a preset's login by checking which variables and files exist. `seen` is the variable or file that was found, or null.
- * `next` explains how to log in. `hidden` is the credentials folder of the selected cloud provider, if the login needs that
- * folder; the sandbox hides it unless the user exposes it.
+ * Looks for a preset's login by checking which variables and files exist.
+ * - `seen` is the variable or file that was found, or null.
+ * - `next` explains how to log in.
+ * - `hidden` is the credentials folder of the selected cloud provider, if the login needs one. The sandbox hides it unless the
+ * user exposes it.
  */
 export function detectLogin(
   name: string,

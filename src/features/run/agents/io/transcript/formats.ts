@@ -86,6 +86,7 @@ function claude(sink: Sink): (event: Fields) => void {
       sink.add(retryEntry(`${cause}${count}`, event.retry_delay_ms));
     }
     if (event.type !== 'result') return;
+    // The final event lists all denials. Record those that were not already reported on their own.
     for (const denial of asList(event.permission_denials).map(asObject))
       if (!denied.has(denial.tool_use_id)) sink.add({ ...toolCall(text(denial.tool_name), denial.tool_input), type: 'denial' });
     const failed = event.is_error === true || event.subtype !== 'success';
@@ -115,6 +116,7 @@ function codex(sink: Sink): (event: Fields) => void {
     if (completed && item.type === 'error') return error(text(item.message));
     const call = codexCall(item);
     if (call === null) return;
+    // Codex may report an item when it starts and again when it completes. Record the call only once.
     if (!started.has(item.id)) sink.add(call);
     if (!completed) return void started.add(item.id);
     started.delete(item.id);
@@ -149,7 +151,7 @@ function gemini(sink: Sink): (event: Fields) => void {
       sink.add(toolCall(text(event.tool_name), event.parameters));
     } else if (event.type === 'tool_result') {
       const result = { tool: toolNamesById.get(event.tool_id) ?? '', text: text(error.message) || text(event.output) };
-      // Gemini does not register unapproved tools, so "not registered" is a denial too.
+      // Gemini does not register tools that were not approved, so `tool_not_registered` is a denial too.
       if (error.type === 'policy_violation' || error.type === 'tool_not_registered') sink.add({ type: 'denial', ...result });
       else sink.add({ type: 'tool-result', ok: event.status === 'success', ...result });
     } else if (event.type === 'error') sink.add({ type: 'error', text: text(event.message) });

@@ -70,12 +70,12 @@ export class Normaliser {
   }
 
   /**
-   * Returns any unfinished message and unfinished text lines. A partial JSON line or a partial word stays buffered unless `isEnd`
-   * is set.
+   * Returns the buffered message and the unfinished text lines as entries. Unless `isEnd` is set, an unfinished JSON line stays
+   * buffered, and so does a message that ends in the middle of a word.
    */
   flush(isEnd: boolean): TranscriptEntry[] {
     for (const name of ['stdout', 'stderr'] as const) if (isEnd || this.#hasPartialText(name)) this.#endLine(name);
-    // Do not end a message in the middle of a word: a secret split across two entries would not be masked.
+    // A secret that was split across two entries would not be masked.
     if (isEnd || /[\s.!?]$/.test(this.#message)) this.#endMessage();
     return this.#takeEntries();
   }

@@ -16,9 +16,11 @@ const TAIL_BYTES = 64 * 1024;
 const IDLE_MS = 2_000; // after this much inactivity, an unfinished line or message is written as it is
 
 /**
- * Wraps `activity` so that the agent's output is recorded. The activity may start several processes; the agent is the one that it
- * starts with an `onStdout` listener. `mask` hides secrets. It is applied to decoded text, so it also catches a secret that was
- * escaped or split across lines in the raw stream.
+ * Wraps `activity` so that the agent's output is recorded. The activity may start several processes, and only those with an
+ * `onStdout` listener are the agent.
+ *
+ * `mask` hides secrets. It is applied to decoded text, so it also catches a secret that was escaped or split across lines in the
+ * raw stream.
  */
 export function withTranscript(activity: AgentActivity, places: Places, mask?: (text: string) => string): AgentActivity {
   return async (payload, io) => {
@@ -44,7 +46,8 @@ export function withTranscript(activity: AgentActivity, places: Places, mask?: (
     };
     try {
       const result = await activity(payload, { ...io, exec });
-      // A `recorded` agent only applies a stored patch and has no output of its own, so record the summary in its result.
+      // An agent of the kind `recorded` only applies a stored patch and starts no agent process. Its transcript gets the summary
+      // from its result.
       const played: TranscriptEntry[] = agent.kind === 'recorded' ? [{ type: 'stdout', text: result.tail }] : [];
       writer.write([...played, endEntry(result, io.signal.aborted)]);
       return result;
