@@ -1,6 +1,7 @@
 /**
- * Implements the `work.baseline` activity. It runs the checks on the base tree twice to detect flaky ("unstable") results, and
- * diagnoses checks that cannot be used. A check reports either tests or "findings", such as a linter's messages.
+ * Implements the `work.baseline` activity. It runs the checks on the base tree twice, in two "passes", to detect flaky
+ * ("unstable") results. It also diagnoses "unusable" checks, whose results cannot show whether a change made things worse. A
+ * check reports either tests or "findings", such as a linter's messages.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
@@ -21,8 +22,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
   return async (payload, baseIo) => {
     // The baseline runs the user's own commit, so its build output may fill the caches that later checks and agents use.
     const io = seedingCaches(baseIo);
-    // Detect the checks again, because `skein land` takes a baseline of a later commit than the commit in which the checks were
-    // detected.
+    // Detect the checks again, because the tree may be newer than the one in which they were detected, as in `skein land`.
     const specs = payload.checks.some(isDetected)
       ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
       : payload.checks;
@@ -65,7 +65,7 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     const hasTimeFor = (ms: number): boolean => ms <= (payload.budget - (performance.now() - began)) * BASELINE_SHARE;
     const runs = new BaselineRuns(checks, payload, io);
     const { verdicts, unstable, serial, notes, isOwn } = await measure(runs, specs, hasTimeFor);
-    // Cache the passing verdicts, unless the passes disagreed or did not use the tree's own dependencies.
+    // Cache the passing verdicts, unless the passes disagreed (`serial`) or did not use the tree's own dependencies.
     if (!serial && isOwn)
       await checks.cacheVerdicts(
         keys.filter((_, index) => isClean(verdicts[index]!)),
@@ -90,15 +90,18 @@ interface Measurement {
 }
 
 /**
- * Runs two passes of the checks concurrently. The passes may conflict on a port or slow each other down, so checks that fail or
- * differ get a third pass alone. If there was any disagreement, a fourth pass alone follows, and what differs between those two
- * is unstable.
+ * Runs the checks in up to four passes:
+ * - The first two run concurrently, so they may conflict on a port or slow each other down.
+ * - The third runs alone. It repeats the checks that differed, or whose failure may have been caused by load.
+ * - The fourth also runs alone, if any results have differed so far. Results that differ between the third and fourth are
+ * unstable.
  */
 async function measure(
   runs: BaselineRuns,
   specs: readonly work.CheckSpec[],
   hasTimeFor: (ms: number) => boolean,
 ): Promise<Measurement> {
+  // Only the first pass (`true`) reports its verdicts as they arrive.
   const [first, second] = await settleBoth([runs.pass('first', specs, true), runs.pass('second', specs)]);
   const notes = [...new Set([...first.notes, ...second.notes])];
   const isOwn = first.problem === null && second.problem === null;

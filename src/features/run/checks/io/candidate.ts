@@ -1,11 +1,15 @@
 /**
- * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs three groups of checks: the
- * repository's checks ("shared"), the commands that the candidate's own tasks list (`taskChecks`), and the commands of tasks that
- * have already landed (`guards`). The shared checks are compared with the baseline, and the others must pass.
+ * Implements the `work.check` activity, which checks a candidate tree before it lands. It runs three groups of checks:
+ * - the repository's checks ("shared"), which are compared with the baseline;
+ * - the commands that the candidate's own tasks list (`taskChecks`), which must pass;
+ * - the commands of tasks that have already landed (`guards`), which must pass too.
  *
- * The rule for that comparison, the "landing rule", is injected as `judge`. The class `Judge` applies it, and is unrelated to a
- * goal's judge. "Unstable" checks and tests are those whose results varied without a change. "Earlier tests" are the versions
- * that tests had before a landed change edited them; later changes must still pass those versions.
+ * The comparison with the baseline is the "landing rule", injected as `judge`. The class `Judge` applies it, and is unrelated to
+ * a goal's judge.
+ *
+ * "Unstable" checks and tests gave different results on the same tree. "Earlier tests" are the old versions of tests that a
+ * landed change edited. Later changes must still pass those versions. An "unusable" check cannot show whether a change made
+ * things worse.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
@@ -96,8 +100,8 @@ export function checkActivity(checks: Checks, rules: CheckRules): ActivityFuncti
       blob: await io.blobs.put(JSON.stringify(verdicts)),
       failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
     });
-    // The tree's dependencies could not be installed. A `broken` manifest rejects the change; otherwise the change is reported as
-    // untested.
+    // `problem` means that the tree's dependencies could not be installed. If its manifest is `broken`, the change is rejected.
+    // Otherwise the change is reported as untested.
     const { problem } = measured;
     if (problem?.kind === 'broken') return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
     if (problem !== null) return { ...(await buildResult([])), untested: problem.detail };
@@ -190,15 +194,18 @@ function unstableFailures(verdict: Verdict, unstable: readonly string[]): string
 }
 
 /**
- * Returns a check's verdict for the next baseline, or none if the change removes the check. The change was accepted, so a new
- * failure in it was excused as flaky. Such a failure is recorded as a pass, because otherwise later changes could break that test
- * unnoticed. The exception is a `persistent` failure: it was unstable in the baseline, and failed in every run on this tree.
+ * Returns a check's verdict for the next baseline, or an empty list if the change removes the check.
+ *
+ * The change was accepted, so any new failure was excused as flaky. It is recorded as a pass, or else later changes could break
+ * that test unnoticed. A verdict with `persistent` failures is kept as it is: those were unstable in the baseline, and failed
+ * every time on this tree.
  */
 function nextVerdict({ before, after }: Compared): VerdictWithSpec[] {
   if (after === null) return [];
   const failing = testsInState(after, 'fail');
   const excused = failing.filter((test) => before?.tests?.[test] === 'pass' || after.flaky?.includes(`${after.check}: ${test}`));
   if (before === null || after.status !== 'red' || after.persistent !== undefined) return [after];
+  // The output names no tests, so the whole check was excused.
   if (before.status === 'green' && after.tests === null) return [{ ...before, spec: after.spec }];
   if (excused.length === 0) return [after];
   const tests = { ...after.tests, ...Object.fromEntries(excused.map((test) => [test, 'pass' as const])) };
@@ -206,8 +213,8 @@ function nextVerdict({ before, after }: Compared): VerdictWithSpec[] {
 }
 
 /**
- * Stores the earlier tests in the baseline's first verdict. They thereby become part of the baseline, so that a change that was
- * checked without them is checked again.
+ * Stores the earlier tests in the baseline's first verdict. New earlier tests thus change the baseline, so a queued change that
+ * was checked without them is checked again.
  */
 function withEarlier(verdicts: readonly VerdictWithSpec[], earlier: readonly EarlierTests[]): VerdictWithSpec[] {
   return verdicts.map(({ earlier: _old, ...verdict }, at) =>

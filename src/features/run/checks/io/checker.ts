@@ -78,7 +78,7 @@ export interface Request {
    * selected checks need.
    */
   readonly wants?: (check: work.CheckSpec) => boolean;
-  /** If true, the request waits for other serial requests to finish. */
+  /** If true, the request does not run at the same time as other serial requests. */
   readonly serial: boolean;
   /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
@@ -149,7 +149,7 @@ export class Checks {
       const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
       return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: cached[index]! })) };
     };
-    // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached.
+    // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached. `detect` then sets it.
     let plan: Plan | null = null;
     if (request.redetect === true && request.checks.some(isDetected)) {
       const cachedDetection = await detections.get(detectionKey);
@@ -157,7 +157,7 @@ export class Checks {
     } else plan = await planFromCache(request.checks);
     if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map());
 
-    // Detect checks in the checkout that is needed anyway, before dependencies and setup add files to it.
+    // Detects the checks in the checkout that will also run them, before dependencies and setup add files to it.
     const detect = async (directory: string): Promise<void> => {
       if (plan !== null) return;
       const checks = await redetectChecks(request.checks, await treeOnDisk(directory), target.repository, this.env);
@@ -240,7 +240,7 @@ export class Checks {
     }
   }
 
-  /** Caching is off if checks may use local services, because their state is not part of the cache key. */
+  /** Caching is off if checks may use local services, because the state of a service is not part of the cache key. */
   get #isCaching(): boolean {
     return (this.options.access?.services.length ?? 0) === 0;
   }

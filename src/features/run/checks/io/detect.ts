@@ -138,6 +138,7 @@ export async function detectChecks(
       });
     }
   } else {
+    // Add a check for each standard package script, such as `lint` and `test`. `scripts` can add further ones below.
     const scripts =
       packageManager === null
         ? null
@@ -193,6 +194,7 @@ export async function detectChecks(
       notes,
       notRun: skippedChecks,
       add,
+      // `true` marks the check as optional: it is skipped if it cannot work on this machine.
       addScript: (pkg, script) => scripts?.add(pkg, script, true),
       runs: (pkg, script) => scripts?.runs(pkg, script) ?? false,
       nameOf: (pkg, script) => checkLabel(pkg.directory, `${packageManager?.name} run ${script}`),
@@ -200,7 +202,7 @@ export async function detectChecks(
     });
     notes.push(...skippedChecks.notes());
   }
-  // Generated files such as `_version.py`, which a fresh checkout would lack.
+  // Git-ignored generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
   if (checks.length === 0 && unavailable.length === 0) notes.push(NO_CHECKS);
@@ -256,8 +258,8 @@ export async function detectChecks(
   }
 
   /**
-   * Adds make and just targets only for kinds of check that are still missing, since such targets usually wrap commands that were
-   * already detected.
+   * Adds the `lint`, `check` and `test` targets of make and just. Such targets usually wrap commands that were already detected,
+   * so a target is added only if the root has no other check of its kind.
    */
   async function addMakeAndJustChecks(): Promise<void> {
     for (const [file, tool] of [

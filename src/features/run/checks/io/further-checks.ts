@@ -71,8 +71,8 @@ export class SkippedChecks {
 
 export async function addFurtherChecks<P extends Scripts>(context: DetectionContext<P>): Promise<void> {
   const steps = await workflowSteps(context.tree, context.notes);
-  // Add package scripts before workflow commands. A script that a workflow calls then becomes a check under the script's own
-  // name, not under the workflow's command line.
+  // Add package scripts before workflow commands. If a workflow calls a script, the check is then named after the script and not
+  // after the workflow's command line.
   for (const pkg of context.packages) {
     const inCi = new Set(
       steps.flatMap((step) => (step.directory === pkg.directory && step.obstacle === '' ? invokedScript(step, pkg) : [])),
@@ -84,8 +84,8 @@ export async function addFurtherChecks<P extends Scripts>(context: DetectionCont
       considerScript(context, pkg, script, inCi.has(script));
   }
   const seen = new Set<string>();
-  // Now the workflow commands that call no package script. Steps without an obstacle come first, so that they win over
-  // duplicates.
+  // Next, the workflow commands that call no package script. Only the first occurrence of a command counts, so steps without an
+  // obstacle come first.
   for (const step of steps.toSorted((a, b) => Number(a.obstacle !== '') - Number(b.obstacle !== ''))) {
     const pkg = context.packages.find(({ directory }) => directory === step.directory);
     if (pkg !== undefined && invokedScript(step, pkg).length > 0) continue;
@@ -138,8 +138,8 @@ function considerScript<P extends Scripts>(context: DetectionContext<P>, pkg: P,
   const commands = expandScript(script, pkg.scripts, pkg.directory).parts.map(({ command }) => command);
   const areLinters = commands.length > 0 && commands.every(isLinter);
   const purpose = purposeFromName(script) ?? (areLinters ? 'lint' : script === 'build' ? 'build' : null);
-  // In a workspace, the root's scripts are assumed to cover the members. The exception is a member's type check for which the
-  // root has no script of the same name.
+  // In a workspace, the root's scripts are assumed to cover the members. A member's script is considered only if it checks types
+  // and the root has no script of the same name.
   const root = context.packages.find(({ directory }) => directory === '');
   if (purpose === null || (pkg.member && (purpose !== 'types' || root?.scripts[script] !== undefined))) return;
   // Whether a check of this kind already comes from a script with a standard name: `test`, `check` or `lint`.
@@ -151,10 +151,12 @@ function considerScript<P extends Scripts>(context: DetectionContext<P>, pkg: P,
         (check.directory === pkg.directory || pkg === root),
     );
   let reason = '';
+  // `expandScript` leaves out commands that write files or query a registry, so an empty list points to one of those.
   if (commands.length === 0 && !QUERIES_REGISTRY.test(pkg.scripts[script]!)) reason = 'writes files';
   else if (commands.length === 0 || commands.some((command) => NEEDS_NETWORK.test(command))) reason = 'needs the network';
   else if (purpose === 'build') reason = 'only builds';
   else if (NEEDS_SERVICE.test(script)) reason = 'may need a browser or a service';
+  // A test script is added only if no other check runs the tests, and if CI runs it or it has a usual name such as `test:unit`.
   else if (purpose === 'tests' && !areLinters) {
     const isTested =
       hasStandardCheck('tests') ||
@@ -230,8 +232,8 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
     reason ||= 'another check runs the same tool';
   else if (wrapped?.isFile !== true && !(await context.isInstalled(requiredProgram, directory))) reason ||= 'not installed';
   if (reason !== '') context.notRun.add(name, reason);
-  // `source` identifies a check across changes to the workflow. It includes the tool, so that a step that is changed to run
-  // another tool counts as a new check, and not as a regression of the old check.
+  // `source` identifies a check across edits of the workflow. It includes the tool's name: if a step switches tools, it counts as
+  // a new check and not as a regression of the old one. An `optional` check is skipped if it cannot work on this machine.
   else
     context.add({
       name,

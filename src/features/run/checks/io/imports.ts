@@ -7,8 +7,11 @@ import { lex, type Lexeme } from './js-lexer.ts';
 export interface Import {
   readonly specifier: string;
   /**
-   * `load` is imported when the module loads, `lazy` inside a function or block, and `type` is erased by the compiler. `path` is
-   * a relative path in a string, which the code may pass to another program.
+   * How the file is used:
+   * - `load`: imported when the module loads;
+   * - `lazy`: imported later, inside a function or block or with `import()`;
+   * - `type`: a type import, which the compiler erases;
+   * - `path`: a relative path in a string, which the code may pass to another program.
    */
   readonly kind: 'load' | 'lazy' | 'path' | 'type';
 }
@@ -30,7 +33,10 @@ export function scanImports(text: string): FileImports {
 function importsIn(tokens: readonly Lexeme[]): FileImports {
   const imports: Import[] = [];
   let computed = false;
-  /** The token index that the last search for `from` reached. Later searches start there, so no token is scanned twice. */
+  /**
+   * The token index that the last search for the keyword `from` reached. Later searches start there, so no token is scanned
+   * twice.
+   */
   let scanned = 0;
   const at = (i: number): string => tokens[i]?.text ?? '';
   const isPunctuator = (i: number, mark: string): boolean => tokens[i]?.kind === 'punctuator' && at(i) === mark;

@@ -40,8 +40,8 @@ export interface Outcome {
 }
 
 /**
- * Applies the landing rule to the run's checks, tracking those that the change renames, adds or removes. The constructor's `now`
- * lists the checks as the changed tree defines them, and `successors` maps each earlier check name to one of those.
+ * Applies the landing rule to the run's checks. A change can rename, add or remove checks. The constructor's `now` lists the
+ * checks as the changed tree defines them, and `successors` matches the earlier checks with these.
  */
 export class Judge {
   /** The unstable checks and tests (`check: test`), under the checks' current names. */
@@ -102,11 +102,14 @@ export class Judge {
       const { check } = after;
       const before = this.#before.get(check);
       const wasUnusable = this.#unusable.has(check);
-      // Skip an optional check that is ignored ("set aside") because of how it failed in the baseline.
+      // An optional check that already failed in the baseline may be ignored ("set aside"). Skip it, unless it is tracked as
+      // unusable or the change must fix it.
       if (before !== undefined && isSetAside(before) && !wasUnusable && !this.#mends.has(check)) continue;
       const found = before === undefined ? this.#addedCheckViolations(after) : this.#regressions(before, after);
       const differs = before === undefined || verdictDifferences([before], [after]).length > 0;
       const staysPassing = before?.status === 'green' && found.length === 0;
+      // Find out whether the check is unusable on this tree. That can only have changed if it was unusable before or its result
+      // differs.
       const problem = (wasUnusable || differs) && !staysPassing ? await diagnosis.diagnose(after, after.spec) : null;
       const isNewlyUnusable =
         problem !== null && !wasUnusable && (before === undefined || (await diagnosis.diagnose(before, before.spec)) === null);
@@ -120,12 +123,13 @@ export class Judge {
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green')
         review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });
+      // Unstable tests that failed every time with this change cannot be excused as flaky, so a person decides.
       for (const name of after.persistent ?? [])
         review.push({
           kind: 'unusable-check',
           detail: `${name} is flaky, and failed all ${UNSTABLE_RUNS_MAX} runs with this change`,
         });
-      // A previously unusable check counts as repaired once it gives results, even if some are failures.
+      // A check that was unusable counts as fixed once it gives results, even if some are failures.
       const isRepaired = wasUnusable && problem === null;
       if (this.#mends.has(check) && !isRepaired) violations.push(...this.#notFixedViolations(before, after));
     }
@@ -141,12 +145,14 @@ export class Judge {
 
   #regressions(before: VerdictWithSpec, after: Verdict): readonly work.Violation[] {
     if (isSetAside(before)) return [];
-    // Failures that were hidden by a crash in the baseline are not caused by this change.
+    // If the baseline had no result to compare, for example after a crash, failures that appear now are not caused by this
+    // change.
     if (after.status === 'red' && withoutResult(before, before.spec) !== null) return [];
     const unstable = [...this.unstable, ...(after.flaky ?? [])];
     const found = this.#rule([before], [after], unstable, []);
     if (found.length > 0 || !before.failing?.length || !after.failing?.length || unstable.includes(after.check)) return found;
-    // Compare failing tests by name too, because equal counts could hide a new failure behind a fixed one.
+    // The runner names only its failing tests, so the rule has compared only counts. Equal counts could hide a new failure behind
+    // a fixed one. Compare by name too, treating a test that fails only now as having passed before.
     const withTestNames = (verdict: Verdict, others: readonly string[]): Verdict => ({
       ...verdict,
       tests: Object.fromEntries([
@@ -162,7 +168,10 @@ export class Judge {
     return all.filter(({ rule }) => rule === 'not-mended');
   }
 
-  /** Violations of a newly added check. Adding a failing step to a script that passed makes that script fail. */
+  /**
+   * Returns the violations of a check that the change adds. Checks with the same `source` are steps of one script. A failing new
+   * check is a violation only if it joins a script whose steps all passed, because it makes that script fail.
+   */
   #addedCheckViolations(after: VerdictWithSpec): work.Violation[] {
     const steps = this.#baseline.filter(({ spec }) => spec.source === after.spec.source);
     if (after.status === 'green' || steps.length === 0 || steps.some(({ status }) => status !== 'green')) return [];

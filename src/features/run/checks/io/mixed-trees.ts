@@ -69,6 +69,7 @@ export class TreeEditor {
     const regular = versions.flatMap((version) => (version?.mode.startsWith('100') === true ? [version.sha] : []));
     const wanted = [...new Set(regular)].filter((sha) => !this.#texts.has(sha));
     if (wanted.length === 0) return;
+    // For each object, git prints a line `<sha> <type> <size>`, the content and a newline (byte 10).
     const { bytes } = await git(this.#io, ['cat-file', '--batch'], { ...this.#git, stdin: `${wanted.join('\n')}\n` });
     let at = 0;
     for (const sha of wanted) {

@@ -134,6 +134,7 @@ export async function findUninstalledPackage(
   files: ReadonlySet<string>,
 ): Promise<string | null> {
   for (const one of packages.filter((each) => !each.member && each.needsInstall)) {
+    // Yarn Plug'n'Play has `.pnp.cjs` instead of `node_modules`.
     if (files.has(pathInDirectory(one.directory, '.pnp.cjs'))) continue;
     const modules = await stat(join(repository, one.directory, 'node_modules')).catch(() => null);
     const pnp = await stat(join(repository, one.directory, '.pnp.cjs')).catch(() => null);

@@ -29,7 +29,7 @@ export async function redetectChecks(
   env: Readonly<Record<string, string | undefined>>,
 ): Promise<work.CheckSpec[]> {
   const found = await detectChecks(repository, tree, {}, userPath(env));
-  // A tool that was uninstalled since the run began must not make its check disappear.
+  // Keep a check whose tool was uninstalled since the run began, although it is no longer detected.
   const uninstalled = ({ name }: work.CheckSpec): boolean =>
     found.unavailable.some(({ check, cause }) => name.endsWith(check) && cause.endsWith(' is not on PATH'));
   const kept = checks.filter((check) => !isDetected(check) || uninstalled(check));
@@ -60,8 +60,12 @@ export async function treeOnDisk(directory: string): Promise<Tree> {
 }
 
 /**
- * The keys by which an earlier check is matched with a later one, tried from strict to loose. They match an unchanged check, a
- * renamed script, a script in which a command was replaced, and finally a script that was both renamed and edited.
+ * The keys by which an earlier check is matched with a later one, tried from strict to loose. In order, they match:
+ * 1. an unchanged check;
+ * 2. a renamed check with the same command;
+ * 3. a check with the same name and an edited command;
+ * 4. a script in which a command was replaced;
+ * 5. a script that was both renamed and edited.
  */
 const MATCH_KEYS: readonly ((check: work.CheckSpec) => string)[] = [
   ({ name, command }) => `${name}\0${command}`,

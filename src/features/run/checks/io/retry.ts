@@ -15,26 +15,26 @@ export interface RetryRequest extends Request {
   /** Whether this verdict would count against the change. `checks` lists all checks of the tree. */
   readonly blames: (verdict: Verdict, checks: readonly work.CheckSpec[]) => boolean;
   /**
-   * Returns the check's verdict from before the change. An unstable test that passed in that verdict but fails now is run up to
+   * Returns the check's verdict from before the change. If an unstable test passed then and fails now, its check is run up to
    * `UNSTABLE_RUNS_MAX` times.
    */
   readonly before?: (check: string, checks: readonly work.CheckSpec[]) => Verdict | undefined;
 }
 
 /**
- * How often a failure that counts against a change is retried. The second retry is used only if the first one failed in different
- * tests than the original run.
+ * The most retries of a failure that counts against a change. The second retry is used only if the first failed in different
+ * tests than the original execution.
  */
 const RETRIES_MAX = 2;
 /**
- * The most executions of a check with an unstable test. A test that fails half the time fails five in a row for only 3 % of
+ * The most executions of a check with an unstable test. A test that fails half the time fails five times in a row for only 3 % of
  * changes.
  */
 export const UNSTABLE_RUNS_MAX = 5;
 
 /**
- * Runs checks with retries. In each verdict, `flaky` lists what failed in one run and passed in another, and `persistent` lists
- * unstable tests that never passed.
+ * Runs checks with retries. In each verdict, `flaky` lists what failed in one execution and passed in another, and `persistent`
+ * lists unstable tests that never passed.
  */
 export async function runChecks(checks: Checks, target: TreeOfRun, request: RetryRequest, io: ActivityIo): Promise<Measured> {
   const first = await measureWithFreshFailures(checks, target, request, io);
@@ -42,6 +42,9 @@ export async function runChecks(checks: Checks, target: TreeOfRun, request: Retr
   const persistentIn = (verdicts: readonly Verdict[]): string[] =>
     neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
   for (let count = 1; count < UNSTABLE_RUNS_MAX; count += 1) {
+    // Rerun a check in two cases:
+    // - Its failure does not count against the change, but an unstable test has not passed yet.
+    // - Its failure counts, may be flaky, and has retries left.
     const toRerun = new Set(
       [...runs].flatMap(([spec, verdicts]) => {
         const verdict = combineRuns(verdicts);
@@ -63,6 +66,7 @@ export async function runChecks(checks: Checks, target: TreeOfRun, request: Retr
     const persistent = verdicts.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(verdicts);
     return { ...result, verdict: { ...combineRuns(verdicts), ...(persistent.length === 0 ? {} : { persistent }) } };
   });
+  // A cached failure records its `origin`, so that other Skein runs know to execute the check again.
   const stable = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
   await checks.cacheVerdicts(
     stable.map(({ key }) => key),
@@ -74,8 +78,8 @@ export async function runChecks(checks: Checks, target: TreeOfRun, request: Retr
 }
 
 /**
- * Runs the checks, or takes their verdicts from the cache. A cached failure from a Skein run other than `target.run` is executed
- * again, since its cause may have been transient.
+ * Runs the checks, or takes their verdicts from the cache. If a cached failure comes from another Skein run, the check is
+ * executed again, since the cause may have been transient.
  */
 async function measureWithFreshFailures(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
   const found = await checks.measure(target, request, io);
@@ -108,8 +112,8 @@ function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
 }
 
 /**
- * Combines several executions of one check into the last verdict. `flaky` is set if a test, or the whole check, both failed and
- * passed. Otherwise the failure is marked `confirmed`.
+ * Returns the last of several verdicts of one check. `flaky` is added if a test, or the whole check, both failed and passed.
+ * Otherwise a repeated failure is marked `confirmed`.
  */
 function combineRuns(runs: readonly Verdict[]): Verdict {
   const last = runs.at(-1)!;

@@ -72,15 +72,18 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   const parsedOutput = await parseOutput({ stdout, stderr, directories: [checkout.directory, checkout.temp], kind: spec.kind });
   const output = parsedOutput.text.trim() === '' ? null : await options.blobs.put(parsedOutput.text);
   const reports = await readNewReports();
+  // A usable JUnit report replaces the test results from the output, so truncated output then does not matter.
   const baseVerdict =
     reports === null || 'problem' in reports
       ? await deriveVerdict(spec, result, parsedOutput, checkout)
       : await deriveVerdict(spec, { ...result, truncated: false }, { ...parsedOutput, ...reports }, checkout);
-  // Test output can contain anything, so a check that runs tests is read as SARIF only if it declares a report.
+  // Test output could contain text that looks like SARIF. A check that runs tests is therefore read as SARIF only if it declares
+  // a report.
   const hasTests = baseVerdict.tests !== null || baseVerdict.counts !== null;
   const scan = hasTests && spec.sarif === undefined ? null : await readNewScan(result);
   const verdict = scan === null ? baseVerdict : withScan(baseVerdict, scan);
   if (verdict.status !== 'green') {
+    // If there are counts but no complete list of tests, keep at least the names of the failing tests.
     const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
     return { ...verdict, ...failing, output, clues: extractClues(parsedOutput.text) };
   }
@@ -108,7 +111,8 @@ export async function runInCheckout(
     bins: language.bins,
     extra: { ...language.extra, ...checkout.dependencies?.env },
   });
-  // An editable Python install (`pip install -e`) points to the user's working tree. The hook redirects its imports to the clone.
+  // An editable Python install (`pip install -e`) points to the user's working tree. An import hook redirects it to the clone.
+  // `editableSites` are the package directories that have such installs.
   const hook = language.editableSites.length > 0 ? await editableHook(checkout.directory, checkout.source, checkout.temp) : null;
   if (hook !== null) env.PYTHONPATH = [hook, env.PYTHONPATH ?? []].flat().join(delimiter);
   const sites = options.sandbox === 'full' ? language.editableSites : [];
@@ -169,7 +173,7 @@ export async function deriveVerdict(
   }
   if (result.ended === 'output-limit')
     return { ...withStatus('red', `it printed more than ${OUTPUT_BYTES_MAX / 1024 / 1024} MiB`), exitCode: null };
-  // A check that was killed, by a resource limit, the kernel or a person, has no meaningful result. Mark it unavailable, which is
+  // A check that was killed by a resource limit or by SIGKILL has no meaningful result. Mark it `unavailable`, a status that is
   // never cached.
   if (result.ended === 'over-limit') return { ...withStatus('unavailable', result.error), exitCode: null };
   if (result.signalName === 'SIGKILL' || result.exitCode === 128 + 9)
@@ -201,8 +205,8 @@ export async function deriveVerdict(
 }
 
 /**
- * Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. `named` is true if the output
- * names tests, which shows that it ran.
+ * Returns why the check could not run at all, as opposed to failing on the code, or null if it ran. Output that names tests shows
+ * that it ran.
  */
 async function findStartFailure(
   spec: Pick<work.CheckSpec, 'kind' | 'directory'>,

@@ -80,14 +80,14 @@ async function localService(clues: readonly string[], { sandbox, access: granted
   const named = [...refused.matchAll(/(?:(?:localhost|127\.0\.0\.1|0\.0\.0\.0|::1\]?)(?::|', )|\bport[ =])(\d{2,5})\b/gi)];
   const port = named.find((match) => listening.includes(match[1]!))?.[1];
   if (port !== undefined) return serviceCause(port, `the service on port ${port} of this machine`);
-  // Python's socket errors do not include the address, so suggest the listening ports, except those of SSH, DNS and CUPS. Error
-  // 111 is ECONNREFUSED.
+  // Python's socket errors (errno 111 is ECONNREFUSED) do not include the address. So suggest all listening ports, except those
+  // of SSH, DNS and CUPS.
   const candidates = listening.filter((one) => !/^(?:22|53|631)$/.test(one));
   if (named.length > 0 || candidates.length === 0 || !/\[Errno 111\]|os error 111/.test(refused)) return null;
   return serviceCause('PORT', `a local service (listening on this machine: ${candidates.slice(0, 10).join(', ')})`);
 }
 
-/** Reads the listening ports from /proc. Only Linux has it, and only there does the sandbox block loopback. */
+/** Reads the listening ports (state `0A`) from /proc. Only Linux has /proc, and only there does the sandbox block loopback. */
 async function listeningPorts(): Promise<string[]> {
   const tables = await Promise.all(['tcp', 'tcp6'].map((name) => readFile(`/proc/net/${name}`, 'utf8').catch(() => '')));
   const rows = tables.join('\n').matchAll(/^\s*\d+: [0-9A-F]+:([0-9A-F]{4}) \S+ 0A /gm);
@@ -122,7 +122,7 @@ function readOnlyPath(clues: readonly string[], { sandbox }: CheckEnvironment): 
   };
 }
 
-/** Detects a missing file in a submodule that the user has checked out. */
+/** Detects a missing file in a submodule that the user has checked out, but that is empty in a fresh checkout. */
 async function emptySubmodule(clues: readonly string[], { repository }: CheckEnvironment): Promise<Cause | null> {
   const modules = await readFile(join(repository, '.gitmodules'), 'utf8').catch(() => '');
   for (const [, path = ''] of modules.matchAll(/^\s*path\s*=\s*(.+?)\s*$/gm)) {
@@ -150,7 +150,7 @@ async function ignoredFile(clues: readonly string[], { ignored }: CheckEnvironme
   const path = (await ignored()).find((one) => missing.some((line) => isNamed(one, line)));
   if (path === undefined) return null;
   const copy = ignoredFileCause(path, `It needs ${path}`);
-  // Do not suggest copying build output, which would be tested instead of the changed code.
+  // Do not suggest copying build output, because the checks would then test that old output instead of the changed code.
   const isOutput = /(?:^|\/)(?:dist|distribution|build|lib|out|esm|cjs|bin)\/$|\.(?:so|node|wasm)$/.test(path);
   return isOutput ? { ...copy, remedy: `Create it with setup: in skein.yaml, which runs in every checkout` } : copy;
 }
@@ -205,7 +205,10 @@ async function missingVariable(
   return null;
 }
 
-/** Extracts absolute paths. These are outside the checkout, because paths inside it were made relative. */
+/**
+ * Extracts the absolute paths in the clues. They are all outside the checkout, because paths inside it were made relative when
+ * the output was parsed.
+ */
 function absolutePaths(clues: readonly string[]): string[] {
   const found = clues.flatMap((line) => [...line.matchAll(/['"‘](\/[^'"’]+)['"’]|(?<=\s)(\/[^\s:'",]+)/g)]);
   return found.map((match) => match.slice(1).join('')).filter((path) => isAbsolute(path));

@@ -1,6 +1,6 @@
 /**
- * Derives a check's verdict from the SARIF report that it prints or writes. A check that declares a report passes only with a
- * complete one from this run.
+ * Derives a check's verdict from the SARIF (static analysis) report that it prints or writes. A check that declares a report
+ * passes only if this execution produced a complete one.
  */
 import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
@@ -18,7 +18,10 @@ import { watchFiles } from './written-files.ts';
 export type Scan =
   | { readonly problem: string }
   | (NonNullable<work.CheckVerdict['sarif']> & {
-      /** Whether there is any unsuppressed result, at any level. Many scanners then exit with an error. */
+      /**
+       * Whether there is any unsuppressed result, even below the check's `sarifLevel`. That explains a non-zero exit code, which
+       * many scanners use for any result.
+       */
       readonly hasResults: boolean;
     });
 
@@ -27,7 +30,10 @@ type Printed = Pick<ExecResult, 'stdout' | 'truncated'>;
 
 /** A larger report would not fit in memory together with its parsed form. */
 const REPORT_BYTES_MAX = 128 * 1024 * 1024;
-/** A larger source file is probably generated. Its results are matched only by path and message. */
+/**
+ * A larger source file is probably generated, and is not read. Its results get no `code` hash, so they are compared with the
+ * baseline only by path and message.
+ */
 const SOURCE_BYTES_MAX = 4 * 1024 * 1024;
 const MESSAGE_MAX = 400;
 const CAUSE_MAX = 500;
@@ -37,8 +43,8 @@ const KILLED: ReadonlySet<number> = new Set([134, 137, 139, 143]);
 const LOOKS_LIKE_SARIF = /"\$schema"\s*:\s*"[^"\n]{0,300}sarif|"version"\s*:\s*"2\.1\.0"/i;
 
 /**
- * Call this before the check starts, and call the returned function after it ends. That function returns null if the check has no
- * report.
+ * Call this before the check starts, so that old report files can be ignored. Call the returned function after the check ends. It
+ * reads the reports, or returns null if the check neither declares nor prints one.
  */
 export async function watchSarif(
   spec: work.CheckSpec,
@@ -111,8 +117,8 @@ function formatResult({ path, text }: work.ScannerResult, line: string): string 
 }
 
 /**
- * Keeps the results at or above the check's `sarifLevel`. Each gets `code`, a hash of its source line without whitespace, which
- * stays the same when the line moves.
+ * Keeps the results at or above the check's `sarifLevel`. Each gets `code`, a hash of its source line without whitespace, so that
+ * it can be matched with the baseline even if the line moves.
  */
 async function buildScan(found: readonly SarifResult[], spec: work.CheckSpec, paths: CheckoutPaths): Promise<Scan> {
   const lowest = SARIF_LEVELS.indexOf(spec.sarifLevel ?? 'warning');

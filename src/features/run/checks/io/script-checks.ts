@@ -30,8 +30,8 @@ const SCRIPTS: readonly (readonly string[])[] = [
 ];
 
 /**
- * The checks of these scripts are optional, so that a broken linter or formatter does not block changes that the tests can
- * verify.
+ * The checks of these scripts are optional: they are skipped if they cannot work here. A broken linter or formatter then does not
+ * block changes that the tests can verify.
  */
 const STYLE_SCRIPT = /lint|format|fmt|prettier/;
 
@@ -70,7 +70,8 @@ export function scriptChecks(
   const added = new Set<string>();
   const root = packages.find((pkg) => pkg.directory === '');
   const rootTest = root?.scripts.test === undefined ? [] : expandScript('test', root.scripts, '').parts;
-  // Build first, since type checks and tests both need the output. Turborepo and Nx build what a task needs themselves.
+  // Build first, since type checks and tests both need the output. If the root's test script calls `build`, that covers all
+  // packages. If it uses Turborepo or Nx, no build is added, because they build what they need themselves.
   if (built.length > 0 && rootTest.some(({ script }) => script === 'build')) addScript(root!, 'build');
   else if (!rootTest.some(({ command }) => /\b(?:turbo|nx)\b/.test(command))) for (const pkg of built) addScript(pkg, 'build');
   for (const scriptNames of SCRIPTS) {
@@ -134,6 +135,7 @@ export function scriptChecks(
       }
       if (oneShot.note !== '') notes.push(`${scriptLabel}: ${oneShot.note}`);
       const isWholeScript = expansion.parts.length === 1 && splitChain(line)?.length === 1;
+      // Commands that use npm's environment variables, and wireit, work only when the package manager starts them.
       const needsPackageManager = /\bnpm_|\bINIT_CWD\b|^wireit$/.test(part.command);
       add({
         name: isWholeScript ? scriptLabel : checkLabel(pkg.directory, partName(part, expansion.parts, manager.name)),
@@ -162,7 +164,7 @@ function partName(part: Part, all: readonly Part[], manager: string): string {
 }
 
 /**
- * Returns the first script of the row that the package has. `types` counts only with `--noEmit`, since it may otherwise write
+ * Returns the first of `scriptNames` that the package has. `types` counts only with `--noEmit`, since it may otherwise write
  * declarations.
  */
 function findScript({ scripts }: Package, scriptNames: readonly string[]): string | undefined {
@@ -170,8 +172,8 @@ function findScript({ scripts }: Package, scriptNames: readonly string[]): strin
 }
 
 /**
- * Returns the name of the root package's script from `scriptNames` if that script also checks the workspace's packages. Returns null if
- * the packages have to be checked individually.
+ * Finds the root package's script among `scriptNames`. Returns its name if it also checks the workspace's packages, or null if
+ * they have to be checked individually.
  */
 function coveredBy(root: Package, scriptNames: readonly string[]): string | null {
   const script = findScript(root, scriptNames);

@@ -99,7 +99,7 @@ export interface Expansion {
   readonly notes: readonly string[];
 }
 
-/** Shell built-ins that affect later parts of a chain, which must then stay whole. */
+/** Shell built-ins that affect later parts of a chain. A chain that contains one is not split. */
 const STATEFUL = /^(?:export|set|unset|source|\.|eval|exit|alias|trap|ulimit|umask|pushd|popd|if|for|while|case)(?:\s|$)/;
 
 /** Expands a script into its commands, following nested `npm run` calls and pre and post scripts in npm's order. */
@@ -116,8 +116,8 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     notes,
   };
 
-  // Expands a script with its pre and post scripts. `path` lists the scripts being expanded, which prevents cycles, and `at` is
-  // the working directory.
+  // Expands a script with its pre and post scripts. `callStack` lists the scripts being expanded, which prevents cycles, and `at`
+  // is the working directory.
   function expandWithHooks(script: string, callStack: readonly string[], at: string): Part[] {
     const found: Part[] = [];
     for (const step of [`pre${script}`, script, `post${script}`]) {
@@ -129,8 +129,8 @@ export function expandScript(name: string, scripts: Readonly<Record<string, stri
     return found;
   }
 
-  // Expands the command line of one script. Follows `cd` and calls of other scripts, and leaves out commands that only print,
-  // write files or query a registry. A line that cannot be split safely is returned as a single part.
+  // Expands the command line of one script. It follows `cd` and calls of other scripts. Commands that only print, that write
+  // files or that query a registry are left out. A line that cannot be split safely is returned as a single part.
   function expandLine(line: string, script: string, callStack: readonly string[], at: string): Part[] {
     const whole: Part[] = [{ command: line.trim(), directory: at, script }];
     const split = splitChain(line);
@@ -328,7 +328,7 @@ export function mayBuild(command: string): boolean {
   );
 }
 
-/** Classifies a command by its program or, failing that, by the name of its script. */
+/** Classifies a command by its program or, failing that, by the name of its script. `findings` means a linter or type checker. */
 export function classifyCommand(command: string, script: string): 'tests' | 'findings' | 'build' {
   const [name = '', ...rest] = programArgs(command);
   const base = name.slice(name.lastIndexOf('/') + 1);

@@ -44,7 +44,7 @@ export class Diagnosis {
 
   /** Returns why the check fails only inside Skein, if its output shows that. */
   async outsideCode(verdict: Verdict): Promise<Cause | null> {
-    // Skip checks with lint findings, which quote the code and could be mistaken for errors of the tool.
+    // Skip a check with lint findings. They quote the code, so their text could be mistaken for an error of the tool.
     if (verdict.status === 'green' || verdict.findings.some((finding) => !isLoadFailure(finding))) return null;
     const passedEnv = this.#childEnv();
     return causeOutsideCode(verdict.clues ?? [], {
@@ -77,9 +77,12 @@ export class Diagnosis {
 }
 
 /**
- * Returns the name of the program that an auto-detected `make lint` or `just lint` could not find, or null. The name is returned
- * only if the program is also missing from the user's `path` and another check runs the tests. The user did not configure such a
- * check, so its failure does not stop the run.
+ * Returns the name of a linter that is not installed, or null. All of these must hold:
+ * - The check is a `make lint` or `just lint` that Skein detected, and it could not find the program.
+ * - The program is missing from the user's `path` too.
+ * - Another check runs the tests.
+ *
+ * The user did not configure such a check, so its failure does not stop the run.
  */
 export async function absentLinter(
   verdict: VerdictWithSpec,
@@ -94,9 +97,10 @@ export async function absentLinter(
 }
 
 /**
- * Whether an optional check is ignored ("set aside") because it failed in the baseline. This applies if the failure left no
- * result to compare. It also applies to a linter found in a CI workflow: if that already fails here, it uses different tools or
- * settings than in CI, so its new findings would not match CI's either.
+ * Whether an optional check is ignored ("set aside") because it failed in the baseline. That happens in two cases:
+ * - The failure left no result to compare.
+ * - The check is a linter from a CI workflow. Since it already fails here, its tools or settings differ from CI's, so its new
+ * findings would not match CI's either.
  */
 export function isSetAside(baseline: VerdictWithSpec): boolean {
   const { spec, status } = baseline;
@@ -143,7 +147,7 @@ export function withoutResult(verdict: Verdict, spec: work.CheckSpec): Cause | n
   if (status === 'unavailable') return { cause: `It cannot run: ${cause}`, remedy: remedyForUnavailable(cause) };
   const { passed, failed } = summarizeVerdict(verdict);
   const unloadable = verdict.findings.filter(isLoadFailure).length;
-  // Some runners count a file that fails to load as a failing test.
+  // Some runners count a file that fails to load as a failing test, so only failures beyond `unloadable` are real results.
   if (passed > 0 || failed > unloadable || verdict.findings.length > unloadable) return null;
   if (unloadable > 0 || verdict.counts !== null)
     return {

@@ -4,7 +4,7 @@
  */
 import { indentation, lines } from './text.ts';
 
-/** Findings beyond this are dropped. Such a tree is compared only by its exit code and the findings that were kept. */
+/** Findings beyond this number are dropped. The check is then compared only by its exit code and the findings that were kept. */
 const FINDINGS_MAX = 50_000;
 const MESSAGE_MAX = 400;
 

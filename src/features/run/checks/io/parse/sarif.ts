@@ -1,4 +1,7 @@
-/** Reads the results of a SARIF 2.1.0 log (OASIS Standard, 2020). Section numbers refer to that standard. */
+/**
+ * Reads the results of a SARIF 2.1.0 log (OASIS Standard, 2020), the report format of static analysis tools. Section numbers
+ * refer to that standard. A "run" here is one execution of a scanner.
+ */
 import { posix } from 'node:path';
 
 export type SarifLevel = 'none' | 'note' | 'warning' | 'error';
@@ -54,6 +57,7 @@ function readRun(run: Table, directory: string): SarifResult[] {
   const rules = new Rules(run);
   return run.results.flatMap((result: unknown, at): SarifResult[] => {
     if (!isTable(result)) throw new Error(`result ${at} of ${tool} is not an object`);
+    // `absent` marks a result of an earlier scan that no longer occurs.
     if (result.baselineState === 'absent') return [];
     const { id, rule, component } = rules.find(result);
     const level = result.level ?? ((result.kind ?? 'fail') === 'fail' ? defaultLevel(run, result, id, rule) : 'none');

@@ -171,7 +171,8 @@ const nodeSpec: Reader = {
       if (mark === '▶') {
         headings.open(depth, withoutDuration(rest));
       } else if (mark === '✔' || mark === '✖' || mark === '﹣' || mark === '⚠') {
-        // The duration may be followed by SKIP or TODO, or by the reason that the author gave instead.
+        // The duration may be followed by `# SKIP` or `# TODO`, or by `#` and the reason that the test's author gave for
+        // skipping.
         const directive = / # (?:SKIP|TODO)\b|(?<=\([\d.]+m?s\)) # (?!EXPECTED FAILURE)/.exec(rest);
         const name = withoutDuration(
           directive === null ? rest.replace(/ # EXPECTED FAILURE$/, '') : rest.slice(0, directive.index),
@@ -231,9 +232,10 @@ function unescape(text: string): string {
 }
 
 /**
- * Parses mocha and jest output: indented headings with `✓`, `✕`, `1)`, `-` and `○` lines below them. `marks` matches a result
- * line, and `ends` the end of a list of results. `file` matches the line that starts a test file's results in jest, and is null
- * for mocha, which prints a single list.
+ * Parses mocha and jest output: indented headings with `✓`, `✕`, `1)`, `-` and `○` lines below them.
+ * - `marks` matches a result line.
+ * - `ends` matches the end of a list of results.
+ * - `file` matches the line that starts a test file's results in jest. It is null for mocha, which prints a single list.
  */
 function parseIndentedTree(all: readonly string[], marks: RegExp, ends: RegExp, file: RegExp | null): NamedResult[] {
   const named: NamedResult[] = [];
@@ -295,7 +297,7 @@ const jest: Reader = {
       /^(?:PASS|FAIL)\s+(\S+)/,
     );
     const counts = tally(summary, SUMMARY_WORDS);
-    // Failing files are printed again in the closing summary of a long run.
+    // The closing summary of a long run prints failing files again, so remove duplicates if there are more names than tests.
     return { named: named.length > counts.passed + counts.failed + counts.skipped ? unique(named) : named, counts };
   },
 };
@@ -371,7 +373,7 @@ const pytest: Reader = {
         const [, name = '', status = ''] = full;
         recordState(verbose, name, PYTEST_STATES[status] ?? 'fail');
       }
-      // unittest reports a test as passed even if one of its subtests failed.
+      // A test is reported as passed even if one of its unittest subtests failed, so mark it as failed here.
       const parent = /^SUBFAILED[([].{0,1000}?[)\]] (\S+::\S+)/.exec(line)?.[1] ?? '';
       for (const states of [verbose, short]) if (states.has(parent)) states.set(parent, 'fail');
       const brief = /^(PASSED|FAILED|ERROR|XFAIL|XPASS) (\S+::.*)$/.exec(line);
