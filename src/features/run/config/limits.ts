@@ -107,6 +107,7 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
     }
     limitsFor(target)[resource] = amount;
   }
+  // `agents` and `minutes` apply only to named agents. They are added below, as `atOnce` and `wallTime`.
   const allowance = (target: string): NonNullable<Allowances['each']> => {
     const { agents: _agents, minutes: _minutes, cost, ...rest } = limitsFor(target);
     const counts = Object.entries(rest).map(([resource, amount]) => [resource, parseAmount(amount)]);
@@ -127,8 +128,8 @@ export function resolveAllowances(flags: Overrides, file: FileLimits): Outcome<A
 }
 
 /**
- * Converts an amount such as `4G` to an integer. `unit` converts it to the stored unit. For example, it is 1e6 for money, which
- * is stored in millionths of a USD.
+ * Converts an amount such as `4G` to an integer, multiplied by `unit`. For example, `unit` is 1e6 for money, which is stored in
+ * millionths of a USD.
  */
 function parseAmount(amount: number | string, unit = 1): number {
   const text = String(amount);

@@ -1,7 +1,7 @@
 /**
- * Combines flags, environment variables and `skein.yaml` into a run's request. The precedence is flags, then `SKEIN_*` variables,
- * then the file, then defaults. The file defines agents, but only the command line or `SKEIN_AGENT` selects them, because they
- * cost money. It does no I/O.
+ * Combines flags, environment variables and `skein.yaml` into a run's request, without I/O. The precedence is flags, then
+ * `SKEIN_*` variables, then the file, then defaults. The file defines agents, but only the command line or `SKEIN_AGENT` selects
+ * them, because they cost money.
  */
 import type { Static } from 'typebox';
 import type { AgentChoice, CheckChoice, Origin, ResumeLimits, RunRequest } from '../types.ts';
@@ -31,6 +31,7 @@ export interface Settings {
   readonly costDayMax: Sourced<number | null>;
   /** The resource limits of the run, of each attempt and of each agent, from `--limit` and the file. */
   readonly allowances: Allowances;
+  /** Whether to exit with 1 also if a check still fails, or if a task that Skein found is left open. */
   readonly failOnOpen: boolean;
 }
 
@@ -136,7 +137,7 @@ export function buildRunRequest(
   });
   for (const spec of selectedAgents.filter((text) => text !== '')) agents.push(toAgentChoice(spec));
   const reviewer = flags.text('reviewer');
-  // The senior is the agent to which the other agents' tasks are escalated.
+  // The senior is an agent that gets one final attempt at a task after the regular agents have failed.
   const senior = flags.text('senior');
   const strategy = flags.text('routing') ?? file.routing;
   const routing = ROUTING_STRATEGIES.find((name) => name === strategy);
@@ -170,6 +171,7 @@ export function buildRunRequest(
       ...(readAs.value.length === 0 ? {} : { readAs: readAs.value }),
       ...(directory === null ? {} : { directory }),
       agents,
+      // The agents that are defined but not selected. They only improve error messages.
       agentsDefined: [...defined.keys()].filter((name) => !selectedAgents.includes(name) && name !== senior),
       checks: configuredChecks(flags.all('check'), file),
       setup: file.setup ?? null,
@@ -186,6 +188,7 @@ export function buildRunRequest(
       ...(allow.value.length === 0 ? {} : { allow: allow.value }),
       ...(reviewer === null ? {} : { reviewer: toAgentChoice(reviewer) }),
       ...(routing === undefined ? {} : { routing }),
+      // If the senior is also one of the regular agents, reuse that agent's entry.
       ...(senior === null
         ? {}
         : { senior: agents[selectedAgents.filter((text) => text !== '').indexOf(senior)] ?? toAgentChoice(senior) }),

@@ -19,7 +19,10 @@ const Word = Type.String({ minLength: 1, maxLength: 200 });
 const Minutes = Type.Number({ exclusiveMinimum: 0, maximum: 7 * 24 * 60 });
 const Usd = Type.Number({ minimum: 0, maximum: 1_000_000 });
 
-/** An optional key. A description that ends in "Default: ..." fills that column of `docs/reference/skein-yaml.md`. */
+/**
+ * Declares an optional key. If its description ends in "Default: ...", that text fills the Default column of
+ * `docs/reference/skein-yaml.md`.
+ */
 const option = <T extends TSchema>(description: string, schema: T) => Type.Optional(described(description, schema));
 
 const CheckEntry = Type.Object(
@@ -320,7 +323,7 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const at = (offset: number): string => `${name}:${lines.linePos(offset).line}`;
   if (document.errors.length > 0) return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${error.message}`));
-  // Limit alias expansion, so that a small file cannot become a huge value.
+  // `maxAliasCount` limits the expansion of YAML aliases, so that a small file cannot become a huge value.
   let value: unknown;
   try {
     value = document.toJS({ maxAliasCount: 100 }) ?? {};
@@ -358,7 +361,7 @@ function findProblems(value: unknown): Finding[] {
     if (!found.has(key)) found.set(key, { path, message });
   };
   const addSchemaError = (parentPath: readonly string[], schema: object, error: SchemaError): void => {
-    if (error.keyword === 'additionalProperties') return; // the check for unknown keys below reports these, with a suggestion
+    if (error.keyword === 'additionalProperties') return; // `reportUnknownKeys` reports these, with a suggestion
     const steps = error.instancePath.split('/').slice(1);
     const path = [...parentPath, ...steps.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
     if ([...found.keys()].some((key) => key === path.join('/') || key.startsWith(`${path.join('/')}/`))) return;

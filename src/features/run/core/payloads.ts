@@ -46,17 +46,14 @@ export function workspacePayload(
   return { ...runFields(run), task: task.spec.id, ...followsField(task), fence, base, from, setup, sandbox, installOnline };
 }
 
-/**
- * Returns the field that makes a follow-up task (one created by a reply to a landed task) reuse the workspace directory of the
- * original task.
- */
+/** Returns the `follows` field, with which a follow-up task reuses the workspace directory of the original task. */
 export function followsField({ follows }: work.TaskRecord): Pick<work.WorkspacePayload, 'follows'> {
   return follows === undefined ? {} : { follows };
 }
 
 /**
- * Builds the payload that runs the agent. It includes the errors of the task's earlier attempts, although a rival sees only its
- * own.
+ * Builds the payload that runs the agent. It includes the errors of the task's earlier attempts. A rival sees only the errors of
+ * its own attempts.
  */
 export function agentPayload(
   run: work.RunRecord,
@@ -70,8 +67,8 @@ export function agentPayload(
   assert(agent, `attempt ${task.spec.id}/${attempt.fence} names the unknown agent ${attempt.agent}`);
   const hasRivals = taskRivals(agents, task.spec).length > 0;
   const previous = task.attempts.at(-2);
-  // If the interrupted attempt's edits could not be `applied` to the new workspace, the agent's conversation (`session`)
-  // describes files that are gone, so drop it.
+  // `applied` is false if the interrupted attempt's edits did not apply to the new workspace. The agent's conversation
+  // (`session`) then describes files that are gone, so drop it.
   const editsLost = previous?.resumable === true && previous.change !== null && !workspace.applied;
   const session = editsLost ? null : task.session;
   const conversation = conversationText(task);
@@ -95,9 +92,11 @@ export function agentPayload(
 }
 
 /**
- * Builds the payload that collects the agent's diff from its workspace and screens it. `guards` are the check commands of landed
- * and queued tasks. Claiming a file by name normally exempts its edits from review. `waivesNothing` turns that off for merges and
- * for tasks that were added to a live run.
+ * Builds the payload that collects the agent's diff from its workspace and screens it.
+ *
+ * `guards` are the check commands of landed and queued tasks. If a task claims a file by name, edits to that file are normally
+ * exempt from review. `waivesNothing` turns the exemption off, for merges and for tasks that a person added to a live run
+ * (`addedBy`).
  */
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
   const { fence, base } = lastAttempt(task);

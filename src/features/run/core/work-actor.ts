@@ -1,7 +1,6 @@
 /**
- * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every decision and does no I/O,
- * which activities perform. This file routes each input to the part of the actor that handles it, and the parts share one
- * `RunState`.
+ * The `work` actor takes one run from its baseline checks to its last landed commit. It makes every decision, and leaves all I/O
+ * to activities. This file routes each input to the part of the actor that handles it. The parts share one `RunState`.
  *
  *   task:  waiting ─▶ ready ─▶ preparing ─▶ working ─▶ taking ─▶ vetting ─▶ queued ─▶ landing ─▶ landed
  *                       ▲       (clone)     (agent)    (diff)    (quick checks) │
@@ -33,7 +32,7 @@ import { Probes } from './actor/probes.ts';
 import { Scheduler } from './actor/scheduler.ts';
 import { TaskControl } from './actor/task-control.ts';
 
-/** How long a restarted host waits for a resume before an expired time limit stops the run. */
+/** How long a restarted host waits for a `skein resume` message, which may bring new limits, before it applies the old ones. */
 const RESUME_GRACE: Millis = 5000;
 
 export type WorkQuestion = { readonly kind: 'view' };
@@ -82,7 +81,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     if (run === null || !isActive(run)) return;
     out.timer('deadline', Math.max(run.deadline, now + RESUME_GRACE));
     out.timer('again', now); // wakes tasks that waited for a paused agent
-    // With a budget, delay the agents too, because a resume may lower it.
+    // If the run has a budget, delay the start of agents too, because a resume may lower the budget.
     if (run.spec.limits.costMax === null) return;
     this.#state.startsAt = now + RESUME_GRACE;
     out.timer('resume-grace', this.#state.startsAt);
@@ -162,6 +161,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     assert(task, `an outcome came for the unknown task ${key}`);
     if (fence !== task.step) return this.#state.effects.measure('skein_work_stale_outcomes_total', 1);
     this.#onStep(step as Step, task, outcome);
+    // If a person has cancelled the task, cancel its next step or end it.
     this.#control.windDown(task.spec.id);
   }
 

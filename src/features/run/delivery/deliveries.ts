@@ -21,9 +21,9 @@ export interface Delivered {
   /** The URL of the latest pull request of each branch, from the run's ledger. */
   readonly pullRequests: readonly string[];
   /**
-   * Returns the URL of the pull request that contains a task. This is the one for the task's own branch, or else the run's pull
-   * request if the task had landed before the run's last push. `follows` is the original task of a follow-up, whose branch the
-   * follow-up shares.
+   * Returns the URL of the pull request that contains a task. A pull request for the task's own branch comes first. Otherwise it
+   * is the run's pull request, if the task had landed before the run's last push. For a follow-up, `follows` is the original
+   * task, whose branch it shares.
    */
   pullRequestOf(task: string, follows: string | undefined): string | null;
 }
@@ -72,6 +72,7 @@ export class Deliveries {
     // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
     await this.#readLedger(run, cached).catch(() => {});
     const [commit, branch = 'HEAD'] = await this.#readHead();
+    // A detached HEAD, or one of Skein's own branches, is not a delivery.
     const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;
     const key = `${head} ${landed} ${cached.pushed}`;
     if (cached.history?.key !== key) cached.history = { key, found: this.#readHistory(run, head, cached.pushed) };
@@ -101,7 +102,7 @@ export class Deliveries {
   }
 
   /**
-   * Returns the ids of the run's tasks that are on the user's branch `head` (`landed`), and of those included in the commit
+   * Returns two sets of task ids: `landed` has the tasks on the user's branch `head`, and `pushed` has those up to the commit
    * `pushed`. Commits are recognized by their `Skein-Task` trailer.
    */
   async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<CachedRun['history']>['found'] {

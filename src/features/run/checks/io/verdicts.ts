@@ -13,7 +13,7 @@ export interface Verdict extends work.CheckVerdict {
   readonly clues?: readonly string[];
   /** The tests (`check: test`), or the check itself, that both failed and passed on this tree. */
   readonly flaky?: readonly string[];
-  /** True when a second run failed in the same way. */
+  /** True if the check failed again when it was repeated. */
   readonly confirmed?: boolean;
   /** The names of the failing tests. Set for a failed check whose output names its failing tests but not its passing ones. */
   readonly failing?: readonly string[];
@@ -40,11 +40,11 @@ export interface EarlierTests {
   /** The git tree that contains the earlier version of the tests. */
   readonly tree: string;
   readonly checks: readonly work.CheckSpec[];
-  /** Edited check scripts that are located among the source code. */
+  /** The edited scripts that checks run, if they lie among the source files. */
   readonly scripts: readonly string[];
   /**
-   * The git tree whose code gives the results that a later change is compared with. At first this is the tree of `task`. When a
-   * change is accepted although it fails these tests, its tree becomes the reference.
+   * The git tree whose results under these tests a later change is compared with. At first it is the tree of `task`. If a change
+   * is accepted although it fails these tests, that change's tree replaces it.
    */
   readonly reference: string;
   /** True once a change that fails these tests has been accepted. */

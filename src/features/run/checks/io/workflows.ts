@@ -27,7 +27,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
   'pre-commit/action': 'pre-commit run --all-files',
 };
 
-/** Unreadable files are reported in `notes`. */
+/** Returns the steps of all CI workflows in the tree. Unreadable files are reported in `notes`. */
 export async function workflowSteps(tree: Tree, notes: string[]): Promise<Step[]> {
   const files = tree.treeFiles.filter((file) => WORKFLOW.test(file) && /\.ya?ml$/.test(file));
   if (files.length > FILES_MAX) notes.push(`${files.length} CI workflows: only the first ${FILES_MAX} are searched for checks`);
@@ -96,8 +96,9 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
 }
 
 /**
- * Expands a script such as `npm run ${{ matrix.task }}` once per value of the matrix variable, if the variable's name suggests
- * that it selects a task. A Python version option is dropped, since the user's version is used.
+ * Expands a script such as `npm run ${{ matrix.task }}` once per value of the matrix variable. That happens only if the
+ * variable's name suggests that it selects a task. An option such as `--python ${{ ... }}` is dropped, since the user's Python
+ * version is used.
  */
 function expandMatrix(script: string, matrix: Table): string[] {
   const text = script.replaceAll(/ (?:--python|-p)[ =]\$\{\{[^}]*\}\}/g, '');

@@ -6,9 +6,12 @@
  * Terms used here:
  * - `fence` is the attempt number, and the "tip" is the head of the run's branch.
  * - A task's `session` is the agent program's own conversation, which a later attempt can resume. It is not a session of the run.
+ * - An attempt is `resumable` if the next attempt continues its edits and conversation, after an interruption or a reply.
  * - `metered` is the usage that a running agent has reported so far.
  * - Rivals take turns on one task in a `round`, all from the same base commit.
  * - Two kinds of attempt run no agent: a git merge (`automatic`) and a person's edits (`editedBy`).
+ * - `errors` counts a task's consecutive infrastructure errors, and `interruptions` its interrupted attempts. Neither is a
+ * failure of the agent.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -62,6 +65,8 @@ export class Attempts {
     const hasRivals = this.#state.hasRivals(task);
     const round = hasRivals ? currentRound(spec.agents, task) : null;
     const { edit = null } = task;
+    // For a merge task, the result of git's own merge: the merge commit (`base`), and a commit with the conflict markers
+    // (`start`).
     const merged = task.merge?.prepared;
     const base = merged?.base ?? edit?.base ?? round?.base ?? tip;
     const previousAttempt = task.attempts.at(-1);
@@ -76,8 +81,10 @@ export class Attempts {
       ...coauthorsField(run, agent, resumed ?? again),
       ...(edit === null ? {} : { editedBy: edit.by, cost: 0 }),
     };
-    // Keep the agent's session if the same agent continues its own work. Also keep it for the first attempt of a follow-up task
-    // and after an automatic merge, where the session comes from the original task.
+    // Keep the agent's session in three cases:
+    // - The same agent continues its own work.
+    // - This is the first attempt of a follow-up task, which inherited the session of the original task.
+    // - The previous attempt was an automatic merge, which left that inherited session unused.
     const continuesOwnWork = (resumed !== null || (tier === 2 && !hasRivals)) && previousAttempt?.agent === agent;
     const session =
       continuesOwnWork || (previousAttempt === undefined ? task.follows !== undefined : previousAttempt.automatic === true)
@@ -104,7 +111,8 @@ export class Attempts {
 
   /**
    * Starts an attempt in which git merges `task.merge.commit` into the tip, without an agent. The `work.baseline` activity
-   * performs the merge and checks the incoming commit. Returns `agent`, whose session the task keeps for later attempts.
+   * performs the merge and checks the incoming commit. `agent` is only recorded and returned: it is the agent whose session the
+   * task keeps for later attempts.
    */
   startMerge(task: work.TaskRecord, agent: string): string {
     const { active: run, now } = this.#state;
@@ -127,8 +135,8 @@ export class Attempts {
   }
 
   /**
-   * Queues a clean merge for landing. After conflicts, or if a person's reply or edits are waiting, the task becomes ready for
-   * another attempt.
+   * Handles the result of git's merge. A clean merge is queued for landing. If there are conflicts, or a person's reply or edits
+   * are waiting, the task becomes ready for another attempt instead.
    */
   #onMerged(task: work.TaskRecord, result: work.BaselineResult): void {
     const prepared = { ...result.merge!, baseline: toTipBaseline(result), unstable: result.unstable };
@@ -146,6 +154,7 @@ export class Attempts {
 
   onWorkspace(task: work.TaskRecord, outcome: Outcome<work.WorkspaceResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
+    // An automatic merge runs `work.baseline` as its workspace step (see `startMerge`).
     if (lastAttempt(task).automatic === true) return this.#onMerged(task, outcome.value as unknown as work.BaselineResult);
     // A run that is stopping, or a cancelled task, must not start an agent.
     if (this.#state.active.phase !== 'working' || task.cancelledBy !== undefined)
@@ -191,13 +200,12 @@ export class Attempts {
     // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
     const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
     const violations = [...touched, ...(value.violations ?? [])];
-    // `provider` is set if the model provider rejected the agent because of a rate limit, a quota or its login.
+    // `provider` is set if the model provider refused the agent's requests, because of a rate limit, a quota or a failed login.
     if (value.provider !== undefined && violations.length === 0)
       return this.#interrupt(interrupted, cost, this.#metering.providerRefused(attempt.agent, value.provider));
     this.#state.rateLimits.recordSuccess(attempt.agent, this.#state.now);
     if (value.over !== undefined && value.over.scope !== 'attempt') {
-      // The exceeded limit (`over`) applies to more than this attempt, so the attempt is interrupted and does not count as
-      // failed.
+      // The exceeded limit (`over`) belongs to the agent or the whole run, so the attempt does not count as failed.
       const detail = formatExceededLimit(value.over, this.#state.active.spec.run);
       this.#stopping.stop('limit', detail, false);
       return violations.length === 0
@@ -225,7 +233,7 @@ export class Attempts {
    */
   onTake(task: work.TaskRecord, outcome: Outcome<work.TakeResult | null>): void {
     if (outcome.status !== 'done') {
-      // The agent's work is paid for and still in its workspace, so keep it to be collected later.
+      // The run is being cancelled. The agent's work is paid for and still in its workspace, so keep it to be collected later.
       if (this.#state.active.cancelling) return this.#state.putTask({ ...task, state: 'ready' });
       const errors = task.errors + 1;
       const shouldRetry = outcome.status === 'cancelled' || (outcome.status === 'failed' && outcome.retryable);
@@ -246,8 +254,8 @@ export class Attempts {
     // because a goal evaluates its own tasks.
     const admissions = task.spec.given && filesTotal > 0 ? admissionReasons(attempt.said ?? '') : [];
     const review = boundedReasons([...screeningHolds, ...admissions, ...(outcome.value.review ?? [])]);
-    // A change that is ranked automatically (`competes`) cannot wait for a person, so its review reasons reject it unless they
-    // are allowed.
+    // A change that is ranked automatically, against rivals or by a goal's judge (`competes`), cannot wait for a person. Its
+    // review reasons therefore reject it, unless `allow:` covers them.
     const disallowedReasons = this.#state.competes(task)
       ? review.filter(({ kind }) => !isAllowed(this.#state.active, task.spec, kind))
       : [];
@@ -288,8 +296,10 @@ export class Attempts {
   }
 
   /**
-   * Handles the result of the quick checks. A change that passes goes to the reviewer agent if one applies, waits for its rivals'
-   * attempts if it has rivals, and otherwise enters the landing queue.
+   * Handles the result of the quick checks. A change that passes goes to one of three places:
+   * - the reviewer agent, if one applies;
+   * - the task's candidates, if it has rivals, until they have all had their turn;
+   * - otherwise the landing queue.
    */
   onVet(task: work.TaskRecord, outcome: Outcome<work.VetResult>): void {
     const attempt = lastAttempt(task);
@@ -314,6 +324,7 @@ export class Attempts {
       const failure = vet.failure === '' ? failureText({ violations: vet.violations }) : vet.failure;
       return this.#retries.attemptFailed(next, vetted, 'refused', vet.violations, failure);
     }
+    // A change that fixes nothing according to the goal's judge counts as no change.
     if (task.spec.judge.length > 0 && closedFindingCount(vetted) === 0) return this.#retries.noChangeFound(next, vetted);
     this.#retries.discardWorkspace(next);
     if (
@@ -339,8 +350,8 @@ export class Attempts {
    */
   #interrupt(task: work.TaskRecord, cost: number | null, detail: string): void {
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
-    // Two cases cannot resume. Rivals must all start from the same base, and a `recorded` agent replays a recording from its
-    // start.
+    // The attempt cannot be resumed if the task has rivals, which must all start from the same base. Nor can a `recorded` agent,
+    // which replays a stored patch.
     const resumable = !this.#state.hasRivals(task) && agentNamed(this.#state.active.spec, attempt.agent)?.kind !== 'recorded';
     const next = { ...withAttempt(task, { ...attempt, resumable }), detail: clip(detail, DETAIL_MAX), metered: null };
     if (resumable) return this.take(next);
@@ -371,7 +382,7 @@ export class Attempts {
   #abandon(task: work.TaskRecord, outcome: Outcome, charged?: number | null): void {
     const last = lastAttempt(task);
     const agentWasRunning = task.state === 'working' && outcome.status !== 'refused';
-    const agentHadFinished = last.durationMs !== null; // the agent had finished, and a later step failed
+    const agentHadFinished = last.durationMs !== null; // it was a later step that did not complete
     const { spec } = this.#state.active;
     const spending = interruptedSpending(agentNamed(spec, last.agent), task.metered, last.budget ?? null);
     const cost =
@@ -387,8 +398,8 @@ export class Attempts {
     const stopped = outcome.status === 'cancelled' || outcome.status === 'unknown';
     const session = task.metered?.session ?? null;
     if (agentWasRunning && stopped && charged === undefined) {
-      // Keep the edits only if a limit stopped the run or the agent has a session to resume. A plain script restarts from a clean
-      // tree, because it may not expect its own partial edits.
+      // Keep the edits if a limit stopped the run, or if the agent has a session to resume. Otherwise the agent may be a plain
+      // script that does not expect its own partial edits, so it restarts from a clean tree.
       if (this.#state.limitReached)
         return this.#interrupt({ ...task, session: session ?? task.session }, cost, describeOutcome(outcome));
       if (session !== null && task.interruptions + 1 < INTERRUPTIONS_MAX)
@@ -396,8 +407,8 @@ export class Attempts {
     }
     const attempt = { ...lastAttempt(task), outcome: 'interrupted' as const, endedAt: this.#state.now, failure: '', cost };
     this.#retries.discardWorkspace(task);
-    // An attempt whose agent never started is removed from the task. For rivals it is kept, to record that the agent has had its
-    // turn.
+    // If the agent never started, the attempt is removed from the task. With rivals it is kept, to record that the agent has had
+    // its turn.
     const next =
       agentWasRunning || agentHadFinished || this.#state.hasRivals(task)
         ? withAttempt(task, attempt)

@@ -1,6 +1,7 @@
 /**
- * The part of the run's actor that runs the checks on the base commit, and again ("remeasures") on the tip of the run's branch
- * whenever its results are unknown. Changes are compared with these results.
+ * The part of the run's actor that maintains the baseline, the check results with which changes are compared. It runs the checks
+ * on the base commit first. It runs them again ("remeasures") on the tip, the head of the run's branch, whenever the tip's
+ * results are unknown.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Outcome } from '../../../../core/ports/index.ts';
@@ -26,7 +27,8 @@ export class Baselines {
 
   start(fence: number, key: 'baseline' | 'remeasure' = 'baseline'): void {
     const payload = baselinePayload(this.#state.active, this.#state.now);
-    // Landings wait for a remeasurement, so it is marked `reduces`, which lets it start while a halt is draining the run.
+    // `reduces` lets an activity start even while a halt is draining the run. A remeasurement needs that, because landings wait
+    // for it.
     const options = key === 'baseline' ? {} : ({ reduces: true } as const);
     this.#state.effects.perform(key, {
       name: 'work.baseline',
@@ -50,7 +52,7 @@ export class Baselines {
       const phase = run.phase === 'baseline' ? 'working' : run.phase;
       const { red: failingOutput, ...baseline } = outcome.value;
       this.#state.putRun({ ...run, phase, baseline });
-      // In a run without user-written tasks, each failing (`red`) check becomes a repair task.
+      // In a run without user-written (`given`) tasks, each failing check becomes a repair task.
       const repairTasks = [...this.#state.tasks.values()].some(({ spec }) => spec.given)
         ? []
         : tasksForFailingChecks(baseline, failingOutput ?? []);
@@ -91,6 +93,7 @@ export class Baselines {
 
   startIfDue(): void {
     const run = this.#state.active;
+    // `landing-refused` means that nothing more can land in this session, so the results would not be used.
     if (run.remeasure?.state === 'due' && !run.cancelling && run.reason !== 'landing-refused') {
       const fence = run.remeasure.fence + 1;
       this.#state.putRun({ ...run, remeasure: { state: 'running', fence, tip: run.tip } });

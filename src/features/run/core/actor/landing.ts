@@ -1,12 +1,16 @@
 /**
  * The part of the run's actor that drives the landing queue. Each change is "composed": applied on top of the commit before it in
- * the queue. A check of one commit therefore covers every change up to it, and if it passes, they land together in one update of
- * the branch. If it fails, prefixes are checked until the first bad change is directly on the tip of the branch. Only the head of
- * the queue is ever rejected, and only by its own check. The changes behind it are then composed again.
+ * the queue, or on the "tip", the head of the run's branch. A check of one commit therefore covers every change up to it. If it
+ * passes, they land together as a batch, in one update of the branch.
  *
- * A queued task's entry is `task.landing`. Its `stage` goes from `waiting` through `composing`, `composed`, `checking` and
- * `checked` to `landing`, or to `conflicted` if the change does not apply. `onto` is the commit that the change is applied on,
- * `commit` is the result ('' until then), and `found` holds what its check reported besides violations.
+ * If the check fails, shorter prefixes are checked until the first bad change is at the head of the queue. Only the head is ever
+ * rejected, and only by its own check. The changes behind it are then composed again.
+ *
+ * A queued task's entry is `task.landing`:
+ * - `stage` goes from `waiting` through `composing`, `composed`, `checking` and `checked` to `landing`. It is `conflicted` if the
+ * change does not apply.
+ * - `onto` is the commit that the change is applied on, and `commit` is the result ('' until then).
+ * - `found` holds what its check reported besides violations.
  *
  * "Regeneration" is the run's optional command that rewrites derived files while a change is composed. The run's `reason`
  * `landing-refused` means that nothing more can land in this session.
@@ -76,7 +80,7 @@ export class Landing {
     this.#composeAndCheck();
   }
 
-  /** Removes a change that is not landing yet from the queue. The changes behind it are composed again without it. */
+  /** Removes a change from the queue before it starts to land. The changes behind it are composed again without it. */
   withdraw(id: string): void {
     this.#recompose(this.#state.queue.indexOf(id));
     this.#state.dequeue(id);
@@ -125,13 +129,14 @@ export class Landing {
   }
 
   /**
-   * Handles the attempt to move the branch to this task's commit. If the branch was moved outside Skein, the queue is composed
+   * Handles the outcome of moving the branch to this task's commit. If the branch was moved outside Skein, the queue is composed
    * again on its new tip. The run stops if the branch was deleted, has lost landed commits or keeps moving.
    */
   onLand(task: work.TaskRecord, outcome: Outcome<work.LandResult>): void {
     if (outcome.status !== 'done') return this.#stepFailed(task, outcome);
     const run = this.#state.active;
-    // An earlier landing that a crash interrupted may have moved the branch, so all or part of the batch can already be on it.
+    // Even if this update failed, an earlier landing that a crash interrupted may have put all or part of the batch on the
+    // branch.
     const batch = this.#batchEndingAt(task);
     const { value } = outcome;
     const landed = value.ok ? batch : batch.slice(0, value.landed);
@@ -141,7 +146,8 @@ export class Landing {
       if (landed.length < batch.length) this.#requeueBatch(task, 0);
       return;
     }
-    // The branch was changed outside Skein. `found` is the commit that it now points to, or null if it was deleted.
+    // The branch was changed outside Skein. Here `found` is the commit that it now points to, or null if it was deleted.
+    // `removed` lists the landed tasks that it no longer contains.
     const { found, removed = [] } = value;
     if (found !== null && removed.length > 0) {
       const name = run.spec.branch.replace('refs/heads/', '');
@@ -168,9 +174,9 @@ export class Landing {
   }
 
   /**
-   * Resets changes whose check was compared with an outdated baseline, so that they are compared again. Verdicts are cached by
-   * tree, so no command runs twice. An outdated failure is kept until its change reaches the head of the queue. Until then the
-   * failure rejects nothing, and only guides the search for the bad change.
+   * Resets changes whose check was compared with an outdated baseline, so that they are checked again. That is cheap, because
+   * verdicts are cached by tree. An outdated failure is kept until its change reaches the head of the queue, because until then
+   * it rejects nothing and only guides the search for the bad change.
    */
   #dropStaleVerdicts(): void {
     const run = this.#state.active;
@@ -179,7 +185,7 @@ export class Landing {
         this.#state.putTask({ ...task, landing: { ...task.landing!, stage: 'composed' } });
   }
 
-  /** Lands the passing prefix of the queue, or removes a head that conflicts, failed or needs review, and repeats. */
+  /** Lands the passing prefix of the queue. If instead the head conflicts, has failed or needs review, removes it and repeats. */
   #decideHead(): void {
     const id = this.#state.queue[0];
     if (id === undefined) return;
@@ -201,6 +207,7 @@ export class Landing {
       const attempt = { ...queuedAttempt(task, entry), outcome: 'conflict' as const, endedAt: this.#state.now };
       const conflicts = task.conflicts + 1;
       const detail = `its change no longer applies: ${entry.conflicts.slice(0, 5).join(', ')}`;
+      // Drop a merge task's `prepared` result, so that git merges again on the new tip.
       const mergeAgain = task.merge === undefined ? {} : { merge: { id: task.merge.id, commit: task.merge.commit } };
       const next = { ...withAttempt(task, attempt), conflicts, landing: null, ...mergeAgain };
       if (this.#state.hasRivals(task)) this.#retries.chooseNext({ ...next, detail });
@@ -217,6 +224,7 @@ export class Landing {
       this.#state.dequeue(id);
       this.#recompose(0);
       const pending = pendingReviewReasons(run, task);
+      // A change that is ranked automatically (`competes`) cannot be held, so its review reasons become violations.
       const violations = entry.violations.length > 0 || !this.#state.competes(task) ? entry.violations : asViolations(pending);
       const judged = { ...queuedAttempt(task, entry), verdicts: task.verdicts };
       if (violations.length === 0) this.#reviews.holdForReview(withAttempt(task, judged), pending);
@@ -262,8 +270,8 @@ export class Landing {
   }
 
   /**
-   * Fills the free check slots, which running probes also occupy. `nextCheck` chooses which commit to check, based on each
-   * change's risk of rejection.
+   * Starts checks in the free check slots. Running probes occupy slots too. `nextCheck` chooses which commit to check, based on
+   * each change's risk of rejection.
    */
   #startChecks(): void {
     const run = this.#state.active;
@@ -280,7 +288,8 @@ export class Landing {
       const task = batch[at]!;
       const payload = checkPayload(run, [...this.#state.tasks.values()], queue, task);
       const { found: _earlier, ...entry } = task.landing!;
-      // `early` marks a check that may lack dependencies, because only the check of an earlier change may download them.
+      // `early` marks a check that may lack dependencies: an earlier change in the queue may add some, and only that change's own
+      // check may download them. If the change stays untested for that reason, it is checked again later.
       const early = payload.installOnline !== true && waitsForInstall(queue, task);
       const landing = { ...entry, stage: 'checking' as const, against: currentTipBaseline(run).blob.sha256, early };
       this.#state.perform({ ...task, landing }, 'check', 'work.check', 'idempotent', payload);
@@ -348,22 +357,20 @@ export class Landing {
 
   /**
    * Records a landed batch, and updates the baseline to the results of the new tip. `commits` are the commits now on the branch.
-   * They are copies of the checked commits with final messages, so their ids differ, and the next queued change is pointed to the
-   * new tip.
+   * They are copies of the checked commits with final messages, so their ids differ. The `onto` of the next queued change is
+   * therefore updated to the new tip.
    */
   #recordBatchLanded(batch: readonly work.TaskRecord[], commits: readonly string[]): void {
     const last = batch.at(-1)!;
     const { commit: checkedCommit, tree, found } = last.landing!;
     const tip = commits[batch.length - 1]!;
-    // Marks one task as landed at `commit`, and writes the ledger entry. `checkedAs` is the commit that `verdicts` describe. Only
-    // a task whose own commit was checked gets evidence, such as the tests that verify it.
     for (const [at, one] of batch.entries()) this.#recordLanded(one, commits[at]!, { verdicts: last.verdicts, checkedAs: tip });
     const run = this.#state.active;
     const merged = last.merge?.prepared?.baseline;
     const tipBaseline =
       found?.next === undefined ? merged : advanceBaseline(merged ?? currentTipBaseline(run), found.next, last.verdicts);
     this.#state.putRun({ ...run, tipTree: tree, ...(tipBaseline === undefined ? {} : { tipBaseline }) });
-    // The check's results were lost, or an earlier release of Skein ran the check.
+    // Without `found`, the new tip's results are unknown. They were lost, or an earlier release of Skein ran the check.
     if (found === undefined) this.#baselines.remeasure(tree);
     const nextQueued = this.#state.queued()[0];
     if (nextQueued?.landing!.onto === checkedCommit)
@@ -379,6 +386,8 @@ export class Landing {
     const run = this.#state.active;
     this.#state.dequeue(task.spec.id);
     const attempt = { ...queuedAttempt(task, entry), outcome: 'landed' as const, endedAt: this.#state.now };
+    // `checkedAs` is the commit that `verdicts` describe, the last one of the batch. Only that commit's task gets evidence, such
+    // as the tests that verify it.
     const wasCheckedItself = commit === checkedAs;
     const accepted = wasCheckedItself ? acceptedReviewReasons(task) : [];
     const completion = completionEvidence(attempt, wasCheckedItself ? entry.found : undefined);

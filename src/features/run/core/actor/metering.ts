@@ -27,7 +27,9 @@ export class Metering {
   }
 
   /**
-   * Charges the cost of the task's last attempt, or of the review of that attempt if `reviewer` is given, and returns the cost.
+   * Charges the cost of the task's last attempt and returns it. If `reviewer` is given, it charges the review of that attempt
+   * instead.
+   *
    * If the agent reported no cost, its declared price is charged. Without a price the cost is unknown (null), never zero. `over`
    * is the limit that ended the agent, if any.
    */
@@ -68,7 +70,10 @@ export class Metering {
     return cost;
   }
 
-  /** Waits out a short rate limit, and stops the run for any other provider error. Returns the status text for the task. */
+  /**
+   * Handles a refusal by the model provider. A short rate limit is waited out, and anything else stops the run. Returns the
+   * status text for the task.
+   */
   providerRefused(agent: string, { kind, message, retryAfterMs }: work.ProviderRefusal): string {
     const until = kind === 'rate-limit' ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now) : null;
     if (until !== null) {

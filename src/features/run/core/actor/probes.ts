@@ -23,7 +23,7 @@ export class Probes {
   }
 
   /**
-   * Starts the next waiting probe. A probe whose `when` is `first` runs alongside the tasks, and one whose `when` is `last` only
+   * Starts the next waiting probe. A probe with `when: 'first'` runs alongside the tasks. A probe with `when: 'last'` starts only
    * once all tasks have ended.
    */
   startNext(): void {
@@ -40,7 +40,7 @@ export class Probes {
     const probe = first ?? (idle ? last[0] : undefined);
     if (probe === undefined) return;
     const fence = probe.fence + 1;
-    // The final probes share the remaining time equally.
+    // The `last` probes share the remaining time equally.
     const timeLimitMs = Math.min(probe.spec.timeout, first === undefined ? Math.floor(remainingMs / last.length) : remainingMs);
     const payload = probePayload(this.#state.active, probe.spec, fence, timeLimitMs);
     this.#state.putProbe({ ...probe, state: 'running', fence, startedAt: this.#state.now, endedAt: null, detail: '' });
@@ -69,7 +69,7 @@ export class Probes {
     }
     const { value } = outcome;
     const userTasks = [...this.#state.tasks.values()].map((task) => task.spec).filter((spec) => spec.given);
-    // The user's agents that no user-written (`given`) task names compete on the found tasks too.
+    // If no user-written (`given`) task names one of the user's agents, that agent becomes a rival on the found tasks.
     const extraRivals = unassignedAgents(regularAgents(this.#state.active.spec), userTasks);
     const { tasks, refused } = admitFoundTasks(value.tasks, probe.spec.goal, new Set(this.#state.tasks.keys()), extraRivals);
     const result = trimProbeResult({ ...value, notes: [...value.notes, ...refused] });

@@ -1,10 +1,12 @@
 /**
  * The part of the run's actor that handles a person's reply to a task, in any state. A reply carries a message, the person's own
- * edits, or a request to merge newer commits into the run's branch.
+ * edits, or a "merge request": a request to merge newer commits into the run's branch.
  *
- * A running step of the task finishes first. The agent then continues from its change and its conversation (`session`), so
- * nothing lands before the agent has seen the reply. A landed task is never changed. A reply to it, like each merge request,
- * creates a follow-up task, whose `follows` names the original task.
+ * If the task has a running step, that step finishes first. The agent then continues from its change and its conversation
+ * (`session`), so nothing lands before the agent has seen the reply.
+ *
+ * A landed task is never changed. A reply to it creates a follow-up task, whose `follows` names the original task. So does each
+ * merge request.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { currentTask, hasReply, replyRejectionReason, withMessage } from '../../agents/core/conversation.ts';
@@ -25,8 +27,8 @@ export class Replies {
   }
 
   /**
-   * Stores a reply on the newest follow-up of the task that it names. Duplicates and replies that the run cannot accept are
-   * ignored.
+   * Stores a reply on the task that it names. If that task has follow-ups, the newest one gets the reply. Duplicates, and replies
+   * that the run cannot accept, are ignored.
    */
   receive(reply: work.Reply): void {
     const { run, now } = this.#state;
@@ -46,7 +48,10 @@ export class Replies {
     this.#state.effects.audit({ kind: 'decision', body });
   }
 
-  /** Continues every task that has a new reply and no running step. The actor calls this after every input. */
+  /**
+   * Continues every task that has a new reply and no running step, and starts the pending merges of landed tasks. The actor calls
+   * this after every input.
+   */
   advance(): void {
     for (const task of this.#state.tasks.values()) {
       if (task.cancelledBy !== undefined) continue;
@@ -58,12 +63,13 @@ export class Replies {
   }
 
   /**
-   * Adds a merge request to the task's `merges`, each of which becomes a follow-up task once the task has landed. In two cases
-   * the task performs the merge itself instead: the request `replaces` the task's own merge, which was given up (`open`), or it
-   * replaces the work of a task that has not started.
+   * Normally adds the request to the task's `merges`, where it waits to become a follow-up once the task has landed. In two cases
+   * this task performs the merge itself.
    */
   #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
+    // The task is an earlier merge that was given up, and the request replaces that merge's commit.
     const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
+    // `replaces` names the request's own commit if that commit already does the task's work. The task must not have started.
     const replacesTask = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
     const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
     this.#state.putTask({ ...task, ...next });
@@ -80,8 +86,8 @@ export class Replies {
     const task = this.#state.tasks.get(id)!;
     const last = task.attempts.at(-1);
     const superseded = last?.outcome === 'running' || last?.outcome === 'held' ? { outcome: 'continued' as const } : {};
-    // An attempt cannot be resumed if its change contains a secret or its edits were lost. The agent's session would describe
-    // files that no longer exist.
+    // The last attempt can be resumed unless its change contains a secret or its edits were lost. In those cases the agent's
+    // session would describe files that no longer exist.
     const resumable =
       last !== undefined && !hasSecret(last.violations) && (last.outcome !== 'interrupted' || last.change !== null);
     const endedAt = last?.endedAt ?? this.#state.now;
@@ -106,8 +112,8 @@ export class Replies {
   }
 
   /**
-   * Creates the follow-up of a landed task, with an id such as `task.2`. The follow-up handles `merge` if given, and otherwise
-   * the pending reply. It takes over the remaining merge requests.
+   * Creates the follow-up of a landed task, with an id such as `task.2`. The follow-up performs `merge` if one is given, and
+   * otherwise handles the pending reply. It inherits the remaining merge requests.
    */
   #followUp({ merges = [], ...task }: work.TaskRecord, merge?: work.MergeRequest): void {
     const { spec, follows = spec.id, messages = [], edit = null, session, fence, addedBy } = task;
@@ -118,6 +124,7 @@ export class Replies {
     const [id, agent] = [followUpId(number), task.attempts.at(-1)!.agent];
     const originalSpec = this.#state.tasks.get(follows)!.spec;
     const baseSpec = merge === undefined ? originalSpec : mergeSpec(originalSpec);
+    // A person asked for the follow-up (`given`), and it need not repair the original task's failing check again (`mends`).
     const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });
     if (added.tasks.length === 0) return;

@@ -62,11 +62,11 @@ export class Retries {
       violations[0] === undefined
         ? clip(failure.split('\n')[0] ?? '', DETAIL_MAX)
         : clip(`${violations[0].rule}: ${violations[0].detail}`, DETAIL_MAX);
-    // A rival that fails before the landing queue ends its turn. A candidate that the queue rejected is replaced by the next
-    // best.
+    // With rivals, a failure before the landing queue just ends the rival's turn. If the queue rejected a candidate, the next
+    // best one is queued.
     if (hasRivals) return task.landing === null ? this.endTurn({ ...next, detail }) : this.chooseNext({ ...next, detail });
-    // Give up if the senior agent has failed too, or if the rejected change was a person's own edits. Such edits go to an agent
-    // only on request, because that costs money.
+    // Give up if this was the senior agent's attempt (`escalated`). Also give up if the rejected change was a person's own edits:
+    // an agent costs money, so it works on them only on request.
     if (task.escalated === true || attempt.editedBy !== undefined) return this.giveUp(next, 'open', detail);
     if (failures < limits.attemptsMax) return this.#state.putTask({ ...next, state: 'ready', detail });
     if (seniorFor(this.#state.active.spec, task.spec) === undefined) return this.giveUp(next, 'open', detail);

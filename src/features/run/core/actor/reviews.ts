@@ -55,11 +55,13 @@ export class Reviews {
   }
 
   /**
-   * Handles the reviewer agent's result and charges its cost. The reviewer can hold a change for a person but cannot reject it,
-   * and an unclear answer holds it too. Either way the change is queued for its checks.
+   * Handles the reviewer agent's result and charges its cost. The reviewer can hold a change for a person but cannot reject it.
+   * An unclear answer holds the change too. Held or not, the change is queued for its checks.
    *
-   * The review is repeated later if it was interrupted, if the model provider rejected it (`provider`), or if it exceeded a limit
-   * that applies to more than one attempt (`over`).
+   * The review is repeated later in three cases:
+   * - It was interrupted.
+   * - The model provider refused it (`provider`).
+   * - It exceeded a limit of the agent or of the whole run (`over`).
    */
   onReviewer(reviewed: work.TaskRecord, outcome: Outcome<work.ReviewerResult>): void {
     const reviewer = this.#state.active.spec.reviewer!;
@@ -151,7 +153,7 @@ export class Reviews {
     const violations: work.Violation[] = [{ rule: 'rejected-in-review', detail: comment }];
     const failure = `A person reviewed your change and rejected it:\n\n${comment}`;
     const rejected = withAttempt(task, { ...attempt, outcome: 'refused', violations, failure });
-    // Count this as the first failure, so that the same agent continues from its diff regardless of the attempt limit.
+    // Reset the count to one failure, so that the same agent continues from its diff even if the task had used up its attempts.
     this.#state.putTask({ ...rejected, state: 'ready', failures: 1, detail: clip(`rejected in review: ${comment}`, DETAIL_MAX) });
   }
 }

@@ -1,8 +1,8 @@
 /**
  * The state that the parts of the run's actor share, and the only place that writes its records.
  *
- * The `run`, `task` and `probe` records are durable. The landing order is rebuilt from them on load, and the rate limits and
- * circuit breakers of agents are in memory only.
+ * The `run`, `task` and `probe` records are durable, and the order of the landing queue is rebuilt from them on load. The agents'
+ * rate limits and circuit breakers are kept in memory only.
  */
 import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
@@ -21,8 +21,8 @@ import { eligibleAgents } from '../../plan/core/routing/eligibility.ts';
 import { standingsField } from '../../history/core/standings.ts';
 
 /**
- * A kind of activity of a task. `take` collects the agent's diff, `vet` runs quick checks on it, and `compose` applies it on top
- * of the landing queue. The task record's numeric `step` field is different: it counts the task's activities.
+ * The kind of a task's activity. `take` collects the agent's diff, `vet` runs quick checks on it, and `compose` applies it on top
+ * of the landing queue. The numeric field `task.step` is unrelated: it counts the task's activities.
  */
 export type Step = 'workspace' | 'agent' | 'take' | 'vet' | 'review' | 'compose' | 'check' | 'land';
 
@@ -146,8 +146,8 @@ export class RunState {
   ): void {
     const next = { ...task, step: task.step + 1 };
     this.putTask(next);
-    // `scopes` lists the halt scopes that block an activity. Only the steps that start the agent's programs get the agent's
-    // scopes. Later steps are marked `reduces`, which lets them run while a halt drains the run, so finished work still lands.
+    // The first two steps start the agent's programs, so a halt of one of the agent's `scopes` blocks them. Later steps are
+    // marked `reduces`, which lets them run while a halt drains the run, so that finished work still lands.
     const starts = step === 'workspace' || step === 'agent';
     const agent = this.active.spec.agents.find((each) => each.name === task.attempts.at(-1)?.agent);
     const haltOptions = starts ? { scopes: agent === undefined ? [] : agentScopes(agent) } : ({ reduces: true } as const);
@@ -174,16 +174,14 @@ export class RunState {
     return this.hasRivals(task) || task.spec.judge.length > 0;
   }
 
-  /**
-   * Returns the agents that may make the task's next attempt. A task that a probe found (not `given` by the user) skips the
-   * agents that the user named for specific tasks, unless the task lists rivals or was escalated to the senior agent. An agent
-   * with `only` set belongs to a goal, and stays eligible.
-   */
+  /** Returns the agents that may make the task's next attempt. */
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
     const author = this.authorFor(task);
     if (author !== undefined) return [author];
     const agents = withoutHaltedAgents(this.active, eligibleAgents(this.active.spec, task), task.spec);
+    // All these agents qualify if the task is user-written (`given`), was escalated to the senior agent or lists its rivals.
     if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
+    // Any other task skips the agents that the user named for specific tasks. A goal's own agents (`only`) always qualify.
     const unassigned = new Set(
       unassignedAgents(
         agents,

@@ -69,7 +69,8 @@ export class Scheduler {
   /** Updates the states of waiting tasks from their dependencies, and starts as many ready tasks as the limits allow. */
   startReady(): void {
     const run = this.#state.active;
-    // These tasks must not start while a check is unusable, because their changes could not be verified.
+    // While a check is unusable (gives no result to compare), the `gated` tasks must not start, because their changes could not
+    // be verified.
     const gated = gatedTasks(run, this.#state.tasks.values());
     for (const task of this.#state.tasks.values()) {
       if (task.state !== 'waiting' && task.state !== 'ready') continue;
@@ -114,6 +115,7 @@ export class Scheduler {
     for (const task of this.#state.tasks.values()) {
       if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready') continue;
+      // A stop left the agent's finished edits in the workspace, so collect them instead of starting an attempt.
       if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
         dispatch.free -= 1;
@@ -151,6 +153,7 @@ export class Scheduler {
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
     if (agents.every(({ name }) => this.#busyReason(name, dispatch) !== null)) return null;
     const [preferred, ...alternatives] =
+      // If a person's reply is waiting, the agent of the last attempt (the author) must continue, so there are no alternatives.
       this.#state.authorFor(task) === undefined
         ? chooseRoutes(this.#state.active.spec, agents, task, getEstimates)
         : [
@@ -161,7 +164,8 @@ export class Scheduler {
           ];
     const admission = this.#admit(preferred!.agent, task, dispatch);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
-    // A limit that the user set stops the run. A failing agent stops it only if no other agent can take the task.
+    // Try the alternatives if the preferred agent must wait or keeps failing. If it has reached a limit that the user set, the
+    // run stops instead. A failing agent stops the run only if no other agent can take the task, now or later.
     const keepsFailing = admission.kind === 'stop' && admission.reason === 'agent-failing';
     let anyAgentWaits = admission.kind === 'wait';
     for (const alternative of anyAgentWaits || keepsFailing ? alternatives : []) {
@@ -187,7 +191,7 @@ export class Scheduler {
 
   /**
    * Decides whether the agent may start now, given its concurrency limit, the budget and its recent failures. After `go` the
-   * caller must start the agent, because this call uses up a paused agent's single trial.
+   * caller must start the agent, because this call may have used up a paused agent's single trial attempt.
    */
   #admit(agent: string, task: work.TaskRecord, dispatch: DispatchState): Admission {
     const { active: run, now } = this.#state;
@@ -205,7 +209,7 @@ export class Scheduler {
       allotted.kind === 'over' ? allotted.over : (findExhaustedTime(run, agent, now) ?? findExhaustedLimit(run, agent));
     if (exceededLimit !== null)
       return { kind: 'stop', reason: 'limit', detail: formatExceededLimit(exceededLimit, run.spec.run) };
-    // Null lets the agent start, and a number is the time at which its pause ends.
+    // The circuit breaker returns null if the agent may start, the time at which its pause ends, or 'give up'.
     const failing = this.#state.failing.admit(agent, now);
     if (failing === 'give up')
       return { kind: 'stop', reason: 'agent-failing', detail: this.#state.failing.describeFailures(agent) };

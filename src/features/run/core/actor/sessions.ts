@@ -57,8 +57,8 @@ export class Sessions {
   }
 
   /**
-   * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session is only
-   * for a person's reply to one task, and other abandoned tasks are not retried.
+   * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session only
+   * serves a person's reply to one task, so other tasks that were given up are not retried.
    */
   resume({ limits, policy, tipTree, standings, reply }: work.Resume): void {
     const run = this.#state.run;
@@ -73,7 +73,8 @@ export class Sessions {
         limits,
         agents: standings === undefined ? run.spec.agents : withStandings(run.spec.agents, standings),
       },
-      // Activities that the previous stop is still cancelling will be reported as interrupted, and are then retried.
+      // Work resumes at once, even if the previous stop is still cancelling activities. Those are retried when they report their
+      // interruption.
       phase: run.baseline === null ? 'baseline' : 'working',
       reason: '',
       detail: '',
@@ -94,8 +95,10 @@ export class Sessions {
         if (task.state === 'preparing') this.#state.effects.cancel(activityKey(task, 'workspace'));
     // The baseline never completed, so start it again with the first fencing token of this session's range.
     if (run.baseline === null && hadEnded) this.#baselines.start((sittings - 1) * BASELINE_FENCES_PER_SESSION + 1);
-    // Run the checks on the branch tip again in two cases. A check gave no usable result, and the user may have repaired it. Or
-    // `tipTree` is given, which marks a run from an earlier release that may have landed changes without updating the baseline.
+    // Run the checks on the head of the run's branch again in two cases:
+    // - A check gave no usable result, and the user may have repaired it.
+    // - `tipTree` is given. That marks a run from an earlier release, which may have landed changes without updating the
+    // baseline.
     if (run.baseline !== null && (tipTree !== undefined || currentTipBaseline(run).unusable.length > 0))
       this.#baselines.remeasure(run.tipTree ?? tipTree);
     if (reply !== undefined) return;

@@ -21,15 +21,14 @@ export class Stopping {
 
   /**
    * Stops starting new work. With `cancel`, running agents and checks are cancelled too, but collecting or landing a diff still
-   * finishes. If the run is already draining, a further call can only add cancellation or report that landing has become
-   * impossible.
+   * finishes. If the run is already draining, a further call has an effect only if it adds `cancel` or reports `landing-refused`.
    */
   stop(reason: work.RunRecord['reason'], detail: string, cancel: boolean): void {
     const run = this.#state.run;
     if (run === null || !isActive(run)) return;
     const draining = run.phase === 'draining';
-    // A draining run waits for its queue to land. It must therefore still record `landing-refused`, which means that nothing more
-    // can land, or it would wait forever.
+    // `landing-refused` means that nothing more can land. A draining run must still record it, or it would wait forever for its
+    // queue to land.
     const blocksLanding = reason === 'landing-refused' && run.reason !== reason;
     if (draining && !blocksLanding && (run.cancelling || !cancel)) return;
     // The first reason is kept, except `review`, which only marks a session that was opened to land an approved change.
@@ -52,8 +51,8 @@ export class Stopping {
   }
 
   /**
-   * Stops starting work for the agents in these halt scopes, which the run record stores as `held`. The host, which enforces the
-   * halt, stops agents that are running.
+   * Stops starting work for the agents in the halt scopes `held`. Agents that are already running are stopped by the host, which
+   * enforces the halt.
    */
   haltAgents(held: readonly string[]): void {
     if (this.#state.run === null || !isActive(this.#state.run)) return;
@@ -83,7 +82,7 @@ export class Stopping {
       const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : lastAttempt(task).agent;
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
       this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program was started
-    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // even a draining halt denies a baseline or probe, so these do not cancel running work
+    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // Cancel running work, unless the denied activity was a baseline or probe: a halt that only drains the run denies those too.
     return { status: 'cancelled', detail };
   }
 

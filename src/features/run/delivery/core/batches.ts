@@ -15,7 +15,7 @@ const BATCH_PASS_PROBABILITY_MIN = 0.55;
 /** Larger batches gain little even at a 1% failure rate: 0.12 checks per change, against 0.14 at half this size. */
 const BATCH_MAX = 32;
 /**
- * The minimum risk assumed for an agent without history in this run. It is high enough that the agent's change is checked alone.
+ * The minimum risk assumed for an agent without history in this run. It is high enough that two such changes never share a batch.
  */
 const RISK_UNKNOWN = 1 / 3;
 /** An agent's own rejection rate is smoothed with the run's overall rate, which counts as this many additional changes. */
@@ -55,6 +55,7 @@ export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent
       }
     }
   }
+  // The prior is one rejection in three changes.
   const runRisk = (1 + run.refused) / (3 + run.decided);
   return (agent) => {
     const own = byAgent.get(agent);
@@ -65,8 +66,8 @@ export function rejectionRiskEstimator(tasks: Iterable<work.TaskRecord>): (agent
 
 /**
  * Returns the index of the next entry to check, in addition to those already being checked, or null if there is none for now. The
- * chain is split into parts, with each `alone` entry forming a part of its own. The parts land in order but can be checked
- * concurrently.
+ * chain is split into parts: each `alone` entry is one part, and so is each stretch of entries between them. The parts land in
+ * order but can be checked concurrently.
  */
 export function nextCheck(chain: readonly BatchEntry[]): number | null {
   for (let start = 0; start < chain.length;) {
@@ -109,9 +110,10 @@ function nextInPart(chain: readonly BatchEntry[]): number | null {
 }
 
 /**
- * Returns the index of the next entry to check in a bisection of the range from `start` up to but excluding `end`. This is the
- * midpoint, or null if the midpoint is not ready. If the midpoint is already being checked, the search continues in the later
- * half, and then in the earlier half.
+ * Returns the next entry to check when bisecting the range from `start` up to but excluding `end`:
+ * - the midpoint, if it is ready to be checked;
+ * - if it is already being checked, an entry from the later half, or else from the earlier half;
+ * - otherwise null.
  */
 function bisect(chain: readonly BatchEntry[], start: number, end: number): number | null {
   if (start >= end) return null;

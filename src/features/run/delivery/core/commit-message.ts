@@ -19,8 +19,8 @@ export interface CommitFacts {
 }
 
 /**
- * The check results of a commit. They are known only after the commit was created, so the commit that lands is a copy whose
- * message includes them. `Completion` adds the evidence that the task is done, such as the tests that fail without the change
+ * The check results of a commit. They are known only after the commit was created, so a copy of it lands, with the results in its
+ * message. The fields of `Completion` are the evidence that the task is done, such as the tests that fail without the change
  * (`verifiedBy`).
  */
 export interface CommitVerdict extends Completion {

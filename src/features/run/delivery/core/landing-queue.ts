@@ -23,9 +23,11 @@ const TASK_TEXT_CHARS_MAX = 16 * 1024;
 type Queue = readonly work.TaskRecord[];
 
 /**
- * Whether a change must be checked on its own instead of in a batch. This applies if the change alters checks, involves a review
- * or a merge, has checks of its own, or may repair a failing check. In a batch, one change could undo what another repaired or
- * added, and a newly passing test or a review reason could not be attributed to one change.
+ * Whether a change must be checked on its own instead of in a batch. In a batch, one change could undo what another repaired, and
+ * a newly passing test or a review reason could not be attributed to one change. So a change is checked alone if:
+ * - it alters checks, has review reasons or an approval, or is a merge;
+ * - regenerating its derived files failed or needs review;
+ * - its task has checks of its own, or it may repair a failing check.
  */
 export function mustCheckAlone(run: work.RunRecord, task: work.TaskRecord): boolean {
   const { review = [], approval } = queuedAttempt(task, task.landing!);
@@ -60,9 +62,9 @@ export function isBlockedByCheck(run: work.RunRecord, task: work.TaskRecord): bo
 
 /**
  * Whether a check result is out of date, which happens in two ways:
- * - It was compared `against` a baseline that is no longer the tip's.
- * - It ran `early`, before earlier changes could download their dependencies, and so left the change `untested`. Those changes
- * have now landed.
+ * - The baseline that it was compared with (`against`) is no longer the tip's.
+ * - It ran before the changes ahead of it could download their dependencies (`early`), which left the change `untested`, and
+ * those changes have now landed.
  */
 export function isStale(run: work.RunRecord, { against, early, found, onto }: work.LandingEntry): boolean {
   return against !== currentTipBaseline(run).blob.sha256 || (early === true && found?.untested !== undefined && onto === run.tip);
@@ -116,9 +118,11 @@ export function checkPayload(
   const merged = task.merge?.prepared;
   const { blob, unusable, failing } = merged?.baseline ?? currentTipBaseline(run);
   const { given, title, text } = task.spec;
+  // If tests already fail, pass on the text of a user-written (`given`) task, because it may name the tests to fix.
   const asked = given && failing.length > 0 ? { asked: { title, text: clip(text, TASK_TEXT_CHARS_MAX) } } : {};
   const earlier = [...tasks.filter(({ state }) => state === 'landed'), ...queue.slice(0, queue.indexOf(task))];
-  // The check uses claims only to exempt claimed files from review. A task that was added to a live run gets no such exemption.
+  // The check uses claims only to exempt claimed files from review. A task that a person added to a live run (`addedBy`) gets no
+  // such exemption.
   const claims = task.addedBy === undefined ? task.spec.claims : [];
   const guards = guardChecks(earlier).filter(({ command }) => !task.spec.checks.includes(command));
   return {
@@ -155,8 +159,8 @@ export function installsOnline(
   task: work.TaskRecord,
 ): boolean {
   const attempt = queuedAttempt(task, task.landing!);
-  // A landed task's permission to download covers the dependencies that it added. It applies to this change only if the change
-  // cannot add new ones.
+  // If a landed task was permitted to download its dependencies, later changes need that permission too. They inherit it unless
+  // they might add dependencies of their own.
   const permitted = mayInstallOnline(run, task.spec, attempt) || (!altersChecks(task) && tipInstallsOnline(tasks));
   return mayInstallOnline(run, null) || (permitted && !waitsForInstall(queue, task));
 }
@@ -190,5 +194,5 @@ export function batchCommits(run: work.RunRecord, batch: Queue): work.LandPayloa
   });
 }
 
-/** The evidence that a task is done, for a commit that was checked only as part of a batch. There is none. */
+/** A commit that was checked only as part of a batch has no evidence that its task is done. */
 const NO_EVIDENCE = { verifiedBy: [], accepted: [] } as const;

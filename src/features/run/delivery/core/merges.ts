@@ -7,8 +7,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { clip } from '../../core/record-size.ts';
 
 /**
- * Review reasons about tests. A merge's check compares the merged tree with the incoming commit, so it reports these reasons
- * again for changes that the run has already landed.
+ * Review reasons about tests. A merge's check compares the merged tree with the incoming commit, so the run's own landed changes
+ * look new and would raise these reasons again.
  */
 const ABOUT_TESTS: ReadonlySet<work.ReviewKind> = new Set(['removed-test', 'skipped-test', 'edited-test', 'suppression']);
 const TITLE_MAX = 500;
@@ -32,6 +32,7 @@ export function mergeClaims(tasks: readonly work.TaskRecord[]): string[] {
 /** Whether the next attempt is a git merge without an agent. `hasPendingInput` is true if a person's reply or edits are waiting. */
 export function mergesAutomatically({ merge, attempts }: work.TaskRecord, hasPendingInput: boolean): boolean {
   if (merge?.prepared === undefined) return merge !== undefined;
+  // Git has merged before. Merge again only if the last attempt was a clean git merge that did not fail.
   const last = attempts.at(-1);
   return !hasPendingInput && merge.prepared.conflictsTotal === 0 && last?.automatic === true && last.failure === '';
 }
