@@ -115,7 +115,7 @@ export class Scheduler {
     for (const task of this.#state.tasks.values()) {
       if (dispatch.free <= 0 || this.#state.active.phase !== 'working') return;
       if (task.state !== 'ready') continue;
-      // A stop left the agent's finished edits in the workspace, so collect them instead of starting an attempt.
+      // A stop left the agent's edits in the workspace, so collect them instead of starting an attempt.
       if (hasEditsInWorkspace(task)) {
         this.#attempts.take(task);
         dispatch.free -= 1;

@@ -75,6 +75,8 @@ export class Stopping {
    */
   cancelIfHalted(key: string, outcome: Outcome): Outcome {
     if (outcome.status !== 'refused' || outcome.refusal.reason !== 'halted') return outcome;
+    // If the whole run stops, running work is cancelled too. The exception is a denied baseline or probe, because even a halt
+    // that only drains the run denies those.
     const { detail } = outcome.refusal;
     const [step, id] = [key.split('/', 1)[0]!, key.slice(key.indexOf('/') + 1)];
     if (step === 'workspace' || step === 'agent' || step === 'review') {
@@ -82,7 +84,7 @@ export class Stopping {
       const agent = step === 'review' ? this.#state.active.spec.reviewer!.name : lastAttempt(task).agent;
       this.haltAgents([...new Set([...(this.#state.active.held ?? []), `agent/${agent}`])]);
       this.#state.putTask({ ...task, state: step === 'review' ? 'ready' : 'preparing' }); // no program was started
-    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe'); // Cancel running work, unless the denied activity was a baseline or probe: a halt that only drains the run denies those too.
+    } else this.stop('killed', detail, step !== 'baseline' && step !== 'probe');
     return { status: 'cancelled', detail };
   }
 
