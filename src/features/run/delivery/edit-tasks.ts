@@ -56,7 +56,7 @@ export async function addTask(site: Site, run: string, task: NewTask, options: A
     const existing = after.ok ? after.value.view.tasks.find((one) => one.spec.id === request.task) : undefined;
     if (matchesRequest(request, existing)) return { ok: true, value: existing! };
     if (task.id || existing === undefined) return added;
-    // Another caller took the derived id in the meantime, so loop to derive a new one.
+    // The id was derived by the parser, and another caller took it in the meantime. Loop to derive a new one.
   }
 }
 
@@ -104,8 +104,10 @@ export async function cancelTask(site: Site, run: string, id: string, options: T
 
 /**
  * Sends the requests in order until the run's committed state has all of them. The run ignores an id that it already has, so
- * resending is safe. A run accepts only a limited number of unfinished added tasks. Without `wait`, nothing is sent unless there
- * is capacity for all requests.
+ * resending is safe.
+ *
+ * A run accepts only a limited number of unfinished added tasks. With `wait`, the requests are sent as capacity becomes free.
+ * Without it, nothing is sent unless there is capacity for all of them.
  */
 async function enqueue(
   site: Site,
@@ -144,7 +146,7 @@ async function enqueue(
   }
 }
 
-/** Combines as many of the leading requests as fit into one. */
+/** Combines as many requests as fit into one, starting with the first. */
 function combineRequests([first, ...others]: readonly work.AddTask[]): work.AddTask {
   const more: NonNullable<work.AddTask['more']> = [];
   let bytes = jsonByteLength(first!);
@@ -160,7 +162,7 @@ function jsonByteLength(value: object): number {
   return Buffer.byteLength(JSON.stringify(value));
 }
 
-/** Sends one command. Returns '' once the run has handled it, null if no host is listening, and otherwise the error message. */
+/** Sends one command. Returns '' if the run has handled it, null if no host is listening, and otherwise the error message. */
 async function send(site: Site, command: SignedCommand, request: work.CancelTask): Promise<string | null> {
   const reply = await sendSigned(site.places, command, request);
   if (reply.kind === 'no-answer') return reply.detail;
@@ -209,7 +211,8 @@ function matchesRequest(request: work.AddTask, record: work.TaskRecord | undefin
 
 /**
  * Returns why a task cannot be added, or null. The user approved only the run's original plan, so an added task may not bring its
- * own check commands, agent or exemptions from review (`allow`).
+ * own check commands, agent, directory or exemptions from review (`allow`). Nor may it name a check to repair (`mends`), or be
+ * anything but user-written (`given`).
  */
 function whyNotAddable(
   { checks, agent, allow, mends, given, directory }: work.TaskSpec,

@@ -41,12 +41,13 @@ export async function generate(
   const base = await writeCommit(gitOptions.objects, placeholderCommit, false);
   const failed = (cause: string, output = '', started = true): Generated => ({ ok: false, cause, output, started });
   const job: Parameters<typeof Checks.prototype.withCheckout<Generated>>[3] = async (checkout, options, ready) => {
+    // The dependencies could not be installed. A `broken` manifest counts as a failure of the command itself.
     if (ready.problem !== null) return failed(ready.problem.detail, '', ready.problem.kind === 'broken');
     if (ready.failed !== null) return failed(ready.failed.cause, ready.failed.tail);
     const collection = { ...target, workspace: checkout.directory, base, baseTree: target.tree };
     // List the files that differ before the command runs, so that they are not mistaken for its output. They come from the setup
-    // command, the dependencies and `sandbox.files`. `collectTree` stores the changed paths that `takes` accepts, and returns the
-    // others as `left`.
+    // command, the dependencies and `sandbox.files`. `collectTree` returns as `left` the changed paths that `takes` does not
+    // accept, which here is all of them.
     const preexistingPaths = new Set((await collectTree(io, deps.places, { ...collection, takes: () => false })).left);
     const { command, timeout } = target;
     const spec = { name: command, command, timeout, directory: '', kind: 'build', source: 'skein.yaml regenerate' } as const;
@@ -63,6 +64,7 @@ export async function generate(
       outputBytesMax: DIFF_BYTES_MAX,
     });
     if (diff.outputLimit) return failed(`\`${command}\` changed more than ${DIFF_BYTES_MAX / 2 ** 20} MiB`);
+    // Keep only the added lines. If masking changes them, they contain a secret.
     const added = diff.out.replaceAll(/^[-@].*\n/gm, '').replaceAll(/^\+/gm, '');
     return deps.mask(added) === added ? { ok: true, tree } : failed(`\`${command}\` wrote a secret into a derived file`);
   };

@@ -41,11 +41,12 @@ export interface LandSite {
 }
 
 /**
- * Lands the named `tasks`, or the whole run if the list is empty. It plans a fast-forward or rebase from `plan.from` to
- * `plan.to`, runs the checks on the result, applies the repository's commit hooks and signing, and finally moves the branch.
+ * Lands the named `tasks` on the user's branch, or the whole run if the list is empty. It plans a fast-forward or rebase from
+ * `plan.from` to `plan.to`, runs the checks on the result, applies the repository's commit hooks and signing, and finally moves
+ * the branch.
  *
- * If the commits conflict with the user's branch and `resolve` is given, the run first merges that branch, and landing is tried
- * once more.
+ * If the commits conflict with the user's branch and `resolve` is given, the run first merges that branch into its own, and
+ * landing is tried once more.
  */
 export async function landRun(
   site: LandSite,
@@ -62,7 +63,7 @@ export async function landRun(
   if (view.run.landed === 0)
     return refuse('refused', `run ${run} has no landed changes to put on your branch`, [], `skein runs open ${run}`);
   const rebase = regeneratingRebase(site, view);
-  // A named task's follow-up tasks that merged newer commits must land with it.
+  // A task may have follow-ups that merged newer commits. If the task is named, they must land with it.
   const merges = view.tasks.filter(
     ({ merge, state, follows }) => merge !== undefined && state === 'landed' && tasks.includes(follows!),
   );
@@ -85,8 +86,8 @@ export async function landRun(
   };
   const skippedNotes = plan.foreign === 0 ? [] : [`commits on skein/${run} that belong to no task were skipped: ${plan.foreign}`];
   if (plan.kind === 'nothing') return { ok: true, value: { ...report, how: 'already there', verdicts: [], notes: skippedNotes } };
-  // The plan's id lets a caller confirm that nothing has changed since a dry run. With regenerated files, compute it from the
-  // original commits (`was`), because a generator may write a timestamp, which changes the resulting commit each time.
+  // The plan's id lets a caller confirm that nothing has changed since a dry run. If files are regenerated, `plan.to` may differ
+  // each time, for example because of a timestamp. The id then uses the commits on the run's branch (`was`) instead.
   const to = rebase === undefined ? plan.to : plan.commits.map(({ was }) => was).join(' ');
   const id = sha256Hex(`${plan.branch} ${plan.from} ${to}`).slice(0, 16);
   if (options.dryRun === true)
@@ -176,7 +177,9 @@ function nextStep(view: RunView, { todo, tasks }: Refusal): string {
 
 /**
  * Whether `skein land` may go ahead although a check gives no usable result. It may if the run itself landed work despite such a
- * check, either because a person allowed or approved that, or because the run had no user-written (`given`) task.
+ * check, which happens in two cases:
+ * - A person allowed or approved it.
+ * - The run had no user-written (`given`) task, so nothing was held for review.
  */
 function acceptsUnusableChecks({ run, tasks }: RunView): boolean {
   if (tasks.some(({ accepted = [] }) => accepted.some(({ kind }) => kind === 'unusable-check'))) return true;
@@ -256,8 +259,10 @@ export function regeneratingRebase({ io: gitIo, repository, places }: LandSite, 
   };
   return (commits) =>
     withActivities(places, spec, { scopes, key: `${commits.onto}/${commits.change}` }, async (activities, io) => {
+      // Only the composed tree is used, so the task, attempt number, message and time are placeholders.
       const payload = { ...commits, run, repository, task: 'land', fence: 0, message: 'land\n', time: 0, regenerate };
       const composed = await activities['work.compose'](payload, io);
+      // A failure without conflicts means that the change has no effect, so the tree stays as it is.
       if (!composed.ok && composed.conflicts.length === 0)
         return { ok: true, tree: (await readCommit(gitIo, commits.onto, { cwd: repository, asUser: true })).tree };
       const failure = composed.ok ? composed.regeneration?.failed?.cause : undefined;
@@ -287,6 +292,7 @@ async function withActivities<T>(
       path: places.haltRecord,
       scopes,
       who: `warden land/${spec.run}`,
+      // A halt command waits for this supervisor's acknowledgement only at the levels that abort work.
       answers: 'stop',
       process: ownIdentity(),
       record,

@@ -20,8 +20,8 @@ const MARKER_VIOLATIONS_MAX = 20;
 const UNCHANGED: work.Violation = { rule: 'empty-change', detail: 'the merge is as git left it: no file was edited' };
 
 /**
- * Performs the git merge, and runs the baseline checks on the incoming commit alone, so that its existing failures are not blamed
- * on the task.
+ * Performs the git merge, and runs the baseline checks on the incoming commit alone. Failures that this commit already has are
+ * then not blamed on the task.
  */
 export function mergingBaseline(places: Places, baseline: WorkTable['work.baseline']): WorkTable['work.baseline'] {
   return async ({ merge, ...payload }, io) => {
@@ -46,7 +46,8 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
     const labels = { ours: merge.onto, theirs: merge.commit };
     const merged = await mergeCommits(io, options, labels.ours, labels.theirs);
     const conflicts = new Set(merged.ok ? [] : merged.conflicts);
-    // Let the task change the conflicting files too. Claims are globs, so escape the paths. No claims already means any path.
+    // Let the task change the conflicting files too. Claims are globs, so escape the paths. An empty list of claims already
+    // allows any path.
     const conflictClaims = spec.claims.length === 0 ? [] : [...conflicts].map((path) => path.replaceAll(/[^\w/.-]/gu, '\\$&'));
     const taken = await take({ ...payload, spec: { ...spec, claims: [...spec.claims, ...conflictClaims] } }, io);
     if (taken === null) return null;
@@ -66,8 +67,8 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
       const text = new ConflictedText(isConflict ? await readBlobText(before.get(path)) : '', labels);
       const result = await readBlobText(blobId);
       if (text.hasMarkers(result)) markerViolations.push({ rule: 'conflict-markers', detail: path });
-      // Detects a file that is identical to one side's version. That does not count here if choosing that side in each conflict
-      // gives the same text, a case that `onlySide` examines instead.
+      // Whether the whole file is identical to one side's version, so that the other side's changes are lost. If that is merely
+      // the result of choosing this side in every conflict, `onlySide` decides instead.
       const takesWholeSide = (side: Side): boolean =>
         blobId === sides[side].get(path) &&
         sides.ours.get(path) !== sides.theirs.get(path) &&
@@ -82,14 +83,15 @@ export function resolutionTake(places: Places, take: WorkTable['work.take']): Wo
       else if (text.hasConflicts && blobId === undefined)
         discardReasons.push({ kind: 'incomplete', detail: `${path}: the merge deletes it` });
     }
-    // An unedited merge is an empty change, unless the conflicts have no markers. Leaving a binary or deleted file as it is can
-    // be a valid resolution.
+    // If the agent edited nothing, that is an empty change. The exception is a conflict without markers, as in a binary or
+    // deleted file, where leaving the file as it is can be a valid resolution.
     if (taken.tree === merged.tree && (merged.ok || markerViolations.length > 0))
       return { ...taken, files: [], filesTotal: 0, violations: [UNCHANGED], review: [] };
     const violations = [
       ...markerViolations.slice(0, MARKER_VIOLATIONS_MAX),
       ...taken.violations.filter(({ rule }) => rule !== 'empty-change'),
     ];
+    // Drop the review reason "only comments changed".
     const review = (taken.review ?? []).filter(({ detail }) => !detail.startsWith(ONLY_COMMENTS));
     return { ...taken, violations, review: [...boundedReasons(discardReasons), ...review] };
   };

@@ -39,7 +39,7 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
           `${revision} and run ${run} have no commit in common`,
           'in a shallow clone: git fetch --unshallow',
         );
-      // If an earlier merge was given up (`open`) and the new commit contains that merge's commit, the new merge replaces it.
+      // An earlier merge may have been given up (`open`). If the new commit contains its commit, the new merge replaces it.
       const failed = view.tasks.findLast(({ merge, state }) => merge !== undefined && state === 'open');
       const replaced = failed !== undefined && (await contains(io, objects, commit, failed.merge!.commit)) ? failed : undefined;
       const merged = await mergeCommits(io, objects, view.run.tip, commit);
@@ -47,6 +47,8 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
         options.task === undefined
           ? (replaced ?? chooseResolvingTask(view, merged.ok ? [] : merged.conflicts))
           : findTask(view, options.task);
+      // `replaces` asks the task to perform the merge itself, instead of in a follow-up. That applies to the replaced merge task,
+      // and to a task whose work is already in the run's base (`isDone`).
       const replaces = task === replaced ? task.merge!.commit : options.isDone === true ? commit : undefined;
       const merge = { commit, ...(replaces === undefined ? {} : { replaces }) };
       const reply = { run, task: task.spec.id, id, by, text: '', merge };
@@ -61,8 +63,8 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
 }
 
 /**
- * Chooses the task whose agent should resolve the conflicts, preferring the last landed one that changed a conflicting file.
- * Returns that task's newest follow-up, if it has one.
+ * Chooses the task whose agent should resolve the conflicts, preferring the last landed task that changed a conflicting file. If
+ * the chosen task has follow-ups, the newest one is returned.
  */
 function chooseResolvingTask({ run, tasks }: RunView, conflicts: readonly string[]): work.TaskRecord {
   const current = ({ spec }: work.TaskRecord): work.TaskRecord => currentTask(tasks, spec.id)!;

@@ -15,7 +15,7 @@ import { asUser } from './as-user.ts';
 const TIMEOUT_MS = 10_000;
 
 export class Notifier {
-  /** The notifications that were sent, for the ledger. They name neither the command nor the URL, which may contain a secret. */
+  /** The notifications that were sent, for the ledger. They omit the command and the URL, which may contain a secret. */
   readonly sent: Extract<work.OutwardAction, { sent: 'notification' }>[] = [];
   readonly #repository: string;
   readonly #target: string;
@@ -35,6 +35,7 @@ export class Notifier {
   update({ run, tasks }: RunView): void {
     for (const task of tasks) {
       if (task.state !== 'needs-input' && task.state !== 'held') continue;
+      // `step` counts the task's activities, so a task that later needs a person again gets a new notification.
       const key = JSON.stringify([task.spec.id, task.step]);
       if (this.#seen.has(key)) continue;
       this.#seen.add(key);

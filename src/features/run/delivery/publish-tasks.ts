@@ -1,7 +1,7 @@
 /**
  * Implements `skein pr RUN TASK`, which gives a task its own branch and pull request. The task's commits are cherry-picked from
- * the run's branch, together with those of its follow-ups (tasks created by replies to it, whose `follows` names it). If the task
- * depends on other tasks, its pull request is stacked on theirs.
+ * the run's branch, together with those of its follow-ups, whose `follows` names it. If the task depends on other tasks, its pull
+ * request is stacked on theirs.
  *
  * Each branch only adds to what the remote has, so it is never force-pushed. The number of each pull request is stored in the
  * name of a git ref.
@@ -30,7 +30,7 @@ import { escapeMarkdown, pullRequestText } from './pull-request-text.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
-/** The pull requests that a task's work consists of. The tasks that depend on it are stacked on these. */
+/** The pull requests that together contain a task's work. Tasks that depend on it are stacked on these. */
 interface Stack {
   /** The branches whose pull requests are open. */
   readonly open: readonly (RemoteBranch & { readonly url: string })[];
@@ -39,8 +39,8 @@ interface Stack {
 }
 
 /**
- * Returns the tasks to publish: the original task of each one in `named` (which may be a follow-up), or all landed ones if none
- * is named. Throws `ProblemError`.
+ * Returns the ids of the tasks to publish: those in `named`, or all landed tasks if it is empty. A follow-up is replaced by its
+ * original task. Throws `ProblemError`.
  */
 export function tasksToPublish({ run: { spec }, tasks }: RunView, named: readonly string[]): string[] {
   const landed = tasks.filter(({ state, follows }) => state === 'landed' && follows === undefined).map((task) => task.spec.id);
@@ -136,8 +136,8 @@ class TaskPublisher {
       this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
     );
     const requestedMerges = new Set<string>();
-    // Each iteration tries to build and publish the branch. After a conflict, the loop repeats with one more task as a
-    // dependency, or after the run has merged the conflicting commit.
+    // Each iteration tries to build and publish the branch. After a conflict the loop repeats, either with one more task as a
+    // dependency, or once the run has merged the conflicting commit.
     for (;;) {
       const dependencyStack = await this.#publishDependencies(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
@@ -145,7 +145,7 @@ class TaskPublisher {
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
-      // These tests recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
+      // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
       if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed))
@@ -180,7 +180,8 @@ class TaskPublisher {
             details,
           );
         if (built.commit !== pushed) await service.push(built.commit, branch);
-        // A pull request from a fork cannot target a branch of that fork.
+        // Target the branch below this one in the stack, if there is one. A pull request from a fork cannot target a branch of
+        // that fork, so it always targets the base.
         const target = (service.target.fork === undefined ? stack.open.at(-1) : undefined) ?? base;
         const { title, body } = pullRequestText(this.#view, task, verdicts);
         const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
@@ -202,7 +203,10 @@ class TaskPublisher {
         });
         return { open: [{ name: branch, commit: built.commit, url }], merged: stack.merged };
       }
-      // The build hit a conflict. `entangled` is a task whose change cannot be separated from this one.
+      // The build hit a conflict. There are three ways to go on:
+      // - `entangled` names a task whose change cannot be separated from this one. If it landed earlier, it becomes a dependency.
+      // - `merge` names a commit that the run can merge to resolve the conflict. That is requested once per commit.
+      // - Otherwise publishing fails.
       const entangledTask = built.entangled === undefined ? undefined : this.#originalTaskId(built.entangled);
       const landingIndex = (id: string): number => history.landings.findIndex((one) => one.task === id);
       if (entangledTask !== undefined && landingIndex(entangledTask) < landingIndex(task) && !needs.has(entangledTask))
@@ -221,11 +225,11 @@ class TaskPublisher {
   }
 
   /**
-   * Builds the task's branch: merges the branches below it where needed, and then cherry-picks the `pending` commits. `pushed` is
-   * the branch's commit on the remote, or null. `Transplant` performs the merges and picks while leaving out the changes of the
-   * run's other tasks.
+   * Builds the task's branch. It merges the branches that the task is stacked on, where needed, and then cherry-picks the
+   * `pending` commits. `pushed` is the branch's commit on the remote, or null. `Transplant` performs the merges and picks,
+   * leaving out the changes of the run's other tasks.
    *
-   * Returns the new head as `commit`, and in `from` the commit that its checks are compared with.
+   * Returns the new head as `commit`. `from` is the baseline commit for its checks.
    */
   async #build(
     task: string,
@@ -249,15 +253,15 @@ class TaskPublisher {
       heads: [head, ...bases.map(({ commit }) => commit)],
       rebase: regeneratingRebase(site, this.#view),
     });
-    // A branch that gets no new work merges its base only to resolve a conflict or after a squash merge.
+    // Without new work, a base is merged in only if it conflicts with the branch, or after a squash merge.
     const hasNewWork = pushed === null || pending.some((one) => !this.#isMergeTask(one.task));
     for (const { name, commit } of bases) {
       const squashed: string[] = [];
       for (const last of stack.merged) {
         const shared = await mergeBase(io, objects, head, last);
         const since = await mergeBase(io, objects, head, commit);
-        // The branch contains commits of a pull request that was squash-merged. Until the base is merged in, this pull request's
-        // diff would show them again.
+        // True if the branch contains commits of a pull request that was squash-merged. Until the base is merged in, this pull
+        // request's diff would show them again.
         if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
       }
       if (!hasNewWork && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
@@ -275,8 +279,8 @@ class TaskPublisher {
   }
 
   /**
-   * Publishes the tasks in `needs` and returns their combined stack. A task's branch is omitted if another of these tasks depends
-   * on it, and so already includes it.
+   * Publishes the tasks in `needs` and returns their combined stack. If one of them depends on another, its branch already
+   * includes the other's, which is then omitted.
    */
   async #publishDependencies(needs: ReadonlySet<string>): Promise<Stack> {
     const stacks = new Map<string, Stack>();

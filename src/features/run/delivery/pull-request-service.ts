@@ -126,7 +126,8 @@ export class PullRequestService {
       ];
       const { exitCode, stdout, stderr } = await asUser(this.#site.repository, argv, body);
       if (exitCode === 0) return { url: stdout.toString().trim().split('\n').at(-1) ?? '', isNew: true };
-      // If an open pull request has this head and base, even across forks, gh's error names its URL.
+      // Creation fails if an open pull request already has this head and base, even across forks. The error then names its URL,
+      // and that pull request is updated below.
       url = /already exists:\s+(https?:\/\/\S+)/.exec(stderr.toString())?.[1];
       if (url === undefined)
         throw failure('missing', `gh pr create failed with exit code ${exitCode}`, this.#retryCommand, [

@@ -1,6 +1,6 @@
 /**
- * Determines where `skein pr` pushes and which branch its pull request targets, by git's own rules for the branch that the run
- * started from.
+ * Determines where `skein pr` pushes and which branch its pull request targets. It follows git's configuration of the branch that
+ * the run started from.
  */
 import { asUser } from './as-user.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -56,8 +56,11 @@ export async function pullRequestTarget(
   const base =
     options.base ?? (tracked === undefined ? undefined : branchConfig('merge')?.replace(/^refs\/heads\//, '')) ?? baseBranch;
   if (base === '') return refuse('usage', '--base needs the name of a branch', [], `skein pr ${run} --base BRANCH`);
-  // When the user works in a fork, the pull request goes to the parent repository. That is the remote that the branch tracks if
-  // it is not the push remote, or else gh's default repository, or else the remote `upstream`.
+  // When the user works in a fork, the pull request goes to the parent repository. The receiving remote is the first of these:
+  // 1. the remote that the branch tracks, if that is not the push remote;
+  // 2. gh's default repository;
+  // 3. the remote `upstream`, unless the base branch exists only in the fork;
+  // 4. the push remote.
   const receiving =
     (tracked === remote ? undefined : tracked) ??
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??

@@ -19,8 +19,7 @@ type Task = work.TaskRecord;
 
 /**
  * Describes the landed work of a run: the request, the changes, the evidence and the cost. With `task`, describes only that task
- * and its follow-ups (tasks created by replies to it, whose `follows` names it). Pass `verdicts` if the proposed commit was
- * checked separately from the run.
+ * and its follow-ups, whose `follows` names it. Pass `verdicts` if the proposed commit was checked separately from the run.
  */
 export function pullRequestText(
   { run, tasks: all }: RunView,
@@ -32,7 +31,8 @@ export function pullRequestText(
   const landed = tasks.filter(({ state }) => state === 'landed');
   const originals = landed.filter(({ follows }) => follows === undefined);
   const showCommand = `\`skein runs show ${run.spec.run}\``;
-  // Formats a section with as many items as fit in `charsMax`. `lead` holds lines to put first, such as a table header.
+  // Formats a section with as many items as fit in `charsMax`. The lines in `lead`, such as a table header, come before the
+  // items.
   const section = (heading: string, items: readonly string[], charsMax = LIST_CHARS_MAX, lead: string[] = []): string[] => {
     let chars = 0;
     const shown = items.filter((item) => (chars += item.length + 1) <= charsMax);
@@ -138,8 +138,8 @@ function dollars(micros: number): string {
 }
 
 /**
- * Wraps text in a code block, where it cannot link, mention a person, close an issue, or imitate the HTML comments that delimit
- * Skein's part of the description.
+ * Wraps text in a code block, where it cannot link, mention a person or close an issue. A zero-width space breaks up `<!--`, so
+ * that the text cannot imitate the HTML comments that delimit Skein's part of the description.
  */
 function fenced(whole: string): string {
   const lines = whole.replaceAll('\t', '    ').split(/\r?\n/);

@@ -47,8 +47,8 @@ export function regenerating(deps: Dependencies, baseline: Baseline): { readonly
  * Applies the change, runs the command on the result and commits its output. Conflicts are tolerated if they are all in derived
  * files and the command overwrites them.
  *
- * If the command fails, the change is committed without its output. `byChange` then says whether the command succeeds without the
- * change. `undone` is set if the command's output reverts the whole change.
+ * If the command fails, the change is committed without its output. `byChange` is then true if the change is to blame, because
+ * the command succeeds without it. `undone` is set if the command's output reverts the whole change.
  */
 async function compose(
   deps: Dependencies,
@@ -92,8 +92,8 @@ async function compose(
 }
 
 /**
- * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. `generated` is the
- * command's result for the tree `ours`, and is compared with its result for `theirs`. The two differ for a conflict in the
+ * Whether the command overwrites the conflicting lines, so that it does not matter which side is kept. `ours` and `theirs` are
+ * the trees with each side kept, and `generated` is the command's result for `ours`. The results differ if a conflict lies in the
  * hand-written part of a partly generated file, such as a README with a table of contents.
  */
 async function overwritesConflicts(
@@ -105,8 +105,8 @@ async function overwritesConflicts(
   if (!generated.ok || theirs === null) return false;
   const other = await regenerate(theirs);
   if (!other.ok || other.tree === generated.tree) return other.ok;
-  // The results differ. If the output is not reproducible, for example because of a timestamp, the difference proves nothing and
-  // the conflict counts as resolved.
+  // The results differ, so run the command on `ours` again. If even that gives another result, for example because of a
+  // timestamp, the difference proves nothing and the conflict counts as resolved.
   const again = await regenerate(ours);
   return again.ok && again.tree !== generated.tree;
 }

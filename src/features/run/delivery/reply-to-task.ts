@@ -24,8 +24,8 @@ export interface ReplySite extends CheckoutSite, Pick<ReviewSite, 'read'> {
 }
 
 /**
- * Sends the message and any new edits from the task's `skein open` checkout, and repeats until the run's committed state has the
- * reply. In the result, `resumed` is the run if this call had to resume it.
+ * Sends the message, and any new edits from the task's `skein open` checkout. It repeats until the run's committed state has the
+ * reply. If this call had to resume the run, the result has that run in `resumed`.
  */
 export function replyToTask(
   site: ReplySite,
@@ -97,7 +97,7 @@ export function checkedId(id: string): string {
 export async function deliverReply(site: ReplySite, reply: work.Reply, live: boolean): Promise<LiveRun | null> {
   if (live) return send(site, reply).then(() => null);
   const opened = await site.resume(reply);
-  // If another reply resumed the run in the meantime, this is no error and the caller retries.
+  // Resuming fails if another reply resumed the run in the meantime. That is no error: return null, and the caller retries.
   return opened.ok || !unwrap(await site.read()).live ? unwrap(opened) : null;
 }
 

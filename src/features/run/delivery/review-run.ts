@@ -30,14 +30,15 @@ export async function reviewRun(site: ReviewSite, run: string, request: ReviewDe
   const review = built.value;
   const { step, fence } = findTaskRecord(before.value.view, request.task)!;
   /**
-   * The number of the run's session (`sittings`) that received the decision. A session that is just ending ignores a decision, so
-   * the decision is sent again if a new session begins.
+   * The number of the session that received the decision (`run.sittings` counts sessions). A session that is just ending ignores
+   * a decision, so it is sent again if a new session begins.
    */
   let sentInSession: number | null = null;
   for (let state = before; ;) {
     const { view, live } = state.value;
     const task = findTaskRecord(view, request.task)!;
-    // `step` counts the task's activities. If it has advanced, the decision was applied and the change has been held again.
+    // The decision has been applied if the task is no longer held. It has also been applied if `step`, the count of the task's
+    // activities, has advanced: the change has then been held again.
     const isApplied = task.state !== 'held' || task.step !== step;
     if (isApplied && (!live || task.landing === null)) return confirmDecision(view, review, fence);
     if (!live) {

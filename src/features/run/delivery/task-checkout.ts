@@ -1,7 +1,7 @@
 /**
- * Implements `skein open`: a git worktree with a task's work, for a person to edit. A ref marks the checkout's content when it
- * was opened or its edits were last submitted. Edits since then are merged with the task's latest work, so that neither side's
- * changes are lost.
+ * Implements `skein open`: a git worktree with a task's work, for a person to edit. A marker ref records the checkout's content
+ * at the time when it was opened, or when its edits were last submitted. Edits since then are merged with the task's latest work,
+ * so that neither side's changes are lost.
  */
 import { existsSync } from 'node:fs';
 import { copyFile, mkdtemp, readdir, rm } from 'node:fs/promises';
@@ -91,14 +91,17 @@ async function listCheckouts(site: CheckoutSite, run: string): Promise<ReturnTyp
 }
 
 /**
- * Returns the checkout's directory and its marker ref. `slug` is the file-safe id of the task, or of the original task for a
- * follow-up. With '', the path is the directory of all the run's checkouts.
+ * Returns the checkout's directory and its marker ref. `slug` is the task's id in a form that is safe in file names. A follow-up
+ * uses the slug of its original task. If `slug` is '', the path is the directory of all the run's checkouts.
  */
 function checkoutLocation({ places }: CheckoutSite, run: string, slug: string): { readonly path: string; readonly ref: string } {
   return { path: join(places.home, 'checkouts', run, slug), ref: `refs/skein/${run}/${slug}/checkout` };
 }
 
-/** Returns the task's newest change that has not landed, with its parent, or else the tip of the run's branch. */
+/**
+ * Returns the task's newest change and the commit that it is based on. If the task has landed or has no change, both are the tip
+ * of the run's branch.
+ */
 function latestWork({ tip }: work.RunRecord, task: work.TaskRecord): { readonly commit: string; readonly base: string } {
   const last = task.state === 'landed' ? undefined : task.attempts.findLast(({ change }) => change !== null);
   return last === undefined ? { commit: tip, base: tip } : { commit: last.change!, base: last.base };

@@ -26,7 +26,7 @@ const FINDINGS_MAX = 50;
 /** What the codemod would change in one file. `line` is the first affected line. */
 interface Change {
   readonly path: string;
-  /** For each rule, the number of matches and how many of them the fix removes. */
+  /** For each rule, `was` is the number of matches, and `goes` is how many of them the fix removes. */
   readonly gone: Readonly<Record<string, readonly [was: number, goes: number]>>;
   readonly line: number;
 }
@@ -154,8 +154,8 @@ function selectRuleText(rules: readonly Rule[], text: string, id: string | null)
 // ---- jscodeshift --------------------------------------------------------------------------------------------------------
 
 /**
- * Runs the transform twice in the probe's checkout, and reports the files that only the first run changes. The files are restored
- * afterwards.
+ * Runs the transform twice in the probe's checkout. It reports the files that the first run changes, unless the second run
+ * changes them again. The files are restored afterwards.
  */
 async function probeJscodeshift(argument: string): Promise<void> {
   const text = await readRuleFile(argument);
@@ -163,8 +163,8 @@ async function probeJscodeshift(argument: string): Promise<void> {
     note(`codemod: ${argument} does not exist`);
     return;
   }
-  // A transform that is tracked in git has a relative path, and is used in place because it may import neighbouring files. An
-  // untracked one is copied.
+  // A transform with a relative path is tracked in git. It is used in place, because it may import neighbouring files. One with
+  // an absolute path is untracked, and is copied.
   const transformFile = isAbsolute(argument) ? await saveShared(text, extname(argument)) : argument;
   const files = question.files.filter((path) => CODE.test(path) && !path.endsWith('.d.ts') && path !== argument);
   const texts = new Map<string, string>();
@@ -254,6 +254,7 @@ function reportChanges(
         title: `apply ${argument} to ${formatCount(total, 'place')} in ${where}`.slice(0, 500),
         text: `${message === '' ? `Apply ${argument}` : message}\n\n    ${show(paths)}\n`,
         claims: paths.map(literalClaim),
+        // Only the goal's built-in `codemod` agent works on the task.
         rivals: ['codemod'],
         judge: programArgv(import.meta.url, './judge'),
         estimate: 5000,

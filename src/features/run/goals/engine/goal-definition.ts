@@ -75,6 +75,7 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
       says: description,
       argument,
       timeout: TIMEOUT_MS,
+      // By default a probe runs alongside the tasks (`first`), needs no full sandbox, and is not cached (`keeps`).
       when: 'first',
       sandboxed: false,
       keeps: false,
@@ -87,6 +88,7 @@ export function planFrom(value: unknown, goal: Pick<Goal, 'name' | 'says'>, argu
       timeout: TIMEOUT_MS,
       attemptPrice: 0,
       network: false,
+      // The agent works only on this goal's tasks.
       only: name,
     })),
     checks: readSpecs<work.CheckSpec>(value, 'checks', work.CheckSpec, ({ command }) => ({

@@ -28,7 +28,7 @@ const FILE = /^(?<source>(?:\.{0,2}\/.*?|[^\s#]+)\.[cm]?[jt]s)(?:#(?<name>\S*))?
 const WORD = /^(?<source>[^\s#]*)(?:#(?<name>\S*))?(?:\s+(?<argument>.*))?$/s;
 const PATH = /^(?:\.{1,2}(?:\/|$)|\/)/;
 const EXTENSION = /\.[cm]?[jt]s$/;
-/** A reserved name: the built-in goal of the tasks that repair failing checks. */
+/** A reserved goal name. The built-in tasks that repair failing checks belong to this goal. */
 const RESERVED = 'red';
 const GUIDE = 'see docs/guides/goals.md';
 
@@ -81,7 +81,8 @@ async function locate(source: string, { cwd, repository }: GoalLocations): Promi
 
 function locatePackage(name: string, repository: string): Outcome<string> | null {
   if (!/^@?\w[\w./-]*$/.test(name)) return null;
-  // `import.meta.resolve` has no stable way to resolve from another directory, and `require.resolve` misses ESM-only exports.
+  // A temporary hook makes `import.meta.resolve` resolve from the repository, for which it has no stable option.
+  // `require.resolve` would miss ESM-only exports.
   const parentURL = pathToFileURL(join(repository, 'package.json')).href;
   const hooks = registerHooks({ resolve: (specifier, context, next) => next(specifier, { ...context, parentURL }) });
   try {

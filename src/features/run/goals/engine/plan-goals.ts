@@ -90,7 +90,7 @@ export async function planGoalPrograms(
 
 /**
  * Appends a goal's programs (`added`) to those of earlier goals (`earlier`). `existing` lists the programs that the run has
- * without any goal. A program whose name is already taken is skipped if it has the same command, and is an error otherwise.
+ * without any goal. If a name is already taken, the program is skipped if it has the same command. Otherwise this throws.
  */
 function mergePrograms<T extends { readonly name: string }>(
   kind: string,

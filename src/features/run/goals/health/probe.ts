@@ -2,12 +2,14 @@
  * The timing probe of the `health` goal. It reruns the repository's checks in a private checkout to find flaky and slow tests,
  * and to measure how long the checks take alone and in parallel. It takes one measurement at a time.
  *
- * `openProbe()` provides the probe's input (`question`), each check's `baseline` verdict, the remaining milliseconds (`left()`),
- * and functions that report a `note`, a `measure` or a `finding`. A finding's `show` is a command that reproduces it.
+ * `openProbe()` provides the probe's input (`question`), each check's `baseline` verdict and the remaining milliseconds
+ * (`left()`). It also has functions that report a `note`, a `measure` or a `finding`. A finding's `show` is a command that
+ * reproduces it.
  *
  * A `TestRun` is one execution of a test check. `how` holds its extra options ('' for none), `states` each test's result, and
- * `timed` each test's duration. `narrow` builds a check's command for certain files or with extra options, or returns null if it
- * cannot.
+ * `timed` each test's duration.
+ *
+ * `narrow` builds a check's command for certain files or with extra options, or returns null if it cannot.
  */
 import { join } from 'node:path';
 import { narrow } from '../../checks/io/for-programs.ts';
@@ -26,7 +28,7 @@ const FLAKY_MAX = 10;
 const SLOW_NAMED = 5;
 const SLOW_MS = 1000;
 const SLOW_SHARE = 0.2;
-/** A test that takes more than `SLOW_SHARE` of the run counts as slow only if it also exceeds this duration. */
+/** A test is slow if it exceeds `SLOW_MS`, or if it exceeds both this duration and `SLOW_SHARE` of its check's duration. */
 const SLOW_FLOOR_MS = 300;
 
 const probe = openProbe();
@@ -210,6 +212,7 @@ function reportFlakyTests(check: Check, testRuns: readonly TestRun[]): number {
   }
   if (flaky.length > FLAKY_MAX) probe.note(`${check.name}: ${flaky.length - FLAKY_MAX} more flaky tests`);
   const codes = new Set(completed.map((run) => run.code === 0));
+  // Some executions named no tests, but the exit codes differ, so report the whole check as flaky.
   if (flaky.length === 0 && codes.size > 1 && named.length < completed.length)
     reportFlaky(
       '',
@@ -250,8 +253,8 @@ function fileFromTestName(name: string): string {
 }
 
 /**
- * Reports the slowest tests, and the slowest file if it takes a large share of the run. Entries that contain other tests
- * (`parent`) or stand for a `whole` file are not reported as tests.
+ * Reports the slowest tests, and the slowest file if it takes a large share of the time. An entry is not reported as a test if it
+ * contains other tests (`parent`) or stands for a file (`whole`).
  */
 function reportSlowTests(check: Check, run: TestRun): void {
   if (run.ended !== 'exit' || run.timed.length < 2) return;

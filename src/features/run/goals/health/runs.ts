@@ -77,8 +77,8 @@ export async function runTests(top: string, check: Check, options: readonly stri
   const command = narrow(check, null, { options: [...reporterOptions(check), ...options] });
   const ended = await runChild({ command: command ?? check.command, cwd: join(top, check.directory), top, timeoutMs });
   const all = readEvents(ended.stdout);
-  // An event with `whole` stands for a whole file. Keep it only if no single test in that file failed, as when the file could not
-  // be loaded.
+  // An event with `whole` stands for a whole file. Drop it if one of the file's tests failed, which already explains the file's
+  // result. It is needed otherwise, for example if the file could not be loaded.
   const events = all.filter(
     (one) => !one.whole || !all.some((other) => !other.whole && other.file === one.file && other.state === 'fail'),
   );

@@ -113,8 +113,8 @@ async function reportImports(texts: ReadonlyMap<string, string>): Promise<void> 
 }
 
 /**
- * Returns a test of whether an import is needed at run time. TypeScript erases imports that are used only as types. Detecting
- * that requires the compiler, so it is done lazily, only for edges in cycles.
+ * Returns a predicate for whether an import is needed at run time. TypeScript erases imports that are used only as types.
+ * Detecting that requires the compiler, so it is done lazily, only for edges in cycles.
  */
 async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGraph): Promise<NeedsValue> {
   if (![...texts.keys()].some((path) => /\.[cm]?tsx?$/.test(path))) return () => true;
@@ -128,7 +128,8 @@ async function valuesNeeded(texts: ReadonlyMap<string, string>, graph: ModuleGra
     if (!/\.[cm]?tsx?$/.test(from)) return true;
     const specifiers = used.get(from) ?? valueSpecifiers(ts, from, texts.get(from) ?? '');
     used.set(from, specifiers);
-    // Match a specifier to a module by its last path segment. An index file is referred to by its directory name.
+    // Match a specifier to a module by its last path segment, or by the directory name for an index file. If the file has only
+    // one import, any specifier that remains after compiling must be that one.
     const stem = to.replace(/(?:\/index)?(?:\.d)?\.[cm]?[jt]sx?$/, '');
     const name = stem.slice(stem.lastIndexOf('/') + 1);
     const importCount = graph.modules.get(from)!.imports.length;

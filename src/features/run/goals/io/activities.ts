@@ -1,7 +1,7 @@
 /**
  * Implements the activities that run a goal's programs in private, sandboxed checkouts without network. `work.probe` runs a
- * probe, which reports findings, measurements and tasks. `work.vet` evaluates a candidate change early, with the task's judge and
- * the affected tests. This file parses and bounds their output, and the run actor decides what to do with it.
+ * probe, which reports findings, measurements and tasks. `work.vet` evaluates a candidate change before the full checks, with the
+ * task's judge and the affected tests. This file parses and bounds their output, and the run actor decides what to do with it.
  *
  * A program's input is called its `question`. A judge answers with the findings that the change fixed (`closed`) and any reasons
  * to reject it (`refused`). In results, `more` counts the items that were dropped because of a size limit.
@@ -53,8 +53,8 @@ export interface ProbeDependencies {
    */
   readonly services: () => Promise<Readonly<Record<string, string>>>;
   /**
-   * Given the repository's paths and attribute files, returns a test of whether a file is hand-written, based on its path and
-   * first bytes.
+   * Given the repository's paths and attribute files, returns a predicate for whether a file is hand-written. The predicate takes
+   * the file's path and first bytes.
    */
   readonly handWritten: (paths: readonly string[], attributes: readonly Attributes[]) => (path: string, head: string) => boolean;
   readonly failureText: (violations: readonly work.Violation[]) => string;
@@ -141,7 +141,7 @@ export function probeActivity(deps: ProbeDependencies): ActivityFunction<work.Pr
   };
 }
 
-/** Returns the cache key of a probe's result, or null if the probe does not allow caching (`keeps`). */
+/** Returns the cache key of a probe's result, or null if the result may not be cached (`keeps` is false). */
 async function probeCacheKey(
   payload: work.ProbePayload,
   changes: Readonly<Record<string, number>>,
@@ -217,8 +217,8 @@ export function vetActivity(deps: ProbeDependencies): ActivityFunction<work.VetP
   return async (payload, io) => {
     const began = performance.now();
     const hasJudge = payload.task.judge.length > 0;
-    // The affected tests are run only for slow test checks. Skip them if the run regenerates derived files, because that happens
-    // later and the tests may depend on those files.
+    // Running the affected tests early pays off only for slow test checks. It is skipped if the run regenerates derived files,
+    // because that happens later and the tests may depend on those files.
     const slow = payload.regenerates === true ? [] : slowChecks(payload, await readVerdicts(io.blobs, payload.baseline));
     if (!hasJudge && slow.length === 0)
       return {
@@ -331,7 +331,7 @@ async function runGoalProgram(
       writable: [directory, temp, ...writable],
       readable: [...readable, ...(dependencies?.directories ?? [])],
       layers: dependencies?.directories ?? [],
-      home: env.HOME!, // checks that a probe runs keep state in HOME, as they do when run directly
+      home: env.HOME!, // a probe may run checks, and some of their tools keep state in HOME
       network: false,
     },
     signal: options.signal,
@@ -351,6 +351,7 @@ async function listHandWritten(directory: string, deps: ProbeDependencies, optio
   const isHandWritten = deps.handWritten(paths, attributes);
   const found: string[] = [];
   for (const path of paths.slice(0, FILES_MAX)) {
+    // Test the path alone first, to avoid reading files that their name already rules out.
     if (isHandWritten(path, '') && isHandWritten(path, await readHead(join(directory, path), HEAD_BYTES))) found.push(path);
   }
   return found;

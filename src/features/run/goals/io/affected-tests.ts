@@ -19,7 +19,7 @@ const LISTING_BYTES = 32 * 1024 * 1024;
 /** If one of these files changed, the baseline's test commands may no longer apply. */
 const DEFINES_COMMANDS = /(?:^|\/)(?:package\.json|[^/]*\.config\.[^/]+|\.[^/]*rc(?:\.[^/]+)?)$/;
 
-/** Returns the baseline verdicts of the checks that are slow enough for a partial run to pay off. */
+/** Returns the baseline verdicts of the passing test checks that are so slow that running a few of their tests first pays off. */
 export function slowChecks({ serial, paths, checks }: work.VetPayload, baseline: readonly Verdict[]): VerdictWithSpec[] {
   // If checks must run serially, a concurrent run could cause failures that would be blamed on the change.
   if (serial || paths.some((path) => DEFINES_COMMANDS.test(path))) return [];
@@ -76,8 +76,8 @@ export async function runAffectedTests(
     );
     if (failing.length === 0) continue;
     const secondRun = await runCheck(partialCheck, checkout, options);
-    // Confirm that the tests pass in the same partial run on the change's base commit. The baseline is not enough: it may be from
-    // a newer commit, and a partial run may lack a step that only the full check performs.
+    // Confirm that the tests pass when the same partial check runs on the change's base commit. The baseline is not enough, for
+    // two reasons: it may be from a newer commit, and the tests may need a step that only the full check performs.
     const tree = await (await TreeEditor.open(io, checks.options.places, payload)).readTreeId(payload.base);
     const [base] = (await checks.runFresh({ ...payload, tree }, [partialCheck], 'vet base', io)).verdicts;
     for (const name of failing)
@@ -93,5 +93,6 @@ export async function listTrackedFiles(directory: string, options: RunCheckOptio
   const bounds = { timeoutMs: 60_000, keepBytes: LISTING_BYTES, outputBytesMax: LISTING_BYTES };
   const listed = await options.exec(['git', 'ls-files', '-s', '-z'], { cwd: directory, env, ...bounds, plumbing: true });
   const rows = listed.stdout.toString('utf8').split('\0');
+  // Each row starts with the git mode, which is 100644 or 100755 for a regular file.
   return rows.filter((row) => row.startsWith('100')).map((row) => row.slice(row.indexOf('\t') + 1));
 }

@@ -82,6 +82,7 @@ function parseTask(value: Record<string, unknown>, goal: string): ParsedProbeLin
     text: title,
     ...value,
     title,
+    // A probe cannot mark its task as user-written, or assign it to another goal.
     given: false,
     goal,
   };
