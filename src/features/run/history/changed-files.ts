@@ -25,8 +25,8 @@ export async function changedFiles(repository: string, commit: string): Promise<
     const why = outputLimit ? 'has too many files to list' : 'is no longer in the repository';
     return refuse('missing', `the change ${commit.slice(0, 12)} ${why}`, [], `git show --stat ${commit}`);
   }
-  // The output has `:modes ids status` and one or two paths for each file. Then follows `added removed path` for each, with two
-  // more fields for a rename.
+  // The output has two parts, with NUL between fields. The first has `:modes ids status` and one or two paths for each file. The
+  // second has `added removed path` for each file, with two more fields for a rename.
   const fields = out.split('\0');
   const heads: Pick<ChangedFile, 'path' | 'from' | 'status' | 'modes'>[] = [];
   let at = 0;
@@ -54,7 +54,7 @@ export async function filePatch(
   { path, from, status }: ChangedFile,
   isWhole = false,
 ): Promise<FilePatch> {
-  // A path also matches the files of a directory that replaced it, so filter by status.
+  // If a directory replaced the file, its path matches the files in that directory too. Filtering by status excludes them.
   const [letter] = Object.entries(STATUSES).find(([, name]) => name === status)!;
   const paths = from === null ? [path] : [from, path];
   const { code, out, outputLimit } = await diffTree(repository, [
@@ -77,6 +77,7 @@ export async function allPatches(repository: string, commit: string, files: read
   if (outputLimit || code !== 0) return null;
   const sections = out.split(/(?<=\n)(?=diff --git )/);
   let at = 0;
+  // Git prints a change of type, such as from file to link, as a deletion and an addition.
   const patches = files.map(({ status }) => sections.slice(at, (at += status === 'retyped' ? 2 : 1)).join(''));
   return at === sections.length ? patches : null;
 }

@@ -1,7 +1,7 @@
 /**
- * Rebuilds the records of a run from its ledger, and from the journaled activity outcomes whose hashes are in the ledger. Forking
- * a run normally confirms its records by replay, which fails for a session that an earlier version of Skein recorded. Such a
- * session is forked from rebuilt records instead.
+ * Rebuilds the records of a run, in order to fork it. A fork normally confirms the run's records by replay, but replay fails for
+ * a session that an earlier version of Skein recorded. The records are then rebuilt from the ledger, and from the journaled
+ * activity outcomes whose hashes the ledger has.
  *
  * A change that had not landed becomes an interrupted attempt: the next attempt starts from its diff, and is screened and checked
  * as usual. `fence` is the number of an attempt within its task.
@@ -17,8 +17,10 @@ import type { RunView } from '../types.ts';
 const FILES_IN_RECORD = 50;
 
 /**
- * Returns the rebuilt records, or null for a fork, whose ledger lacks its earlier history. `view` holds the run's stored records.
- * Only those parts of it are used that `ledgerDiscrepancies` (verify-records.ts) verifies against the ledger.
+ * Returns the rebuilt records. Returns null if the run is itself a fork, because its ledger lacks the earlier history.
+ *
+ * `view` holds the run's stored records. Only the parts that `ledgerDiscrepancies` (verify-records.ts) verifies against the
+ * ledger are taken from it.
  */
 export function rebuildRunRecords(view: RunView, { entries, lives: sessions }: Logs): readonly StoredWrite[] | null {
   const outcomes = new Map<string, unknown>();
@@ -90,8 +92,8 @@ class RunRebuilder {
   }
 
   /**
-   * Applies one ledger entry. A `cost` entry adds an attempt, which counts as interrupted until a `decision` rejects it or an
-   * `effect` lands it.
+   * Applies one ledger entry. A `cost` entry adds an attempt. That attempt counts as interrupted until a `decision` entry rejects
+   * it or an `effect` entry lands it.
    */
   onEntry(kind: string, body: Body, time: number): void {
     this.#times = { first: this.#times?.first ?? time, last: time };

@@ -226,7 +226,8 @@ export class Linter {
    * Applies the tool's safe fixes to `files`, except for the rules in `without`. Returns null on success, or an error message.
    */
   async fix(files: readonly string[], without: readonly string[], timeoutMs: number): Promise<string | null> {
-    // With a rule turned off, its disable comments would look unused. `--fix-type` stops ESLint from removing them.
+    // Turn off the rules in `without`. Their `eslint-disable` comments then look unused, so `--fix-type` stops ESLint from
+    // removing them.
     const off =
       without.length === 0
         ? []
@@ -239,6 +240,7 @@ export class Linter {
       const result = await this.#run([...this.#tool.fix, ...off], part, timeoutMs);
       if (typeof result === 'string') return result;
       if (result.ended !== 'exit') return `it was stopped (${result.ended})`;
+      // Exit code 1 only means that findings remain.
       if ((result.code ?? 0) > 1) return firstLine(result);
     }
     return null;

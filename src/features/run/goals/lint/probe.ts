@@ -23,7 +23,7 @@ const FINDINGS_PER_TASK_MAX = 200;
 /** The task contract limits the size of `input`. This stays below that limit with some margin. */
 const INPUT_MAX = 14_000;
 const NAMED_FILES_MAX = 5;
-/** Up to this many rules, findings are always grouped by rule, which is more informative than grouping by files. */
+/** With up to this many rules, findings are always reported by rule, which is more informative than reporting them by task. */
 const RULES_LISTED_MAX = 5;
 
 /** The effect of the automatic fix on one file. `count` is the total number of findings removed. */
@@ -84,7 +84,10 @@ async function main({ question, note, left }: Probe): Promise<void> {
   }
 }
 
-/** A linter. `mends` is the name of the check that runs it, which the linter's tasks must improve, or null if no check does. */
+/**
+ * A linter and, in `mends`, the name of the check that runs it, or null if no check does. The linter's tasks must reduce that
+ * check's findings.
+ */
 interface DetectedLinter {
   readonly linter: Linter;
   readonly mends: string | null;
@@ -199,7 +202,7 @@ function report(
   };
   const describeFiles = (files: readonly Repair[]): string =>
     files.length === 1 ? files[0]!.path : formatCount(files.length, 'file');
-  // Group the findings by rule or by task, whichever gives the shorter list.
+  // Report one finding per rule, unless there are many rules and one finding per task gives a shorter list.
   if (byRule.size <= Math.max(groups.length, RULES_LISTED_MAX))
     for (const [rule, files] of [...byRule].toSorted((a, b) => b[1].length - a[1].length || (a[0] < b[0] ? -1 : 1))) {
       const count = sum(files.map((file) => file.gone.get(rule)!));

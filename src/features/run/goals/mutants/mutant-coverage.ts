@@ -23,7 +23,7 @@ export class MutantCoverage {
   readonly #directory: string;
   readonly #byUrl = new Map<string, Mutant[]>();
   readonly #tests: ReadonlyMap<string, string>;
-  /** Test files that ran in a process of their own. */
+  /** Test files that ran in a process of their own, so that their coverage is known. */
   readonly #seen = new Set<string>();
   readonly #reached = new Map<Mutant, Set<string>>();
   /**
@@ -66,7 +66,10 @@ export class MutantCoverage {
     await rm(this.#directory, { recursive: true, force: true });
   }
 
-  /** True if no report was lost and every test file ran in its own process, so that only child processes remain unattributed. */
+  /**
+   * True if no report was lost and every test file ran in its own process. Only the coverage of child processes then cannot be
+   * attributed to a test file.
+   */
   get exact(): boolean {
     return !this.#hasLostReports && this.#tests.size > 0 && this.#seen.size === this.#tests.size;
   }
@@ -87,8 +90,7 @@ export class MutantCoverage {
   }
 
   /**
-   * Reads and deletes the finished reports. An incomplete report is left for the next call, or counts as lost if this is the
-   * `last` call.
+   * Reads and deletes the finished reports. An incomplete report is left for the next call, or counts as lost if `last` is true.
    */
   async #read(last: boolean): Promise<void> {
     for (const name of await readdir(this.#directory).catch(() => [])) {

@@ -1,8 +1,10 @@
 /**
- * Runs a repository's tests against mutants, which are small deliberate faults in its source. A "lane" is the checkout or a copy
- * of it, and tries one mutant at a time: first with the test files most likely to detect it, and then with the rest. A mutant is
- * "killed" if a test run fails or hangs. A test run stops at its first failure, and the mutated file is always restored
- * afterwards.
+ * Runs a repository's tests against mutants, which are small deliberate faults in its source. A mutant is "killed" if a test run
+ * fails or hangs.
+ *
+ * A "lane" is the checkout or a copy of it, and lanes work in parallel. Each tries one mutant at a time: first with the test
+ * files most likely to detect it, and then with the rest. A test run stops at its first failure, and the mutated file is always
+ * restored afterwards.
  */
 import { cp, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { availableParallelism, tmpdir } from 'node:os';
@@ -157,10 +159,11 @@ export class MutantRunner {
   }
 
   /**
-   * Returns the test runs to try a mutant with, in order. `files: null` means the whole suite. The list is empty if no test
-   * executes the line. With exact coverage, only the test files that execute the mutant are run, unless a process that belongs to
-   * no known test file executes it too (`elsewhere`). Otherwise the import graph suggests a few files to run before the whole
-   * suite.
+   * Returns the test runs to try a mutant with, in order. `files: null` means the whole suite.
+   * - If no test executes the mutant, the list is empty.
+   * - With exact coverage, the test files that execute it are run, the likeliest first. If a process outside any known test file
+   * executes it too (`elsewhere`), the whole suite follows those first files.
+   * - Without exact coverage, the import graph may suggest a few files to run before the whole suite.
    */
   #stages(suite: Suite, mutant: Mutant): { readonly suite: Suite; readonly files: readonly string[] | null }[] {
     const { reach } = suite;
@@ -186,7 +189,8 @@ export class MutantRunner {
   }
 
   /**
-   * Uses the copies as lanes only if the unmodified tests pass in all lanes at once. They might conflict, for example on a port.
+   * Uses the copies as lanes only if the unmodified tests pass in all lanes at once. Concurrent test runs might conflict, for
+   * example on a port.
    */
   async #addLanes(copies: readonly string[]): Promise<void> {
     if (copies.length === 0) return;
@@ -199,8 +203,8 @@ export class MutantRunner {
 }
 
 /**
- * Returns a run's expected duration and the timeout after which it counts as hung. If the runner reports no per-file times, each
- * file is assumed to take twice the mean.
+ * Returns a test run's `expected` duration, and the timeout (`bound`) after which it counts as hung. If the runner reports no
+ * per-file times, each file is assumed to take twice the mean.
  */
 function estimateTimes({ tests, wholeMs, fileMs }: Suite, files: readonly string[] | null): { expected: number; bound: number } {
   if (files === null) return { expected: wholeMs, bound: 3 * wholeMs + 2000 };
@@ -219,7 +223,8 @@ function prioritizeTests(tests: readonly string[], path: string, fileMs: Readonl
 }
 
 /**
- * Whether V8 coverage can be mapped to this check's source files. Other runners compile the code, so the offsets would not match.
+ * Whether V8 coverage can be mapped to this check's source files. Runners that are not listed here compile the code, so the
+ * offsets would not match.
  */
 export function supportsCoverage(check: Check): boolean {
   const runner = runnerOf(check);
@@ -260,6 +265,7 @@ async function measureSuite(
   }
   const failure =
     options.length > 0 ? new RegExp(`^${EVENT_MARK.replaceAll(/[{}"]/g, '\\$&')}.*"state":"fail"`, 'm') : GENERIC_FAILURE;
+  // If the failure pattern matches even this passing output, it cannot be used to stop early.
   return { check, tests, reach, wholeMs: ended.ms, fileMs, options, failure: failure.test(ended.stdout) ? null : failure };
 }
 
@@ -290,8 +296,8 @@ async function runTests(
 }
 
 /**
- * Copies the checkout for extra lanes, sharing its installed packages. Makes no copies if packages link back into the checkout,
- * as in a workspace.
+ * Copies the checkout for extra lanes, which share its installed packages. Makes no copies for a workspace, whose packages link
+ * back into the original checkout.
  */
 async function copyLanes(top: string, temp: string): Promise<string[]> {
   const wanted = Math.min(LANES_MAX, availableParallelism()) - 1;

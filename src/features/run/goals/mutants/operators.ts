@@ -14,9 +14,8 @@ export interface Mutant {
   readonly start: number;
   readonly end: number;
   /**
-   * The offset at which to look up coverage, to tell whether a test executes the mutant. It is the start of the whole expression.
-   * The operator's own offset would not do: coverage counts an operator as part of its right operand, which `&&` or `||` may
-   * skip.
+   * The offset at which to look up whether a test executes the mutant: the start of the whole expression. Coverage counts an
+   * operator as part of its right operand, which `&&` or `||` may skip, so the operator's own offset would be wrong.
    */
   readonly reachedAt: number;
   /** The first line of the enclosing expression or statement, shown if no test reaches it. */
@@ -170,8 +169,8 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
   }
 
   /**
-   * Whether an earlier test in the function, such as `if (n === 0) return`, already handles equality, making `n < 0` and `n <= 0`
-   * equivalent.
+   * Whether an earlier comparison in the function, such as `if (n === 0) return`, already handles equality. `n < 0` and `n <= 0`
+   * are then equivalent.
    */
   function isEqualityHandled(node: ts.Node, left: string, right: string): boolean {
     let scope: ts.Node = node.parent;
@@ -215,7 +214,7 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
     if (guard !== null && guard.elseStatement === undefined && hasFollowingStatements(guard)) {
       const condition = guard.expression.getText(source);
       if (CACHE_NAME.test(condition) || CACHE_NAME.test(value) || ENVIRONMENT_CHECK.test(condition)) return;
-      // A guard such as `if (Array.isArray(list)) return list` is a shortcut, and the remaining code often gives the same result.
+      // Skip a shortcut such as `if (Array.isArray(list)) return list`, because the remaining code often gives the same result.
       if (node.expression !== undefined && parser.isIdentifier(node.expression) && condition.includes(value)) return;
       addMutant(node, ';', 'the early return were gone', 2);
       return;
@@ -273,7 +272,7 @@ export function generateMutants(parser: Ts, path: string, text: string): Mutant[
   }
 }
 
-/** Returns a test of whether a 0-based line is excluded by the project's coverage comments. */
+/** Returns a predicate for whether a 0-based line is excluded by the project's coverage comments. */
 function ignoredLines(text: string): (line: number) => boolean {
   const lines = text.split('\n');
   const out = new Set<number>();

@@ -54,7 +54,8 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
     reportUnmeasured(checks.length === 0 ? 'no check runs tests' : `${notPassing.join(', ')}: does not pass on the base commit`);
     return;
   }
-  // Do not start unless there is time for one unmodified run with coverage, plus ten mutants that each run part of the suite.
+  // Do not start unless there is time for one unmodified test run plus ten mutants. With coverage, a mutant needs only part of
+  // the suite, so less time is required.
   const runtimeChecks = passing.filter((check) => !isTypeOnlyCheck(check));
   const baselineMs = runtimeChecks.reduce((sum, check) => sum + baseline(check)!.durationMs, 0);
   if (baselineMs * (runtimeChecks.every(supportsCoverage) ? 1.6 : 3) > left()) {
@@ -128,7 +129,8 @@ async function main({ question, note, left, read, baseline }: Probe): Promise<vo
       reportIfUndetected(mutant, fate);
     }
     const fromSample = reported.all;
-    // Second phase: try the extra mutants, except on lines that the sample has covered.
+    // Second phase: try the extra mutants, except on lines that the sample has covered. Those of rank 2 are included only if no
+    // test executes them.
     const rest = extraMutants.filter(
       (mutant) => !lines.has(`${mutant.path}:${mutant.line}`) && (mutant.rank === 1 || runner.isUnreached(mutant)),
     );
@@ -216,6 +218,7 @@ function reportUndetected(mutant: Mutant, fate: MutantOutcome, text: string, why
         roots.length === 0
           ? ['test/**']
           : roots.slice(0, 64).map((root) => (root === '' ? '*.test.*' : `${literalClaim(root)}**`)),
+      // The task's check applies the mutant, and passes only if the tests then fail.
       checks: [`${change} && { ${run}; s=$?; ${restore}; test $s -ne 0; }`],
       estimate: 120_000,
     }),
@@ -265,8 +268,8 @@ async function mostChangedFiles(
 }
 
 /**
- * Picks the mutants of the second phase from `files`: at most one per line, on lines outside the sample, alternating between the
- * files. All mutants of rank 1 come before those of rank 2.
+ * Picks the mutants of the second phase from `files`. It takes at most one per line, skips the lines of the sample, and
+ * alternates between the files. All mutants of rank 1 come before those of rank 2.
  */
 function extraCandidates(all: readonly Mutant[], files: readonly string[], sample: readonly Mutant[]): readonly Mutant[] {
   const sampled = new Set(sample.map(({ path, line }) => `${path}:${line}`));

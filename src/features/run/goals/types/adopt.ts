@@ -1,7 +1,8 @@
 /**
  * Selects which proposed type annotations to keep in a file. It writes them all, drops those that cause new compiler errors or
- * fail the validation rules in type-validation.ts, and repeats until the program has no new errors. Both built-in agents of the
- * goals that add types go through this step. An error is "closed" if a change removes it, and "opened" if a change introduces it.
+ * fail the validation rules in type-validation.ts, and repeats until the program has no new errors. Both built-in agents that add
+ * types, `infer` and `recorder`, go through this step. An error is "closed" if a change removes it, and "opened" if a change
+ * introduces it.
  */
 import type { Compiler, Diagnosis, CompilerError } from './compiler.ts';
 import { codeOffset, listFunctions } from './functions.ts';
@@ -32,9 +33,10 @@ export interface ErrorDiff {
 }
 
 /**
- * Compares the errors before and after a type change, and returns the keys of the closed errors and the opened errors. Errors are
- * matched by `at`, a position that ignores comments, types and whitespace. An error that stays at its position with a different
- * message is neither closed nor opened, because a more precise type often changes the wording.
+ * Compares the errors before and after a type change. Returns the closed errors by key, and the opened errors in full.
+ *
+ * Errors are matched by `at`, a position that ignores comments, types and whitespace. An error that stays at its position with a
+ * different message is neither closed nor opened, because a more precise type often changes the wording.
  */
 export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
   const positionKey = ({ path, at }: CompilerError): string => `${path} ${at}`;
@@ -57,7 +59,7 @@ export function diffErrors(before: Diagnosis, after: Diagnosis): ErrorDiff {
     if (left > 0) countsBefore.set(positionKey(item), left - 1);
     else opened.push(item);
   }
-  // If the code itself changed, positions are not comparable, so also match errors by their keys.
+  // If the code itself changed, an error may only have moved, and appear as both closed and opened. Match those by their keys.
   if (opened.length > 0 && closed.length > 0) {
     const reopened = new Set(opened.filter(({ key }) => keysBefore.has(key)).map(({ key }) => key));
     return { closed: closed.filter((key) => !reopened.has(key)), opened: opened.filter(({ key }) => !reopened.has(key)) };
@@ -140,8 +142,9 @@ export function adoptProposals(
   };
 
   /**
-   * Attributes each new error to the innermost newly annotated function around it. If no error lies in such a function, it blames
-   * the first half of the proposals, as in a bisection, starting with the proposals for statements.
+   * Decides which proposals to drop for the new errors. Each error is blamed on the innermost newly annotated function around it.
+   * If no error lies in such a function, half of the proposals are blamed, as in a bisection. Proposals for statements are
+   * bisected before those for functions.
    */
   function blameProposals(set: readonly Proposal[], opened: readonly CompilerError[]): Map<Proposal, string> {
     const found = new Map<Proposal, string>();

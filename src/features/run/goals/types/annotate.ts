@@ -64,8 +64,8 @@ export function withTypes(ts: TypeScript, path: string, text: string, proposals:
 export const isTypeScriptFile = (path: string): boolean => /\.[cm]?tsx?$/.test(path);
 
 /**
- * Whether a function can be annotated: always in TypeScript, and in JavaScript if a JSDoc block can go above it and would add
- * something.
+ * Whether a function can be annotated. In TypeScript it always can. In JavaScript, a JSDoc block must fit above it, and must not
+ * merely repeat parameters that the class's JSDoc documents.
  */
 export function canAnnotate(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): boolean {
   if (isTypeScriptFile(source.fileName)) return true;
@@ -74,7 +74,7 @@ export function canAnnotate(ts: TypeScript, source: classic.SourceFile, node: Fu
   return findJsDocHost(ts, source, node) !== null && (hasUndocumented || documented.length === 0);
 }
 
-/** Adds `: type` to each untyped parameter. A lone arrow function parameter without parentheses also gets those. */
+/** Adds `: type` to each untyped parameter. An arrow function such as `x => x` also gets parentheses around its parameter. */
 function typeScriptEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
   const edits: Edit[] = [];
   const parameters = valueParameters(ts, node);
@@ -91,8 +91,8 @@ function typeScriptEdits(ts: TypeScript, source: classic.SourceFile, node: Funct
 }
 
 /**
- * Returns the statement or member that carries the function's JSDoc block, or null if there is none or it does not start its
- * line.
+ * Returns the statement or member that would carry the function's JSDoc block. Returns null if there is none, or if it is not the
+ * first thing on its line.
  */
 function findJsDocHost(ts: TypeScript, source: classic.SourceFile, node: FunctionNode): classic.Node | null {
   let host: classic.Node | null = null;
@@ -119,7 +119,8 @@ function startsLine(text: string, at: number): boolean {
 }
 
 /**
- * Writes the `@param` tags: as a new block, as added tags in the existing block, or as the type of an existing tag that has none.
+ * Writes the `@param` tags. A function without JSDoc gets a new block. In an existing block, missing tags are added, and tags
+ * without a type get one.
  */
 function jsDocEdits(ts: TypeScript, source: classic.SourceFile, node: FunctionNode, types: FunctionTypes): Edit[] {
   const host = findJsDocHost(ts, source, node);

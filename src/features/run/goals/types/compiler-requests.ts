@@ -68,8 +68,8 @@ export interface CompilerResponses {
 }
 
 /**
- * A compiler for a large package uses about 300 MB. This allows two packages, each in both modes: `strict` (forced strict
- * checking) and `own` (the package's own tsconfig.json).
+ * The number of cached compilers. One for a large package uses about 300 MB. Four allow two packages, each in both modes:
+ * `strict` (forced strict checking) and `own` (the package's own tsconfig.json).
  */
 const COMPILERS_MAX = 4;
 const DIAGNOSES_MAX = 64;
@@ -150,6 +150,7 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
       ? proposeFromRecording(compiler, file, validRecording!, scope.package)
       : proposeFromUsage(compiler, file);
   const adopted = adoptProposals(compiler, file, proposals, validRecording, scope.package, deadline);
+  // Under the package's own settings, the `infer` agent also applies safe fixes for other errors.
   const withFixes =
     agent === 'infer' && scope.mode === 'own'
       ? applySafeFixes(compiler, file, adopted.text, deadline)
@@ -160,6 +161,7 @@ function annotate({ scope, agent, file, recording, deadline }: Extract<CompilerR
     kept: adopted.kept.length,
     dropped: adopted.dropped.map(({ because }) => because),
   };
+  // A result that ran into the deadline may be incomplete, so it is not cached.
   if (Date.now() < deadline) annotations.set(key, created);
   for (const oldest of [...annotations.keys()].slice(0, Math.max(0, annotations.size - DIAGNOSES_MAX)))
     annotations.delete(oldest);
@@ -204,7 +206,8 @@ function judge({ scope, base, recording }: Extract<CompilerRequest, { op: 'judge
 }
 
 /**
- * Whether the annotation is on a parameter at which an error was closed. A negative `index` marks an annotation of anything else.
+ * Whether the annotation is on a parameter at which an error was closed. `index` is negative for annotations that are not on a
+ * parameter.
  */
 function closesError(compiler: Compiler, path: string, type: TypeAnnotation, closedAt: ReadonlySet<string>): boolean {
   const source = compiler.source(path)!;
@@ -253,7 +256,8 @@ function findContradictions({ scope, recording }: Extract<CompilerRequest, { op:
     const functions = listFunctions(ts, source);
     for (const type of collectAnnotations(ts, source).declared) {
       const recordedCalls = evidence.functions[type.place];
-      // Skip types built from several JSDoc tags, and nullable ones. Authors may read them differently from the compiler.
+      // Check only parameters. Skip types that are built from several JSDoc tags, and JSDoc's nullable `?T`, because their
+      // authors may mean something other than the compiler assumes.
       if (
         type.index < 0 ||
         ts.isJSDocTypeLiteral(type.node) ||

@@ -1,9 +1,10 @@
 /**
  * An incremental TypeScript compiler for one package and one set of options. Every checkout is mapped to the same virtual
- * directory, so switching to a checkout that differs in one file recompiles only that file. It uses the repository's own
- * TypeScript if that is older than version 6 and has a language service. Otherwise it uses the TypeScript that is bundled with
- * Skein, imported here as `classic`. It never writes files. Installed packages and other files outside the checkout are assumed
- * not to change.
+ * directory, so switching to a checkout that differs in one file recompiles only that file. It never writes files, and assumes
+ * that installed packages and other files outside the checkout do not change.
+ *
+ * It uses the repository's own TypeScript if that is older than version 6 and has a language service. Otherwise it uses the
+ * TypeScript that is bundled with Skein, imported here as `classic`.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
@@ -35,7 +36,10 @@ export interface CompilerError {
   readonly column: number;
   readonly code: number;
   readonly message: string;
-  /** The number of code characters before the error, not counting comments, types and whitespace. */
+  /**
+   * The number of code characters before the error, not counting comments, types and whitespace. Adding annotations does not
+   * change it.
+   */
   readonly at: number;
   /** Offset in the file's text. */
   readonly start: number;
@@ -185,7 +189,10 @@ export class Compiler {
     return { compiler: this.says, items };
   }
 
-  /** Counts the identifiers whose type is not `any`. This complements the error count, which adding `any` would also reduce. */
+  /**
+   * Counts the identifiers whose type is not `any`. The error count alone is not a good measure, because adding `any` would
+   * reduce it too.
+   */
   coverage(): Coverage {
     const { ts, program } = this;
     const checker = program.getTypeChecker();
@@ -297,6 +304,7 @@ export class Compiler {
     return {
       getCompilationSettings: () => this.#options,
       getScriptFileNames: () => [...this.#roots],
+      // Files outside the checkout never change, so their version is constant.
       getScriptVersion: (path) => (this.checkoutPath(path) === null ? '1' : (this.#read(path)?.version ?? '0')),
       getScriptSnapshot: (path) => {
         if (this.checkoutPath(path) === null) {

@@ -21,8 +21,8 @@ export interface DeclaredTypes {
   parameter(node: FunctionNode, index: number): DeclaredParameter | null;
   /**
    * Looks for a declared function with the same name as `node`. If its parameter at `index` differs from `type`, returns the
-   * declared type as text, and otherwise null. A nested function cannot always be traced to its export, so such a conflict is
-   * reason enough to leave the annotation to a person.
+   * declared type as text, and otherwise null. This is the fallback for a function that cannot be traced to its export, such as a
+   * nested one. A conflict with a namesake is reason enough to leave the annotation to a person.
    */
   namesake(node: FunctionNode, index: number, type: classic.Type): string | null;
 }
@@ -108,6 +108,7 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     const declarationModule = declaration === undefined ? undefined : checker.getSymbolAtLocation(declaration);
     if (implementationModule === undefined || declarationModule === undefined) continue;
     typesFile ||= types;
+    // `export=` is the symbol for `export = x` and `module.exports = x`.
     const declaredExport = declarationModule.exports?.get('export=' as classic.__String);
     const value = implementationModule.exports?.get('export=' as classic.__String);
     if (declaredExport !== undefined)
@@ -128,7 +129,8 @@ export function readDeclaredTypes(compiler: Compiler, directory: string): Declar
     }
   }
 
-  // Returns how the file `path` can name a type: a primitive, or `import('…').Name` for a non-generic export. Otherwise null.
+  // Returns the text by which the file `path` can refer to a type: a primitive's name, or `import('…').Name` for a non-generic
+  // export of the declaration file. Returns null for any other type.
   const importableName = (type: classic.Type, path: string): string | null => {
     const plain =
       ts.TypeFlags.String |

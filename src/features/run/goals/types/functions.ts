@@ -97,11 +97,12 @@ const offsets = new WeakMap<classic.SourceFile, Uint32Array>();
 export function codeOffset(ts: TypeScript, source: classic.SourceFile, position: number): number {
   let table = offsets.get(source);
   if (table === undefined) {
+    // The table first has 1 for each code character and 0 for each skipped one. It is then turned into prefix sums.
     table = new Uint32Array(source.text.length + 1).fill(1);
     const skip = (from: number, to: number): void => void table!.fill(0, from, to);
     const visit = (node: classic.Node): void => {
-      // Only tokens have trivia, and a JSDoc node is trivia of the next token. Types and their punctuation are skipped too, so
-      // that adding or removing an annotation does not shift any offset.
+      // Skip the comments and whitespace before each token, which include JSDoc. Skip types and their punctuation too, so that
+      // adding or removing an annotation does not shift any offset.
       const children = node.getChildren(source).filter((child) => !isDocumentation(ts, child));
       children.forEach((child, i) => {
         const next = children[i + 1];

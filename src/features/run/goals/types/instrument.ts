@@ -24,9 +24,10 @@ export interface InstrumentOptions {
 
 /**
  * Wraps each function body in `try`/`catch`/`finally`, with calls to the recorder: `enter` at the start, `gave` around each
- * returned value, `threw` on an exception and `leave` at the end. Each class registers itself through `owns`. The placeholder
- * `unseen` stands for a destructured parameter of an arrow function. Returns null if the file does not parse or is already
- * instrumented.
+ * returned value, `threw` on an exception and `leave` at the end. Each class registers itself through `owns`. An arrow function
+ * has no `arguments`, so its parameters are listed by name, with `unseen` in place of a destructured one.
+ *
+ * Returns null if the file does not parse or is already instrumented.
  */
 export function instrument(ts: TypeScript, path: string, text: string, options: InstrumentOptions): Instrumented | null {
   const source = ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true);

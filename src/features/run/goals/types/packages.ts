@@ -41,7 +41,8 @@ const TEST =
   /(?:[.-](?:test|spec)\.[cm]?[jt]sx?$|(?:^|\/)(?:tests?|__tests__|specs?)\/.*\.[cm]?[jt]sx?$|(?:^|\/)test\.[cm]?js$)/i;
 
 /**
- * Finds the packages by the tracked package.json files. They are ordered outermost last, so each file belongs to the nearest one.
+ * Finds the packages by the tracked package.json files. Each file belongs to the innermost package around it. The outermost
+ * package comes last.
  */
 export function findPackages(workspace: string, files: readonly string[]): Package[] {
   const directories = files
@@ -77,7 +78,10 @@ const NON_TEST_PROGRAMS =
 const SCRIPTS = ['test:unit', 'unit', 'test-unit', 'test:node', 'tests-only', 'test:ci', 'test'];
 const EXPANSION_DEPTH = 4;
 
-/** Returns the shell commands that run only a package's unit tests. `checks` are the run's known checks, which are preferred. */
+/**
+ * Returns the shell commands that run only a package's unit tests. They come from the run's `checks` if one runs this package's
+ * tests, and otherwise from its scripts.
+ */
 export function unitTestLines(workspace: string, directory: string, checks: readonly CheckLine[]): string[] {
   const scripts = readManifest(workspace, directory).scripts ?? {};
   const checkCommands = checks

@@ -1,10 +1,13 @@
 /**
- * The probe program of the goals `types` (mode `strict`: JavaScript under forced strict checking) and `type-errors` (mode `own`:
- * the repository's own tsconfig.json). For each package it reports the compiler errors. It then runs the tests to make a
- * "recording" of the values that each function receives, and reports the annotations that those values contradict. Finally it
- * creates one task per file that an agent can improve, imported files first.
+ * The probe program of two goals: `types` (mode `strict`: JavaScript under forced strict checking) and `type-errors` (mode `own`:
+ * the repository's own tsconfig.json). For each package it does three things:
+ * 1. It reports the compiler errors.
+ * 2. It runs the tests to make a "recording" of the values that each function receives, and reports the annotations that those
+ * values contradict.
+ * 3. It creates one task per file that an agent can improve, imported files first.
  *
- * It reads SKEIN_PROBE_FILE and prints one JSON object per line. It stops at its deadline and reports what it skipped.
+ * It reads its input from the file in `SKEIN_PROBE_FILE`, and prints one JSON object per line. It stops at its deadline and
+ * reports what it skipped.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -294,6 +297,7 @@ async function emitTask(
       estimate: 2000 + 100 * fileErrors.length,
       rivals,
       judge,
+      // The task need not repair a failing check.
       mends: null,
       input: JSON.stringify(input),
     },
@@ -301,8 +305,9 @@ async function emitTask(
 }
 
 /**
- * Whether a task for this file could succeed. The two built-in agents are tried in advance, to avoid creating a task that neither
- * can do. The answer is assumed to be yes if any other agent takes part, or if there is no time to try.
+ * Whether a task for this file could succeed. The two built-in agents, `recorder` and `infer`, are tried in advance, to avoid
+ * creating a task that neither can do. The answer is assumed to be yes if any other agent takes part, or if there is no time to
+ * try.
  */
 async function isFixable(path: string, scope: PackageScope, recording: string | null): Promise<boolean> {
   if (rivals.some((rival) => !/^(?:recorder|infer)(?:-own)?$/.test(rival)) || timeLeft() < PROPOSALS_MS) return true;

@@ -53,9 +53,11 @@ function untypedFunctions(compiler: Compiler, path: string): UntypedFunction[] {
 }
 
 /**
- * Proposes parameter types from the recorded values. Each function has a `slot` with its number of completed `calls` and, in
- * `given`, a "shape" per argument. A shape summarises the values seen: `n` counts them all, `u` counts those that were
- * `undefined`, and `a.e` is the shape of array elements.
+ * Proposes parameter types from the recorded values. A function's `slot` has its number of completed `calls` and, in `given`, a
+ * "shape" per argument. A shape summarises the values seen:
+ * - `n` counts them all;
+ * - `u` counts those that were `undefined`;
+ * - `a.e` is the shape of the elements of arrays.
  */
 export function proposeFromRecording(
   compiler: Compiler,
@@ -84,8 +86,8 @@ export function proposeFromRecording(
       const shape = rest ? seen.a?.e : seen;
       if (shape === undefined || shape.n - (shape.u ?? 0) < VALUES_MIN) break;
       const omitted = slot.calls - (slot.given[index]?.n ?? 0) > 0;
-      // `undefined` means optional only for trailing parameters. Before a parameter that is always passed, it is an ordinary
-      // value.
+      // A parameter that was `undefined` is optional if some call omitted it, or if all later parameters are optional too. Before
+      // a parameter that is always passed, `undefined` is an ordinary value.
       const optional =
         !rest &&
         shape.u !== undefined &&
@@ -122,8 +124,9 @@ const WELL_KNOWN_CLASSES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Returns a function that turns a recorded class label into a type name that is valid at `node`, or null. A class of the package
- * has the label `own:<path>#c<n>` for the n-th class of a file, or `#f<n>` for a constructor function.
+ * Returns a function that turns a recorded class label into a type name that is valid at `node`, or null. The package's own
+ * classes have the label `own:<path>#c<n>` for the n-th class of a file, or `own:<path>#f<n>` for its n-th function, used as a
+ * constructor.
  */
 function classNameResolver(compiler: Compiler, path: string, node: FunctionNode): ClassName {
   const { ts } = compiler;
@@ -268,7 +271,7 @@ function statementAt(ts: typeof classic, source: classic.SourceFile, token: clas
   for (let node: classic.Node = token; node !== source; node = node.parent) {
     if (ts.isPropertyDeclaration(node)) return node;
     if (ts.isVariableStatement(node)) return node.declarationList.declarations.length === 1 ? node : null;
-    // An assignment can declare a member, but not a variable.
+    // An assignment declares something only if its target is a member, as in `this.x = 1`.
     if (ts.isExpressionStatement(node))
       return ts.isBinaryExpression(node.expression) && ts.isPropertyAccessExpression(node.expression.left) ? node : null;
     if (ts.isStatement(node) || ts.isFunctionLike(node)) return null;

@@ -42,7 +42,7 @@ export interface FileRecording {
   readonly code: string;
   /**
    * One `Slot` per function, in source order. A slot counts the function's calls and summarises its arguments (`given`), `this`
-   * (`self`) and results. Null if no call completed without throwing.
+   * (`self`) and results. It is null if no call of the function completed without throwing.
    */
   readonly functions: readonly (Slot | null)[];
 }
@@ -137,8 +137,8 @@ async function recordIn(directory: string, request: RecordRequest, started: numb
 }
 
 /**
- * The recorder labels the package's classes (`own#c7`) and constructor functions (`own#f7`) with ids that count across all files.
- * This replaces them with labels that name the file and the index in it, such as `own:lib/a.js#c0`.
+ * Rewrites the class labels in a recorded part. The recorder numbers the package's classes (`own#c7`) and constructor functions
+ * (`own#f7`) across all files. The stable labels name the file and the index within it, as in `own:lib/a.js#c0`.
  */
 function stabilizeLabels(text: string, stableLabels: ReadonlyMap<string, string>): string {
   return text.replace(/own#[fc]\d+/g, (label) => stableLabels.get(label) ?? label);

@@ -13,11 +13,14 @@
 type Constructor = Function;
 
 /**
- * A summary of the values seen at one position, such as one argument (a mutable form of `Shape` in shapes.ts). `n` counts all
- * values. The other fields count one kind each: `u` undefined, `l` null, `i` bigint, `y` symbol, `x` not inspected, `b` booleans
- * as [true, false], `s` strings, `d` numbers, `f` functions, `a` arrays, `o` plain objects and `c` class instances by prototype
- * chain. Within those, `v` lists the distinct values (null if there are too many), `k` counts classes, `e` is the shape of the
- * elements and `m` counts truncated arrays.
+ * A summary of the values seen at one position, such as one argument. It is a mutable form of `Shape` in shapes.ts. `n` counts
+ * all values, and each other field covers one kind:
+ * - `u` undefined, `l` null, `i` bigints, `y` symbols, `x` values that were not inspected;
+ * - `b` booleans, as the counts of true and false;
+ * - `s` strings and `d` numbers, where `v` lists the distinct values, or is null if there are too many;
+ * - `f` functions, of which `k` are classes;
+ * - `a` arrays, where `e` is the shape of the elements and `m` counts truncated arrays;
+ * - `o` plain objects, and `c` class instances by prototype chain.
  */
 interface MutableShape {
   n: number;
@@ -52,7 +55,8 @@ interface MutableSlot {
   result: MutableShape;
 }
 /**
- * A call in progress. `full` says whether its values are described in depth. A string in `given` is a code from `repeatedKind`.
+ * A call in progress. `full` says whether its values are described in depth. Each argument in `given` is a shape, or a one-letter
+ * code from the fast path `repeatedKind`. `promise` is the promise that the call returned, if any.
  */
 interface Call {
   readonly id: number;
@@ -85,7 +89,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const nextEntry = getOwnPropertyDescriptor(getPrototypeOf(new Map().entries()), 'next')!.value as Constructor;
   const nextValue = getOwnPropertyDescriptor(getPrototypeOf(new Set().values()), 'next')!.value as Constructor;
 
-  const DEPTH = 3; // deeper types are not written by hand
+  const DEPTH = 3; // levels of nesting to record; people do not write deeper types by hand
   const PROPERTIES_MAX = 24;
   const ELEMENTS_MAX = 64;
   const LITERALS = 8; // more distinct values are not treated as a union of literals
@@ -95,7 +99,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   const CALLS_IN_FULL = 500; // after this many, only every 32nd call is described in depth and the others shallowly
   const PENDING = 128; // the most unsettled promises that are tracked
   const FLUSH_DELAY_MS = 10; // flush this soon after a call, since a runner may kill its worker right after the last test
-  // During continuous calls, flush at most this often and spend at most a tenth of the time on it.
+  // During continuous calls, the interval between flushes is at least `FLUSH_NS_MIN`, and at least `FLUSH_COST` times the
+  // duration of the last flush.
   const FLUSH_NS_MIN = 2_000_000n;
   const FLUSH_COST = 10n;
 
@@ -233,6 +238,7 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     return hasOwn(descriptor, 'value') ? describe(descriptor.value, depth) : { n: 1, x: 1 };
   }
 
+  // Unlike a plain function, a class has a read-only `prototype` property.
   function isClass(value: object): boolean {
     return getOwnPropertyDescriptor(value, 'prototype')?.writable === false;
   }
@@ -306,8 +312,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   /**
-   * Fast path for a string, number, boolean, null or undefined that would change only the counts in `seen`. Returns a one-letter
-   * code for its kind, which `countRepeat` takes. Returns null for any other value.
+   * The fast path for a primitive whose kind `seen` already has, so that only a count would change. Returns a one-letter code for
+   * that kind, to pass to `countRepeat`. Returns null if the value needs a full description.
    */
   function repeatedKind(value: unknown, seen: MutableShape | undefined): string | null {
     if (seen === undefined) return null;
@@ -346,8 +352,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
   }
 
   /**
-   * Completes the calls whose promise has settled. It uses `inspect`, because attaching a handler would hide an unhandled
-   * rejection.
+   * Completes the calls whose promise has settled. It reads a promise's state with `inspect`, because attaching a handler would
+   * hide an unhandled rejection.
    */
   function checkPending(isExiting: boolean): void {
     for (let i = pending.length - 1; i >= 0; i--) {
@@ -409,7 +415,8 @@ export function recorderRuntime(load: NodeJS.Require, directory: string): void {
     },
     enter(id: number, values: ArrayLike<unknown>, self: unknown, target: object | undefined): Call | null {
       return guarded(() => {
-        // Register a constructor function on its first `new` call. A subclass passed as `new.target` is not registered here.
+        // A plain function that is called with `new` is one of the package's constructors, so give it a label. If `new.target` is
+        // a class, it is a subclass and has a label of its own.
         if (target !== undefined && !ownLabels.has(target) && !isClass(target)) ownLabels.set(target, `own#f${id}`);
         const slot = ensureSlot(id);
         const full = slot.calls < CALLS_IN_FULL || (slot.calls & 31) === 0;

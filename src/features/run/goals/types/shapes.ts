@@ -86,8 +86,9 @@ const better = (a: Judgement, b: Judgement): Judgement =>
 
 /**
  * Judges whether `type` admits every value in `shape`. Each kind of value must fit at least one member of a union, and the result
- * is the worst judgement over all kinds. A class label is a string such as `global#Map`, or `other#Name` for a class of unknown
- * origin.
+ * is the worst judgement over all kinds.
+ *
+ * Instances are recorded by class label: a string such as `global#Map`, or `other#Name` for a class of unknown origin.
  */
 export function accepts(
   ts: TypeScript,
@@ -114,7 +115,7 @@ export function accepts(
     let best: Judgement | null = null;
     for (const member of members) {
       const judgement = judgeMember(member);
-      // Among equal verdicts, prefer a specific reason to the generic one.
+      // Among equal answers, prefer a specific reason to the generic `otherwise`.
       if (best === null || (best.answer === judgement.answer && best.because === otherwise)) best = judgement;
       else best = better(judgement, best);
     }

@@ -17,10 +17,14 @@ import { readDeclaredTypes, type DeclaredTypes } from './declared-types.ts';
 type TypeScript = typeof classic;
 
 /**
- * Why a change is rejected. `untrue`: the tests or the code contradict the type, or it cannot be verified. `any`: it is too
- * general. `only-nullish`: it allows only null or undefined. `unlike-dts`: it differs from the package's `.d.ts` files.
- * `needless`: the compiler already infers it. `no-evidence`: no recorded value supports it. `noise`: it is hard to read, or the
- * change adds or suppresses errors.
+ * Why a change is rejected:
+ * - `untrue`: the tests or the code contradict the type, or it cannot be verified.
+ * - `any`: the type is too general.
+ * - `only-nullish`: it allows only null or undefined.
+ * - `unlike-dts`: it differs from the package's `.d.ts` files.
+ * - `needless`: the compiler already infers it.
+ * - `no-evidence`: no recorded value supports it.
+ * - `noise`: it is hard to read, or the change adds or suppresses errors.
  */
 export type Rule = 'untrue' | 'any' | 'only-nullish' | 'unlike-dts' | 'needless' | 'no-evidence' | 'noise';
 
@@ -168,10 +172,13 @@ export function validateNewTypes(
 }
 
 /**
- * Returns the first rule that one annotation breaks, or null. A parameter's type must agree with the package's published
- * declarations and admit the recorded values. Without a published declaration, the tests must also pass every kind of value that
- * the type allows, and the function's own runtime checks must not contradict it. `sameCode` says that the change touched only
- * comments and types.
+ * Returns the first rule that one annotation breaks, or null.
+ *
+ * A parameter's type must admit the recorded values. If the package publishes a declaration for it, the type must agree with
+ * that. If not, two more rules apply: the tests must pass in every kind of value that the type allows, and the function's own
+ * runtime checks must not contradict it.
+ *
+ * `sameCode` is true if the change touched only comments and types.
  */
 function validateAnnotation(
   compiler: Compiler,
@@ -255,7 +262,7 @@ function validateAnnotation(
   if (slot === null) return { rule: 'no-evidence', detail: `${name} is ${text}, the tests never reach it` };
   const seen = type.index === -1 ? slot.result : slot.self;
   const asynchronous = (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Async) !== 0 || node.asteriskToken !== undefined;
-  if (type.index === -1 && asynchronous) return null; // the compiler checks the returned values against it
+  if (type.index === -1 && asynchronous) return null; // the compiler checks the result type of an async function or generator
   const holds = accepts(ts, checker, declared, seen, isSameClass);
   if (holds.answer === 'yes') return null;
   return {
@@ -278,7 +285,8 @@ function validateVariable(
       : type.declaration;
   const symbol = checker.getSymbolAtLocation(name);
   if (symbol === undefined) return { rule: 'no-evidence', detail: `${type.name}: its assignments cannot be traced` };
-  // The compiler does not detect that a captured `let` may be read before it is assigned, when it is still undefined.
+  // A `let` without an initializer is undefined until it is assigned. If a closure captures it, the compiler cannot detect an
+  // earlier read, so the type must include undefined.
   if (
     ts.isVariableDeclaration(type.declaration) &&
     type.declaration.initializer === undefined &&
@@ -321,8 +329,11 @@ function isCaptured(
 const INSERTING_METHODS = new Set(['push', 'unshift', 'splice', 'fill', 'add', 'set', 'concat']);
 
 /**
- * Looks for a write to the variable `symbol` that could break its annotation: assigning or inserting a value of unknown type, or
- * passing the variable, if it is an array, Map or Set, to an untyped parameter. Describes the first such write, or returns null.
+ * Looks for a write to the variable `symbol` that could break its annotation. Describes the first one, or returns null. Such a
+ * write is one of these:
+ * - assigning a value of unknown type;
+ * - inserting such a value, if the variable is an array, Map or Set;
+ * - passing that array, Map or Set to an untyped parameter.
  */
 function findUntypedWrite(
   ts: TypeScript,
@@ -470,8 +481,8 @@ function findReadabilityProblem(ts: TypeScript, node: classic.TypeNode): string 
 }
 
 /**
- * Returns a kind of value that the type allows but no test passes, or null. There is no evidence that the code handles such a
- * value.
+ * Returns a kind of value that the type allows but that no test supplies, or null. There is no evidence that the code handles
+ * such a value.
  */
 function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): string | null {
   const { TypeFlags } = ts;
@@ -491,7 +502,7 @@ function findUntestedKind(ts: TypeScript, declared: classic.Type, seen: Shape): 
 
 /**
  * Looks for a runtime check of the parameter that would be pointless if the declared type were right, such as `x ?? 0` on a type
- * that excludes null. Such a check suggests that the function accepts more than the tests pass. Returns the check's text, or
+ * that excludes null. Such a check suggests that the function accepts more than the tests supply. Returns the check's text, or
  * null.
  */
 function findContradictingCheck(
@@ -525,7 +536,7 @@ function findContradictingCheck(
     object: object || has(TypeFlags.Null),
   };
   let contradiction: string | null = null;
-  // A validator such as `isFoo` or `assertFoo` accepts any value, whatever the tests pass.
+  // A validator such as `isFoo` or `assertFoo` is meant to accept any value, whatever the tests supply.
   const isValidator = /(?:^|[.[\s])(?:is|assert|validate|check|ensure|verify)(?![a-z])[\w$]*$/.test(
     ownerName(ts, node.getSourceFile(), node.body!.getStart()),
   );
@@ -543,7 +554,8 @@ function findContradictingCheck(
       ] as const) {
         if (!equality) break;
         if (ts.isTypeOfExpression(one) && isParameter(one.expression) && ts.isStringLiteralLike(other)) {
-          // `typeof x === 'string'` on a parameter typed only as a string implies that it may be something else.
+          // A `typeof` test contradicts the type in a validator, if it tests for a kind that the type excludes, or if the type is
+          // not a union and so leaves nothing to test.
           if (isValidator || allowsTypeof[other.text] !== true || members.length < 2) contradiction = `\`${text}\``;
         }
         if (isParameter(one)) {
@@ -602,7 +614,7 @@ function findContradictingCheck(
   return contradiction;
 }
 
-/** Returns a test of whether a class label in a recording refers to a given compiler type. */
+/** Returns a predicate for whether a class label in a recording refers to a given compiler type. */
 export function classMatcher(compiler: Compiler): SameClass {
   const { ts } = compiler;
   return (label, type) => {

@@ -1,7 +1,7 @@
 /**
  * Stores the data that Skein learns from runs, such as the attempt history behind agents' reputations. An "extract" is that data
- * for one run. While the run's store exists, the extract is computed from its records on every read, so a crash or a concurrent
- * run cannot count anything twice. Before a run is deleted, its extract is saved to a file.
+ * for one run. While the run's store exists, the extract is derived from its records and never accumulated, so a crash or a
+ * concurrent run cannot count anything twice. Before a run is deleted, its extract is saved to a file.
  */
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { mkdir, readdir, rm } from 'node:fs/promises';
@@ -78,8 +78,8 @@ export async function writeExtract(directory: string, run: string, at: number, e
 }
 
 /**
- * Reads the saved extracts, oldest first. Call it after `extractFromStores`, so that a run which is deleted in between is found by one
- * of the two.
+ * Reads the saved extracts, oldest first. Call it after `extractFromStores`. If a run is deleted between the two calls, one of
+ * them still finds it.
  */
 export async function readExtracts<T>(directory: string, isValid: (value: unknown) => value is T): Promise<ReadResult<T>> {
   return readRecords(directory, (name) => EXTRACT_FILE.test(name) && !isExpired(name, Date.now()), isValid);

@@ -1,8 +1,10 @@
 /**
  * Divides the credit for a run's landed work among its agents, by Shapley value: each agent's average contribution over all
- * coalitions (subsets) of the agents. An "item" is something that a change closes (fixes): a diagnostic, a finding or a test. An
- * attempt lists its items in `vet.closed`, and `vet.more` counts those that did not fit in the list. Each item is shared evenly
- * by the agents whose valid changes for a landed task close it. The algorithms are in `core/structures`.
+ * coalitions (subsets) of the agents. The algorithms are in `core/structures`.
+ *
+ * An "item" is something that a change closes (fixes): a diagnostic, a finding or a test. An attempt lists its items in
+ * `vet.closed`, and `vet.more` counts those that did not fit in the list. If several agents made a valid change for a landed
+ * task, those that closed an item share it evenly.
  */
 import type { RunView } from '../../types.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -23,8 +25,8 @@ export interface Credit {
  */
 const VALID_OUTCOMES: ReadonlySet<work.AttemptRecord['outcome']> = new Set(['landed', 'outscored', 'candidate']);
 /**
- * The part of a task's value that depends on its prerequisites. A coalition of agents earns this part only in proportion to how
- * much of the prerequisites it did too.
+ * The fraction of a task's value that depends on its prerequisites. A coalition of agents earns it only in proportion to how much
+ * of the prerequisites the coalition also did.
  */
 const DEPENDENT_PART = 0.25;
 
@@ -32,7 +34,8 @@ const DEPENDENT_PART = 0.25;
 export function taskShares(task: work.TaskRecord, prerequisites: readonly work.TaskRecord[]): Credit['shares'] {
   const items = [task, ...prerequisites].map(agentsByItem);
   const agents = [...new Set(items.flat(2))];
-  // One function per task, which gives the fraction of the task's items that a coalition closed. `isMember` has a flag per agent.
+  // For each task, a function that gives the fraction of its items that a coalition closed. `isMember[i]` is 1 if agent `i` is in
+  // the coalition.
   const [ownWorth, ...prerequisiteWorths] = items.map((closers): Worth => {
     const itemsByAgents = Map.groupBy(
       closers.map((names) => names.map((name) => agents.indexOf(name))),
@@ -54,6 +57,7 @@ export function taskShares(task: work.TaskRecord, prerequisites: readonly work.T
 export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
   const agents = new Map<string, number>();
   const items = new Map<string, number>();
+  // Parallel arrays: agent `player[i]` closed `item[i]`.
   const player: number[] = [];
   const item: number[] = [];
   let unlisted = 0;
@@ -87,8 +91,8 @@ export function runCredit({ tasks }: Pick<RunView, 'tasks'>): Credit {
 }
 
 /**
- * Returns, for each item of a landed task, the agents that closed it. A task that lists no items counts as one, closed by the
- * landed change.
+ * Returns, for each item of a landed task, the agents that closed it. If the task lists no items, it counts as a single item that
+ * the landing agent closed.
  */
 function agentsByItem({ attempts }: work.TaskRecord): string[][] {
   const landed = attempts.findLast(({ outcome }) => outcome === 'landed')!;
