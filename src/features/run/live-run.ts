@@ -48,8 +48,8 @@ import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { RunWatch } from './monitoring.ts';
 
 /**
- * The sampling interval for event loop lag. Sampling every millisecond would use 2% of a core for as long as the run lasts. This
- * interval uses a third of that.
+ * The sampling interval for event loop lag. Sampling every millisecond instead would use 2% of a core for as long as the run
+ * lasts, three times as much as this.
  */
 const LAG_SAMPLE_MS = 5;
 
@@ -103,6 +103,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
   if (!clearDeadHost(places.hostFile(run))) throw new RunIsLive(run);
   await mkdir(places.runDirectory(run), { recursive: true });
   await mkdir(places.workspaces(run), { recursive: true });
+  // A snapshot of the user's repository, with which `meanwhile` later lists what changed during the run.
   const initialFingerprint = fingerprint({ exec: direct }, repository);
   initialFingerprint.catch(() => {}); // awaited below, where a failure triggers the cleanup
   // Cleanup functions. They run in reverse order, so one that is added with `unshift` runs last.
@@ -128,8 +129,9 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     const neighbours = new ConcurrentRuns();
     closers.push(async () => neighbours.leave());
     const { agentsMax, agentsShared = false } = options.limits;
-    // Decides when an agent may start: the machine must have a free slot, and after a halt the agents resume in stages. With
-    // `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among them.
+    // Decides when an agent may start. The machine must have a free slot (`places` gives their number), and after a halt the
+    // agents resume in stages. With `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among
+    // them.
     const agentSlots = new StagedAgents({
       register: halts,
       scope: `run/${run}`,
@@ -141,8 +143,8 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       durations: () => successfulDurations(requireView(host)),
     });
     /**
-     * Runs a program under the supervisor, and charges it to the run's meter unless it is one of Skein's own `plumbing` commands.
-     * `result.over` is set if a resource limit killed the program. If it can be retried, fewer agents run at once from then on.
+     * Runs a program under the supervisor. It counts towards the run's resource limits, unless it is one of Skein's own git
+     * commands (`plumbing`). If a limit killed it (`over`) and it can be retried, fewer agents run at once from then on.
      */
     const exec: Exec = async (argv, execOptions) => {
       const accounts = [...(execOptions.accounts ?? []), meter.account];
@@ -244,7 +246,8 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         run,
         record,
         onRestart: () => metrics.measure('skein_warden_restarts_total', 1),
-        // The supervisor watches the halts itself. If it is killed, it is restarted as long as this process lives.
+        // The supervisor watches the halts itself. `answers: 'stop'` makes a halt command wait for its acknowledgement only at
+        // the levels that abort work. If the supervisor is killed, it is restarted as long as this process lives.
         halt: { path: places.haltRecord, scopes, who: `warden run/${run}`, answers: 'stop', process: ownIdentity(), record },
         onHalt: (why) => {
           host.halt(why);
@@ -252,7 +255,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         },
       }),
     );
-    // Close the supervisor and services after the host, which cancels the running activities.
+    // Insert these before the host's closer, so that they run after it. Closing the host cancels the running activities.
     closers.splice(
       -1,
       0,
@@ -363,7 +366,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
 
 /**
  * Delays all activities until `ready` resolves, which happens when the process supervisor has connected. Activities that a crash
- * interrupted are rerun at once, and must not touch files before the supervisor has killed their leftover processes.
+ * interrupted are rerun at once, and they must not touch files before the supervisor has killed their leftover processes.
  *
  * It also overrides `repository` in each payload, because the repository may have been moved or restored since the payload was
  * stored.
@@ -384,7 +387,8 @@ function gateActivities(
 /** Wraps the agent activity so that each agent waits for a free slot. `reportWait` reports the wait to the run's actor. */
 function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wait: work.Wait) => Promise<void>): WorkTable {
   const agent = table['work.agent'];
-  // Whether the agent ended successfully. Null if it was stopped by a shared limit, which shows neither success nor failure.
+  // Whether the agent ended successfully. Null if a limit of the agent or the whole run stopped it, which shows neither success
+  // nor failure.
   const succeeded = ({ ended, exitCode, over }: work.AgentResult): boolean | null =>
     over !== undefined && over.scope !== 'attempt' ? null : ended === 'exit' && exitCode === 0;
   return {
@@ -397,7 +401,9 @@ function withAgentSlots(table: WorkTable, staged: StagedAgents, reportWait: (wai
   };
 }
 
-/** Returns the 99th percentile of event loop lag in milliseconds. */
+/**
+ * Returns the 99th percentile of event loop lag in milliseconds. Each sample includes the sampling interval, which is subtracted.
+ */
 function lagP99(lag: IntervalHistogram): number {
   return Math.max(0, Math.round(lag.percentile(99) / 1e6) - LAG_SAMPLE_MS);
 }

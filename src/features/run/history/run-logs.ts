@@ -1,7 +1,7 @@
 /**
  * Reads the ledger and journal of a run, and checks that the journal is complete and matches the ledger. It reads the store's
- * files directly and changes nothing. Users see each incarnation of the run's host as a session, and `lives` holds the journal of
- * each one.
+ * files directly and changes nothing. In this file a "session" is one incarnation of the run's host, and `lives` holds the
+ * journal of each one.
  */
 import { canonicalJson, InvariantError, sha256Hex } from '../../../core/kernel/index.ts';
 import * as work from '../../../core/contracts/work.ts';
@@ -74,7 +74,7 @@ interface ChangedOutcome {
 
 /** Returns the activities whose journaled outcome does not match its hash in the ledger. */
 export function changedOutcomes({ entries, lives }: Logs): readonly ChangedOutcome[] {
-  const journaledOutcomes = new Map<string, Set<string>>(); // outcome hashes by session and commit
+  const journaledOutcomes = new Map<string, Set<string>>(); // outcome keys and hashes, by session and commit
   for (const { incarnation, commits } of lives)
     for (const { sequence, inputs } of commits) {
       const outcomes = inputs.flatMap(({ input }) =>

@@ -53,6 +53,7 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
     for (const { agent, durationMs } of attempts)
       if (durationMs !== null) agents.set(agent, [...(agents.get(agent) ?? []), durationMs]);
     const last = attempts.findLast(({ durationMs }) => durationMs !== null);
+    // Only user-written (`given`) tasks get a fact of their own.
     if (last === undefined || !spec.given) return [];
     const ms = last.durationMs!;
     const refusals = attempts.filter(({ outcome }) => outcome === 'refused').length;
@@ -138,7 +139,10 @@ export async function rememberRuns(repository: string): Promise<number> {
   }
 }
 
-/** Records the newest learned run in a file. Without it, erasing that run's memory entries would cause it to be learned again. */
+/**
+ * Records the number of the newest learned run in a file. Without that file, a run whose memory entries were erased would be
+ * learned again.
+ */
 async function markLearned(home: string, run: number): Promise<void> {
   if (run <= Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'))) return;
   await writeFile(lastLearnedRunFile(home), String(run));
@@ -181,7 +185,7 @@ async function rememberedFacts(repository: string): Promise<{ readonly facts: re
   return { facts, lastRun: Math.max(lastLearned, ...runs) };
 }
 
-/** Returns the finished runs among the newest ones with a number above `after`, oldest first. */
+/** Returns the finished runs with a number above `after`, oldest first. Only the newest `RUNS_MAX` runs are considered. */
 async function finishedRuns(
   repository: string,
   after: number,

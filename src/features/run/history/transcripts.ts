@@ -64,8 +64,8 @@ export class RunTranscripts {
   }
 
   /**
-   * Yields the new events of every transcript, or only of the transcripts of `task`. A transcript that has ended is skipped
-   * unless `alsoEnded` is true, because it grows only if its attempt is repeated.
+   * Yields the new events of every transcript, or only those of `task`. Transcripts that have ended are skipped, because they
+   * grow only if their attempt is repeated. `alsoEnded` includes them.
    */
   *readNew(task: string | null, alsoEnded: boolean): Generator<Transcript> {
     const directory = transcriptDirectory(this.#places, this.#run);
@@ -87,7 +87,7 @@ export class RunTranscripts {
       try {
         return (reader ??= recentReader(transcriptPath(this.#places, this.#run, key))).read();
       } catch {
-        return []; // progress and reports work without it; `skein logs` shows the error
+        return []; // progress and reports work without the transcript; `skein logs` shows the error
       }
     };
   }

@@ -1,6 +1,6 @@
 /**
- * Verifies that a run's records agree with its ledger. Users are shown the records, which anyone with access to the file can
- * edit, while ledger entries are signed. Without this comparison, a tampered record could be shown next to a valid ledger.
+ * Verifies that a run's records agree with its ledger. Skein shows the records to users, but anyone with access to the file can
+ * edit them, whereas the ledger is signed. Without this comparison, a tampered record could be shown next to a valid ledger.
  */
 import { dirname, join } from 'node:path';
 import { canonicalJson, InvariantError, type Json, sha256Hex } from '../../../core/kernel/index.ts';
@@ -32,8 +32,8 @@ interface Attempt {
   /** 0 if the cost is unknown. Such attempts are counted in `unknownCosts`. */
   readonly cost: number;
   /**
-   * How the attempt ended: `landed as <commit>` or `refused`. It is '' if the attempt is running, was interrupted or lost to a
-   * rival.
+   * How the attempt ended: `landed as <commit>`, or `refused` if it failed. It is '' otherwise, for example if the attempt is
+   * running, was interrupted or lost to a rival.
    */
   readonly end: string;
 }
@@ -47,7 +47,7 @@ interface LedgerState {
   readonly tasks: number;
   /** The hash of the run's request, including those tasks. */
   readonly asked: string | undefined;
-  /** The groups of tasks that were added later: their ids, and the hash of their specs. */
+  /** The groups of tasks that were added later. Each has their ids, and the hash of their specs (`asked`). */
   readonly found: readonly { readonly tasks: readonly string[]; readonly asked?: string }[];
   /**
    * The hash of all records at the end of the last session. Null if there is none, or a later session may have changed the
@@ -109,8 +109,8 @@ export function verifyRun(path: string, options: VerifyOptions = {}): LedgerRepo
 }
 
 /**
- * Yields everything that refers to blobs. The journaled activity outcomes are included, because only they refer to the output of
- * agents and of later checks.
+ * Yields each value that may refer to blobs, with a label. The journaled activity outcomes are included, because nothing else
+ * refers to the output of agents and of later checks.
  */
 function* referrers(view: RunView | null, sessions: readonly JournaledIncarnation[]): Generator<Referrer> {
   for (const task of view?.tasks ?? []) yield [`task ${task.spec.id}`, task];
@@ -265,9 +265,11 @@ interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
 }
 
 /**
- * Derives the run's state from its ledger entries. `config` starts, resumes or forks the run, `cost` records what an attempt
- * spent, `effect` a landing, `decision` a rejection or delivery, and `checkpoint` the end of a session. `effect` and `decision`
- * entries can also add tasks.
+ * Derives the run's state from its ledger entries, by kind:
+ * - `config` starts, resumes or forks the run;
+ * - `cost` records what an attempt spent;
+ * - `effect` records a landing, and `decision` a rejection or delivery. Both can also add tasks;
+ * - `checkpoint` records the end of a session.
  */
 function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   let sums: RunTotals | null = { landed: 0, spent: 0, unknownCosts: 0, used: {} };
@@ -284,6 +286,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   };
   for (const entry of entries) {
     const kind = decodeLedgerHeader(entry.header)?.kind ?? '';
+    // Once the run is opened again its records may change, so their last hash no longer applies.
     if (kind === 'host.started') [hashBeforeSession, records] = [records, null];
     if (!COMPARED_ENTRY_KINDS.has(kind)) continue;
     const body = parseEntryBody(entry);
@@ -304,8 +307,8 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     } else if (kind === 'decision') {
       const { task, fence, agent } = body as { task: string; fence: number; agent: string };
       if (body['refused'] !== undefined) updateAttempt(task, fence, { agent, end: 'refused' });
-      // A session that opens an ended run only to record a delivery or an external action, such as a push, changes no records. So
-      // restore the hash that `host.started` cleared.
+      // If an ended run is opened only to record a delivery or an external action, such as a push, no record changes. So restore
+      // the hash that `host.started` cleared.
       if ((body['delivered'] ?? body['sent']) !== undefined && end !== '') records ??= hashBeforeSession;
     } else if (body['forked'] !== undefined) {
       inherited = body;

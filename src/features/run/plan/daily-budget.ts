@@ -27,8 +27,8 @@ interface BudgetUse {
   /** The time of the oldest spending that still counts. */
   readonly at: Millis;
   /**
-   * Set by a reservation, to keep `open` reserved until the run's records show the new session. `sittings` is the number of
-   * sessions that the run had when it reserved, and `by` is the reserving process.
+   * Set by a reservation, to keep `open` reserved until the run's records show the new session. `sittings` is the run's number of
+   * sessions at the time of the reservation, and `by` is the process that made it.
    */
   readonly taken?: { readonly sittings: number; readonly by: ProcessIdentity; readonly at: Millis };
 }
@@ -100,8 +100,8 @@ export async function reserveDailyBudget(
 }
 
 /**
- * Preserves a run's spending before its records are deleted. The entry gets a new key, because the run's number may be reused,
- * and counts for 24 hours after the run's last activity. Keys appear in refusals, as in "run <key> has spent …".
+ * Preserves a run's spending before its records are deleted. It counts for 24 hours after the run's last activity. The entry gets
+ * a new key, because the run's number may be reused. That key is worded to fit the refusal "run <key> has spent …".
  */
 export async function rememberSpent(path: string, run: string, view: RunView): Promise<void> {
   const used = budgetUseByRun(view, false, Date.now());
@@ -114,8 +114,8 @@ export async function rememberSpent(path: string, run: string, view: RunView): P
 }
 
 /**
- * Records spending for work that has no run records. The reserved amount, `open`, gets an entry of its own, so that it expires
- * after `STARTING_MS` if the process is killed.
+ * Records spending for work that has no run records. The reserved amount, `open`, gets a separate entry, so that it expires after
+ * `STARTING_MS` if the process is killed. The other entry's key is worded to fit the refusal "run <key> has spent …".
  */
 export async function recordStandaloneSpending(path: string, name: string, spent: number, open: number): Promise<void> {
   await updateBudgetState(path, (state) => {
@@ -182,8 +182,8 @@ export function isFree(agents: readonly Pick<work.AgentSpec, 'attemptPrice'>[]):
 const usd = (micros: number): string => `${(micros / 1e6).toFixed(2)} USD`;
 
 /**
- * Updates the stored state by compare-and-swap, and retries if another process changed it first. `change` returns the new state,
- * or null to leave it, and a result.
+ * Updates the stored state by compare-and-swap, and retries if another process changed it first. `change` returns a pair: the new
+ * state (or null to keep the old one), and the result for the caller.
  */
 async function updateBudgetState<T>(
   path: string,

@@ -18,7 +18,7 @@ export interface RunHistory {
 
 export type RecordedAgent = Pick<work.AgentSpec, 'name' | 'definition' | 'card' | 'attemptPrice'>;
 
-/** An attempt that succeeded or failed, or whose valid change lost to that of a competing agent. */
+/** An attempt that succeeded or failed, or whose valid change lost to a rival's. In the last case `verdict` is null. */
 export interface AttemptHistory {
   /** Identifies the attempt, and is the same in a run and its forks. */
   readonly id: string;
@@ -43,16 +43,16 @@ export interface Landing {
   readonly subject: string;
   /** The commit was authored between this time and the end of the attempt. */
   readonly since: number;
-  /** Each agent's Shapley share of the task. The shares sum to 1. */
+  /** Each agent's share of the credit for the task, by Shapley value. The shares sum to 1. */
   readonly shares: readonly { readonly agent: string; readonly share: number }[];
   /** Ids of the landed attempts of the tasks that this task depends on. */
   readonly builtOn: readonly string[];
-  /** Ids of the landed attempts whose changes this attempt had to repair. Earlier releases did not record them. */
+  /** Ids of the landed attempts whose changes this attempt had to repair. Absent in histories from earlier releases. */
   readonly repaired?: readonly string[];
   /**
    * A possible repair that git must still confirm (repairs.ts). The attempt rewrote `paths`, which no earlier task of this run
-   * had changed. If changes of earlier runs last wrote all those files as of the commit `base`, the attempt repaired those
-   * changes, and also the attempts of this run in `ids`.
+   * had changed. It is confirmed if, at the commit `base`, all those files were last written by changes of earlier runs. Those
+   * changes then count as repaired, and so do this run's attempts in `ids`.
    */
   readonly suspected?: { readonly base: string; readonly paths: readonly string[]; readonly ids: readonly string[] };
 }
@@ -123,16 +123,16 @@ export function isRunHistory(value: unknown): value is RunHistory {
 }
 
 /**
- * Derives an attempt's id. A fork copies these fields, so it gets the same id. A later run that reuses the run number gets
- * another.
+ * Derives an attempt's id. A fork copies these fields, so its attempts keep their ids. A later run that reuses the run number has
+ * another start time, and so other ids.
  */
 export function attemptId(run: work.RunRecord, task: work.TaskRecord, attempt: work.AttemptRecord): string {
   return sha256Hex(JSON.stringify([run.startedAt, task.spec.id, attempt.fence, attempt.agent, attempt.startedAt])).slice(0, 20);
 }
 
 function recordedAgent({ name, kind, argv, card, attemptPrice, ...recorded }: work.AgentSpec): RecordedAgent {
-  // `definition` is a hash of the agent's command or model, which earlier versions did not record. Derive it for a shell agent,
-  // because unrelated commands can share a default name.
+  // `definition` is a hash of the agent's command or model. Earlier versions did not record it. For a shell agent it is derived
+  // here, because unrelated commands can share a default name.
   const definition = recorded.definition ?? (kind === 'shell' ? definitionHash({ spec: argv.at(-1)!, args: [] }) : undefined);
   return { name, attemptPrice, ...(definition === undefined ? {} : { definition }), ...(card === undefined ? {} : { card }) };
 }
@@ -163,9 +163,12 @@ function describeLanding(
  * Finds the earlier changes that this task had to repair. For example, task B's new test fails because of a bug that task A
  * landed, and B then lands with a fix in A's file.
  *
- * The signs are that the last rejected attempt failed only the task's own checks or new tests, and that the landed attempt has
- * the same edits plus rewritten lines in further files. The changes that last touched those files are blamed. A task that breaks
- * an existing test and then adapts it blames no other change.
+ * A repair is assumed if both of these hold:
+ * - The last rejected attempt failed only the task's own checks or new tests.
+ * - The landed attempt has the same edits, and also rewrites lines in further files.
+ *
+ * The changes that last touched those further files are blamed. A task that breaks an existing test and then adapts it blames no
+ * other change.
  */
 function repairedBy(
   { attempts }: work.TaskRecord,

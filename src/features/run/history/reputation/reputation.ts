@@ -47,8 +47,8 @@ interface Evidence {
 }
 
 /**
- * Lists every agent that has a history or is in `configured`. A configured agent is shown with its current card (declared
- * capabilities and description), and only the attempts made with its current command or model count.
+ * Lists every agent that has a history or is in `configured`. A configured agent is shown with its current "card", which holds
+ * its declared capabilities and description. Only the attempts that it made with its current command or model count.
  */
 export async function listAgents(site: ReputationSite, configured: readonly AgentChoice[]): Promise<Outcome<AgentList>> {
   const present: RecordedAgent[] = [];
@@ -118,6 +118,7 @@ export async function keepHistory(places: Places, view: RunView): Promise<void> 
 
 /** Resets an agent's reputation, so that its earlier attempts no longer count. Runs and their records are unchanged. */
 export async function resetAgent(site: ReputationSite, name: string): Promise<Outcome<{ readonly attempts: number }>> {
+  // Reverts and repairs do not matter here, so git is not asked.
   const { runs, attempts } = await readEvidence({ ...site, hasGit: false }, []);
   if (!runs.some((run) => run.attempts.some(({ agent }) => agent === name)))
     return refuse('usage', `agent ${name} has no reputation in this repository`, [], 'skein agents');

@@ -89,9 +89,9 @@ export class ChangeHistory {
   }
 
   /**
-   * Finds the landed change that a commit carries. `key` is the run number and task id from the commit's trailers. Both can
-   * repeat, so the commit must also have been authored during the attempt (from `since` to `at`), or contain the change's
-   * subject.
+   * Finds the landed change that a commit carries. `key` is the run number and task id from the commit's trailers. Run numbers
+   * can be reused, so the key is not enough. The commit must be authored after the attempt began (`since`). It must also be
+   * authored before the attempt ended (`at`), or else contain the change's subject.
    */
   #findChange(key: string, { authored, message }: LoggedCommit): LandedChange | undefined {
     const at = Number(authored) * 1000;
@@ -103,18 +103,19 @@ export class ChangeHistory {
   /** Returns the combined effects of the commits that this one reverts. */
   async #revertedEffects(commit: LoggedCommit): Promise<Effects> {
     const named = [...commit.message.matchAll(REVERTS)];
+    // Reverting a merge names its `mainline` parent too, and undoes every commit that the merge brought in.
     const ranges = await Promise.all(
       named.map(async ([, target, mainline]) => (mainline === undefined ? [target!] : this.#commitsIn(`${mainline}..${target}`))),
     );
     const known = ranges.flat().flatMap((target) => this.#lookUpEffects(target) ?? []);
     if (known.length > 0) return new Map(known.flatMap((effects) => [...effects]));
-    // Fall back to the subject, because a rebase leaves an outdated id in the message, and a hosting service may name the pull
-    // request instead.
+    // No known commit is named, so match by subject. A rebase leaves an outdated id in the message, and a hosting service may
+    // name the pull request instead of a commit.
     const [, subject = ''] = REVERT_SUBJECT.exec(commitSubject(commit)) ?? [];
     const effects = this.#bySubject.get(subject);
     if (effects === undefined) return new Map();
-    // If the commit that the message names is an ancestor, its id is not outdated. The revert then concerns an unrelated commit
-    // that merely has the same subject.
+    // If the named commit is an ancestor of the revert, its id is not outdated. It is then an unrelated commit that merely has
+    // the same subject.
     const target = named[0]?.[1];
     const isUnrelated =
       target !== undefined && (await this.#git(['merge-base', '--is-ancestor', target, commit.commit])).code === 0;

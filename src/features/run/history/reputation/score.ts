@@ -1,8 +1,11 @@
 /**
  * Computes agents' reputations as a pure function of their history and the current time. The score is a weighted sum of four
- * parts. Three of them form what is called SHARP credit: the accuracy of an agent's first attempts, its contribution (Shapley
- * shares of landed tasks) and its cost efficiency. The fourth is trust, computed with EigenTrust from the ratings that agents
- * implicitly give each other. It has a small weight, because agents can collude and checks cannot.
+ * parts, of which the first three are known as SHARP credit:
+ * - accuracy: how often an agent's first attempts succeed;
+ * - contribution: its shares of the credit for landed tasks, by Shapley value;
+ * - efficiency: its cost per landed task;
+ * - trust: computed with EigenTrust from the ratings that agents implicitly give each other. It has a small weight, because
+ * agents can collude and checks cannot.
  */
 import { work } from '../../../../core/contracts/index.ts';
 import { eigenTrust } from '../../../memory/trust/eigen-trust.ts';
@@ -84,9 +87,11 @@ export function toStanding(reputation: AgentReputation): work.AgentStanding {
 }
 
 /**
- * Adds up the attempts by agent, weighted by age. Only an agent's first attempt at a task counts as a success or failure, but any
- * change that was later reverted or repaired counts as a failure. `after` lists the agents that had already failed the task, and
- * `landing.builtOn` the landed attempts of the task's prerequisites.
+ * Adds up the attempts by agent, weighted by age. Only an agent's first attempt at a task counts as a success or failure. The
+ * exception is a change that was later reverted or repaired, which always counts as a failure.
+ *
+ * An attempt's `after` lists the agents that had already failed the task, and `landing.builtOn` the landed attempts of the task's
+ * prerequisites.
  */
 function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<string, Revert>, now: number): Map<string, Sums> {
   const sums = new Map<string, Sums>();
@@ -149,9 +154,11 @@ function addToTallies(agentSums: Sums, { capabilities }: AttemptHistory, field: 
 }
 
 /**
- * Computes each agent's trust with EigenTrust. The repository's checks act as one extra peer, the only pre-trusted one: that peer
- * rates every agent by its accuracy, and every agent rates it in return. Trust is solved with and without the ratings between
- * agents, and the result compares the two, so that accuracy is not counted twice. 0.5 means that the ratings make no difference.
+ * Computes each agent's trust with EigenTrust. The repository's checks act as one extra peer, and it is the only one that is
+ * trusted in advance. It rates every agent by accuracy, and every agent rates it in return.
+ *
+ * Accuracy is already a part of the score and must not count twice. So trust is solved with and without the ratings between
+ * agents, and the result compares the two. 0.5 means that the ratings make no difference.
  */
 function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, number> {
   const agents = [...sums.keys()];

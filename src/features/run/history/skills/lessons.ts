@@ -30,8 +30,8 @@ export interface Lesson {
   readonly run: string;
   readonly at: number;
   /**
-   * The fix, or null if the task has not landed. While the run exists, this names the rejected change (`from`) and the landed one
-   * (`to`). When the run is deleted, the diff between them is stored instead.
+   * The fix, or null if the task has not landed. While the run exists, it names the rejected change (`from`) and the landed one
+   * (`to`). When the run is deleted, its commits may go too, so the diff between them is stored instead.
    */
   readonly fix: { readonly from: Change; readonly to: Change } | { readonly diff: string } | null;
 }
@@ -93,7 +93,7 @@ export async function findExamples(
 function extractLessons({ run, tasks }: RunView): Lesson[] {
   return tasks.flatMap(({ spec, attempts }) => {
     const to = attemptChange(attempts.find(({ outcome }) => outcome === 'landed'));
-    // The last attempt that failed in this way is the closest to the fix.
+    // For each kind of failure, keep the last attempt that had it, which is the closest to the fix.
     const last = new Map(
       attempts.flatMap((attempt) => classifyFailures(attempt).map((failure) => [failure.kind, { attempt, failure }])),
     );

@@ -103,6 +103,7 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   for (const task of tasks) {
     if (task.agent !== null && !agentsByName.has(task.agent))
       problems.push(`${task.id} asks for the agent ${task.agent}, which this run does not have`);
+    // `mends` names a check that the task must repair. In a user-written (`given`) task, the name may be wrong.
     if (task.given && task.mends !== null && !checks.some((check) => check.name === task.mends)) {
       const names = checks.length === 0 ? 'it has none' : `it has: ${checks.map((check) => check.name).join(', ')}`;
       problems.push(`${task.id} repairs the check ${task.mends}, which this run does not have; ${names}`);
@@ -116,7 +117,8 @@ export function makePlan(tasks: readonly work.TaskSpec[], input: PlanInput): Pla
   const agentSlots = Math.max(1, Math.min(limits.agentsMax, tasks.length, SLOTS_MAX));
   const gateSlots = Math.max(1, Math.min(limits.checksMax, tasks.length, SLOTS_MAX));
 
-  // Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its own kind of slot.
+  // Task i becomes two nodes: 2i is the agent's work and 2i+1 its checks. Each can run only on its own kind of slot. The edges
+  // `from[k]` to `to[k]` lead from a task's work to its checks, and from its checks to the work of its dependents.
   const from: number[] = [];
   const to: number[] = [];
   const { dag } = graph;
@@ -224,8 +226,8 @@ function measuredDuration(table: Readonly<Record<string, number>> | undefined, n
 }
 
 /**
- * Returns the cost if every task uses all its attempts, plus one by the senior agent, which takes over failed tasks, if there is
- * one.
+ * Returns the cost if every task uses all its attempts. If the run has a senior agent, which takes over failed tasks, its final
+ * attempt is included.
  */
 function worstCaseCost(
   tasks: readonly work.TaskSpec[],

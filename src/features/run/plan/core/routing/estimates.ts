@@ -10,28 +10,28 @@ import { work } from '../../../../../core/contracts/index.ts';
 import { attemptVerdict } from '../../../history/core/attempt-verdict.ts';
 
 /**
- * The prior success rate counts as this many verdicts. An agent's verdicts on other kinds of task also count as at most this
- * many.
+ * The prior success rate weighs as much as this many verdicts. An agent's verdicts on other kinds of task together weigh at most
+ * the same.
  */
 const PRIOR_WEIGHT = 2;
 /**
- * The prior success rate of the cheapest agent. Dearer agents get a share of `PRIOR_PRICE_BONUS` on top, and the most expensive
- * gets all of it.
+ * The prior success rate of the cheapest agent. More expensive agents get a share of `PRIOR_PRICE_BONUS` on top, by price rank,
+ * and the most expensive gets all of it.
  */
 const PRIOR_RATE = 0.5;
 const PRIOR_PRICE_BONUS = 0.3;
 /**
- * The weight of failing a task that another agent has already tried. Such a task is probably hard, and without the discount the
- * agent that gets escalations would look the worst.
+ * The weight of failing a task that another agent has already tried. Such a task is probably hard. Without this discount, the
+ * agent that takes over failed tasks would look the worst.
  */
 const HARD_FAILURE_WEIGHT = 0.25;
 /** The mean cost of earlier runs counts as at most this many attempts. */
 const HISTORY_COST_WEIGHT = 5;
-/** An agent's reputation score is ignored if its success rate in this run falls by more than this. */
+/** An agent's reputation score is ignored if its success rate in this run is below its earlier rate by more than this. */
 const DECLINE = 0.05;
 /**
- * An agent is considered changed if its success rate differs from its earlier one by this many standard deviations, with at least
- * `CHANGE_VERDICTS_MIN` verdicts on each side.
+ * An agent's history is outdated if its success rate in this run differs from its earlier rate by this many standard deviations.
+ * Both rates need at least `CHANGE_VERDICTS_MIN` verdicts.
  */
 const CHANGE_DEVIATIONS = 2;
 const CHANGE_VERDICTS_MIN = 3;
@@ -48,8 +48,8 @@ export interface Tally {
 export interface Estimate extends Tally {
   readonly agent: string;
   /**
-   * The agent's reputation score at the start of the session, in thousandths. Null if it has none, this run contradicts it, or
-   * the routing strategy ignores it.
+   * The agent's reputation score at the start of the session, in thousandths. Null if the agent has none, if this run's results
+   * contradict it, or if the routing strategy ignores it.
    */
   readonly score: number | null;
   /** The agent's verdicts in this run, on all kinds of task. */
@@ -97,6 +97,7 @@ export class Estimates {
     for (const task of tasks) if (task.attempts.length > 0 && task.spec.rivals.length === 0) this.#addAttempts(task);
     if (strategy === 'reputation') for (const agent of agents) this.#dropIfOutdated(agent, agents);
     const verdicts = [...this.#experience.values()].reduce((sum, { all }) => sum + verdictCount(all), 0);
+    // An integer logarithm of the number of verdicts, so that the bounds widen slowly.
     const log2 = 32 - Math.clz32(Math.min(Math.floor(verdicts), 1e9) + 3);
     this.#deviations = Math.sqrt(log2 / 2);
   }

@@ -13,7 +13,7 @@ const VERDICTS_MIN = 3;
  * nothing.
  */
 const STEALING_VERDICTS_MIN = 8;
-/** The optimistic success rate that an agent needs to stay viable. */
+/** The optimistic success rate that an agent needs to stay "viable", that is, to be considered for tasks. */
 const VIABLE_RATE_MIN = 0.5;
 /** Success rates that differ by less than this count as equal. */
 const SAME_RATE = 0.1;
@@ -51,9 +51,9 @@ export function stealingCandidates(estimates: readonly Estimate[], order: readon
 }
 
 /**
- * After a failed attempt by `author`, either `author` repairs its change or another agent takes the task over. Returns a more
- * expensive agent whose takeover is expected to cost less in total than the repair, or undefined. Both expected costs include the
- * chance of failing again and then paying for an attempt by the most successful agent.
+ * Returns a more expensive agent that should take the task over from `author`, or undefined if `author` should repair its own
+ * failed change. The takeover wins if its expected total cost is lower. Both expected costs include the chance of failing again,
+ * which then costs an attempt by the most successful agent.
  */
 export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate[]): Estimate | undefined {
   const fallback = rankBySuccess(estimates, 0).order[0]!.cost;
@@ -65,8 +65,9 @@ export function cheaperThanRepair(author: Estimate, estimates: readonly Estimate
 }
 
 /**
- * Ranks by optimistic cost per landed task (cost / success rate). An unknown cost counts as equal to that of the first-ranked
- * agent. `turn` rotates the order among equals.
+ * Ranks by optimistic cost per landed task (cost / success rate). The "equals" come first: agents with about the same price as
+ * the best one, unless they are clearly worse than another of them. An unknown cost counts as the same price. `turn` rotates the
+ * order among the equals.
  */
 export function rankByCost(estimates: readonly Estimate[], turn: number): Ranking {
   const perLanded = ({ costLower, upper }: Estimate): number => (costLower ?? Number.MAX_SAFE_INTEGER) / upper;
@@ -76,7 +77,10 @@ export function rankByCost(estimates: readonly Estimate[], turn: number): Rankin
   return buildRanking(equals, sorted, turn);
 }
 
-/** Ranks by expected success rate. It uses no optimistic bound, so an agent gains nothing from being little tried. */
+/**
+ * Ranks by expected success rate. It uses no optimistic bound, so an agent gains nothing from having few verdicts. Agents close
+ * to the best one in rate and price take turns.
+ */
 export function rankBySuccess(estimates: readonly Estimate[], turn: number): Ranking {
   const sorted = estimates.toSorted((a, b) => b.rate - a.rate);
   const best = sorted[0]!;
@@ -107,8 +111,8 @@ function isClearlyWorse(one: Estimate, other: Estimate): boolean {
 }
 
 /**
- * Whether `other` beats `one` on reputation. The score is a snapshot over all kinds of task, so it counts only if the results of
- * this run and the success rates for this kind of task agree with it.
+ * Whether `other` beats `one` on reputation. The score comes from earlier runs and covers all kinds of task. It therefore counts
+ * only if `other` also does better in this run, and no worse on this kind of task.
  */
 function isOutscored(one: Estimate, other: Estimate): boolean {
   if (one.score === null || other.score === null || verdictCount(one) < SCORE_VERDICTS_MIN) return false;

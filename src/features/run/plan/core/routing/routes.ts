@@ -2,9 +2,13 @@
  * Chooses the agent for a task's next attempt, and records why. It also lists the agents that may "steal" the task, which means
  * to take it if the chosen agent cannot start now. The same records always give the same choice.
  *
- * A route is an agent with a starting point. Its `tier` is 1 for a first attempt, 2 for a repair that starts from the diff of the
- * failed attempt in `again`, and 3 for a fresh start after failures. An "escalation" hands a failed task to the agent most likely
- * to land it. The optional senior agent gets one last attempt when a task has used up all others (`task.escalated`).
+ * A route is an agent with a starting point, its `tier`:
+ * - 1 is a first attempt;
+ * - 2 is a repair, which starts from the diff of the failed attempt in `again`;
+ * - 3 is a fresh start after failures.
+ *
+ * An "escalation" hands a failed task to the agent most likely to land it. Separately, a task that has used up its attempts gets
+ * a last one by the run's senior agent, if there is one. `task.escalated` marks that case.
  */
 import type { work } from '../../../../../core/contracts/index.ts';
 import { attemptVerdict } from '../../../history/core/attempt-verdict.ts';
@@ -89,9 +93,12 @@ export function stolenFrom(route: Route, preferred: string, obstacle: string): R
 const REPAIR_DETAIL = 'continues from its rejected diff and the error';
 
 /**
- * Picks the agent from the estimates. `author` is the agent whose rejected or interrupted attempt could be continued. Without
- * one, the best-ranked agent starts, or a task that keeps failing is escalated. With one, the author continues, unless a takeover
- * is expected to cost less, or a stronger agent exists and either this is the last attempt or the author rarely succeeds.
+ * Picks the agent from the estimates. `author` is the agent whose rejected or interrupted attempt could be continued.
+ *
+ * Without an author, the best-ranked agent starts, unless the task keeps failing and is escalated. An author always continues
+ * after an interruption or a person's rejection. Otherwise it repairs its change, except in two cases:
+ * - A stronger agent exists, and this is the last attempt or the author rarely succeeds.
+ * - Another agent's takeover is expected to cost less than the repair.
  */
 function chooseAgent(
   { routing, limits }: Run,
@@ -100,6 +107,7 @@ function chooseAgent(
   all: readonly Estimate[],
 ): Choice {
   const viable = viableAgents(all);
+  // A task on the plan's critical path goes to the most successful agent instead of the cheapest.
   const isCritical = task.spec.critical === true && routing!.strategy !== 'cheapest';
   const ranking = isCritical ? rankBySuccess(viable, task.order) : rankByCost(viable, task.order);
   const last = task.attempts.at(-1);
@@ -149,8 +157,8 @@ function explainFirstChoice({ order, inTurn, byScore }: Ranking, isCritical: boo
 }
 
 /**
- * Picks the agent for an escalation: the most successful of those that have failed this task least often, unless another agent is
- * stronger.
+ * Picks the agent for an escalation. It starts from the most successful agent among those that have failed this task least often,
+ * and switches to a stronger agent if there is one.
  */
 function chooseEscalationAgent(task: work.TaskRecord, all: readonly Estimate[]): Estimate {
   // Break ties in favour of the agent listed after the one that failed last.
@@ -160,8 +168,8 @@ function chooseEscalationAgent(task: work.TaskRecord, all: readonly Estimate[]):
   const leastFailed = viable.filter((one) => agentFailureCount(task, one) === least);
   const fresh = rankBySuccess(leastFailed, 0).order[0]!;
   const best = rankBySuccess(viable, 0).order.find((one) => isStronger(one, fresh)) ?? fresh;
-  // Expensive agents often get only escalations. Compare the optimistic bound of their success at takeovers, so that one early
-  // failure does not exclude them for good.
+  // Give a more expensive agent a chance if its optimistic success rate at takeovers is higher. Such agents often get only
+  // escalations, and one early failure would otherwise exclude them for good.
   const promising = leastFailed.filter((one) => costsMore(one, best) && one.takeoverUpper > best.takeoverUpper);
   return promising.length === 0 ? best : rankBySuccess(promising, 0).order[0]!;
 }
