@@ -1,6 +1,6 @@
 /**
- * The public types for working with runs: requests, options and results, for a run that this process has started or resumed or
- * that it reads from outside. Callers never access the run's actor, only its committed records.
+ * The public types for working with runs: requests, options and results. They serve both a run that is live in this process and
+ * one that is read from outside. Callers never access the run's actor, only its committed records.
  */
 import type { memory, work } from '../../core/contracts/index.ts';
 import type { RunCaller } from './caller.ts';
@@ -24,7 +24,7 @@ export interface RunView {
 }
 
 /**
- * A memory that was stored during a session. It was either proposed by the agent of a landed change, or is a reason that a
+ * A memory that was stored during a session. Its text was proposed by the agent of a landed change, or is a reason that a
  * reviewer gave.
  */
 export interface RememberedMemory {
@@ -45,15 +45,15 @@ export interface AgentMemory {
   learn(request: memory.LearnRequest, author: string, key: string): Promise<string>;
 }
 
-/**
- * Whether running agents in parallel pays off for the tasks that a run found (`worth`), and why. `makespanMs` is the duration of
- * the work in parallel, and `criticalPath` is its longest chain of dependent tasks.
- */
+/** Whether running agents in parallel pays off for the tasks that a run found. */
 export interface SwarmView {
+  /** True if it pays off. */
   readonly worth: boolean;
   /** A one-sentence explanation. */
   readonly why: string;
+  /** The ids of the longest chain of dependent tasks. */
   readonly criticalPath: readonly string[];
+  /** The duration of the work with parallel agents, in milliseconds. */
   readonly makespanMs: number;
   /** The duration of the same work with one agent, in milliseconds. */
   readonly sequentialMs: number;
@@ -153,12 +153,12 @@ export interface AgentChoice {
   readonly capabilities?: readonly string[];
   /** One line about it, shown by `skein agents`. */
   readonly description?: string;
-  /** Settings of a `model:<provider>/<name>` agent; null selects the default. Prices are in millionths of a USD per million tokens. */
+  /** Settings of a `model:<provider>/<name>` agent. Null selects the default. */
   readonly model?: {
     readonly baseUrl: string | null;
     /** Name of the variable that holds the key. */
     readonly apiKeyEnv: string | null;
-    /** Millionths of a USD per million tokens. */
+    /** The model's prices, in millionths of a USD per million tokens. */
     readonly price: {
       readonly input: number;
       readonly output: number;
@@ -168,9 +168,11 @@ export interface AgentChoice {
     readonly steps: number | null;
     readonly tokens: number | null;
     /**
-     * Settings for the model's prompt. `map` is the size in characters of the repository overview that it includes, and `share`
-     * is whether all tasks get the same overview. `prune` is whether text is dropped from earlier messages. `cache` is how prompt
-     * caching is requested.
+     * Settings for the model's prompt:
+     * - `map`: the size in characters of the repository overview in the prompt.
+     * - `share`: whether all tasks get the same overview.
+     * - `prune`: whether text is dropped from earlier messages.
+     * - `cache`: how prompt caching is requested.
      */
     readonly context?: {
       readonly map?: number;
@@ -215,9 +217,12 @@ export interface RunRequest {
   readonly readAs?: readonly ('checkboxes' | 'headings' | 'bullets' | 'lines' | 'ordered' | 'unordered')[];
   /** The working directory of tasks that name none, absolute or relative to `cwd`, like `--directory`. Default: the top of the repository. */
   readonly directory?: string;
-  /** Additional tasks, one per string. */
+  /** Additional tasks, one per string, like `-m`. */
   readonly messages: readonly string[];
-  /** Additional tasks in plain text: no attributes are read from a title or text. Each task may depend on the tasks before it. */
+  /**
+   * Additional tasks as objects. Parentheses in a title or text are not parsed as attributes. Each task may depend on the tasks
+   * before it.
+   */
   readonly tasks?: readonly (NewTask & { readonly attributes?: TaskAttributes })[];
   /** The commit to start from, and the branch that the work is meant for. Default: HEAD and the branch that is checked out. */
   readonly base?: { readonly commit: string; readonly branch: string };
@@ -245,7 +250,9 @@ export interface RunRequest {
   readonly costDayMax?: number | null;
   /** Limits on tokens, memory, processes and files, as with `--limit`. */
   readonly allowances?: Allowances;
-  /** Remote workers: `build1:app`, or a command that ends in `skein worker`. */
+  /**
+   * Remote workers, like `--on`. Each is `HOST:DIRECTORY` for a clone on an SSH host, or a command that ends in `skein worker`.
+   */
   readonly machines?: readonly string[];
   /** Names of additional environment variables that agents and checks receive. */
   readonly passEnv: readonly string[];
@@ -266,7 +273,7 @@ export interface RunRequest {
    * of `agents`.
    */
   readonly senior?: AgentChoice;
-  /** Hidden paths, ignored files and local services that the sandbox grants. */
+  /** What the sandbox grants beyond its defaults: hidden paths, git-ignored files and local services. */
   readonly access?: work.Access;
   /** Template for the messages of landed commits. */
   readonly commitMessage?: string;
@@ -278,7 +285,7 @@ export interface RunRequest {
   readonly sandboxRequired?: boolean;
   /** Goals such as `types` or `codemod rules/x.yaml`. Without goals and tasks, the default goals of `packs` run. */
   readonly goals: readonly string[];
-  /** True allows mutation testing outside a full sandbox. */
+  /** True allows mutation testing, which runs the tests on deliberately altered code, even without a full sandbox. */
   readonly mutants: boolean;
   /** The goal packs (collections of goal definitions) that define the names in `goals`. */
   readonly packs: readonly GoalPack[];
@@ -378,15 +385,15 @@ export interface TaskAttributes {
 
 /** A task for `Runs.addTask` or `RunRequest.tasks`. It uses the run's agents, checks and limits. */
 export interface NewTask {
-  /** What to do, in one line. It is plain text: parentheses name no attributes. */
+  /** What to do, in one line. Parentheses in it are not parsed as attributes. */
   readonly title: string;
   /** Further instructions. */
   readonly text?: string;
   /** Ids of the run's tasks that must land first. */
   readonly needs?: readonly string[];
   /**
-   * Globs of the paths that the task may change. Default: any. In a task list, claiming a file by its exact name exempts the file
-   * from some reasons for review. Naming a file here does not.
+   * Globs of the paths that the task may change. Default: any. Unlike `claims` in a task list, naming a file here never exempts
+   * it from review.
    */
   readonly files?: readonly string[];
   /** Only an agent that has all of these capabilities works on the task. A task that no agent of the run can do is refused. */
@@ -427,8 +434,8 @@ export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
    */
   readonly task?: string;
   /**
-   * @internal Set if the run's base already has the work of `task`. If that task has had no attempt, the task itself is used to
-   * carry out the merge.
+   * @internal True if the run's base commit already contains the work of `task`. If that task has had no attempt, it performs the
+   * merge itself.
    */
   readonly isDone?: boolean;
 }
@@ -486,14 +493,15 @@ export interface ResolveOptions {
 }
 
 /**
- * Options of `Runs.land`, which brings a run's commits onto the user's branch. No conflict is resolved with `dryRun` or `plan`.
+ * Options of `Runs.land`, which brings a run's commits onto the user's branch. `resolve` has no effect together with `dryRun` or
+ * `plan`.
  */
 export interface LandOptions extends ResolveOptions {
   /** False skips the repository's commit hooks, like `git commit --no-verify`. Default: true. */
   readonly hooks?: boolean;
   /** True only reports what would land: no check runs and the branch does not move. */
   readonly dryRun?: boolean;
-  /** The `plan` of a dry run. Landing fails if the branch or the run's commits have changed since. */
+  /** The `plan` that a dry run reported. Landing fails if the branch or the run's commits have changed since. */
   readonly plan?: string;
   /** The name of a person. If set, the run's ledger records that this person landed the run. */
   readonly by?: string;
@@ -634,10 +642,7 @@ export interface ResumeLimits {
   readonly allowances?: Allowances;
 }
 
-/**
- * The result of replaying a run's journaled inputs through the actors of this build. `same` is true if the replay matched the
- * record.
- */
+/** The result of replaying a run's journal through the current code. `same` is true if the replay matched what was recorded. */
 export interface ReplayReport {
   readonly same: boolean;
   /** How many times the run's store was opened. */

@@ -1,6 +1,7 @@
 /**
- * Prepares the routing of a run, which decides the agent for each task: its settings, its critical tasks, and the agent that each
- * task would go to first. The optional senior agent takes over tasks that the others have failed.
+ * Prepares the routing of a run, which decides the agent for each task. This file validates the routing settings, marks the
+ * critical tasks, and predicts each task's first agent. The optional "senior" agent gets one more attempt at a task that has used
+ * up its attempts.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
@@ -15,14 +16,17 @@ import type { AgentChoice, PlannedTask, Prepared, RunRequest } from '../types.ts
 
 const UNMATCHED_SHOWN = 20;
 
-/** Returns the run's agents, including the senior agent unless one already has its name. */
+/** Returns the requested agents plus the senior agent, unless there are no agents or one already has the senior's name. */
 export function withSenior({ agents, senior }: RunRequest): readonly AgentChoice[] {
   return senior === undefined || agents.length === 0 || agents.some(({ name }) => name === senior.name)
     ? agents
     : [...agents, senior];
 }
 
-/** Validates the routing settings. A run with one agent and no senior agent gets none. `agents` are those of `withSenior`. */
+/**
+ * Validates the routing settings and returns the `routing` field of the run's spec. That field is omitted for a run with one
+ * agent and no senior agent. `agents` includes the senior agent (see `withSenior`).
+ */
 export function planRouting(
   request: RunRequest,
   agents: readonly work.AgentSpec[],
@@ -41,13 +45,14 @@ export function planRouting(
   if (senior === undefined) return { ok: true, value: agents.length > 1 ? { routing: { strategy } } : {} };
   if (request.agents.some(({ name, spec }) => name === senior.name && spec !== senior.spec))
     return refuse('usage', `the senior agent has the name of another agent: ${senior.name}`, [], 'give it a name of its own');
+  // A senior agent that is not also a regular agent is reserved: it takes no other work.
   const reserved = agents.length > request.agents.length;
   return { ok: true, value: { routing: { strategy, senior: { agent: senior.name, reserved } } } };
 }
 
 /**
- * Marks the tasks on the critical path. Every plan has a longest path, but it counts only if it has several tasks, or one task
- * whose given estimate exceeds all others.
+ * Marks the tasks on the critical path. Every plan has a longest path, so it is marked only if it stands out. Either it has
+ * several tasks, or it is one task whose estimate was given by the user and exceeds all other estimates.
  */
 export function markCritical(tasks: readonly work.TaskSpec[], { criticalPath, rows }: Plan): work.TaskSpec[] {
   const longest = rows.find(({ id }) => id === criticalPath[0]);
@@ -62,6 +67,7 @@ export function markCritical(tasks: readonly work.TaskSpec[], { criticalPath, ro
  * run learns from its attempts.
  */
 export function firstRoutes(spec: Prepared['spec']): (task: work.TaskSpec, order: number) => Pick<PlannedTask, 'route'> {
+  // Estimates of the agents' success rates. The list of task records is empty, because the run has not started.
   const estimates = new Estimates(spec.agents, []);
   return (task, order) => {
     if (spec.routing === undefined) return {};

@@ -32,8 +32,8 @@ import type { AgentChoice, CheckChoice, PlannedCommand, PlanView, Prepared, RunR
 import type { Outcome, Problem } from '../../../platform/types.ts';
 
 /**
- * The default time limit of a run with goals, which look for work until they are stopped. A task list ends by itself and has
- * none.
+ * The default time limit of a run with goals, which look for work until they are stopped. A run with only a task list ends by
+ * itself, so it has no default limit.
  */
 const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
 const ATTEMPTS = 3; // two by the same agent, then one by another
@@ -93,6 +93,7 @@ export async function prepare(
   const placed = checkTaskDirectories(tasks.value.list, runDirectories.value, tree.treeFiles);
   if (!placed.ok) return placed;
   const programs = { committed: new Set(tree.treeFiles), path, cwd: request.cwd };
+  // The working directories of the tasks that this agent may get. '' is the top of the repository.
   const startDirectories = ({ name }: work.AgentSpec): string[] =>
     tasks.value.list.flatMap((task) => ((task.agent ?? name) === name ? (task.directory ?? '') : []));
   const programProblem =
@@ -100,6 +101,7 @@ export async function prepare(
     (await missingProgramProblem(reviewers.value, programs, () => ['']));
   if (programProblem !== null && tasks.value.list.length > 0) return { ok: false, problem: programProblem };
   const detected = await detectChecks(opened.top, tree, checksConfig(request.checks), path);
+  // A check that cannot run only gets a note, but a missing package manager refuses the run.
   const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
   if (fatal !== undefined)
     return refuse(
@@ -147,6 +149,7 @@ export async function prepare(
   const isOpenEnded = tasks.value.list.length === 0 || goals.probes.length > 0;
   const limits: work.Limits = {
     agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
+    // Concurrent runs on this machine share the default agent limit.
     ...(request.agentsMax === null ? { agentsShared: true } : {}),
     checksMax: request.checksMax ?? Math.max(1, Math.floor(availableParallelism() / 2)),
     attemptsMax: request.attemptsMax ?? ATTEMPTS,
@@ -220,6 +223,7 @@ export async function prepare(
     ...tasks.value.notes,
     ...placed.value.notes,
     ...agents.value.flatMap((agent) => modelNote(agent) ?? []),
+    // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...mcpNotes(agents.value),
     ...hiddenLoginNotes(spec, process.env),
@@ -276,7 +280,7 @@ function resolveAgents(choices: readonly AgentChoice[], request: RunRequest, pat
 
 /**
  * Returns a problem if a cost limit applies to an agent that neither reports nor declares its cost, because the limit could not
- * be enforced. `allowances` holds the limits for named agents and for `each` agent.
+ * be enforced. In `allowances`, `agents` has the limits of named agents, and `each` has the limits of a single attempt.
  */
 function unknownCostProblem(
   agents: readonly work.AgentSpec[],
@@ -324,6 +328,7 @@ const SHELL_WORDS = new Set(
 
 /**
  * Returns a problem if the program of a shell agent does not exist. A command that is too complex to parse is left to the shell.
+ * `at.committed` has the files of the base commit, and `at.path` is the PATH.
  */
 async function missingProgramProblem(
   agents: readonly work.AgentSpec[],
@@ -333,6 +338,7 @@ async function missingProgramProblem(
   for (const agent of agents) {
     const { kind, name, argv } = agent;
     if (kind !== 'shell') continue;
+    // `argv` is `sh -c COMMAND`. Take the command's first word after any variable assignments.
     const program = /^\s*(?:[A-Za-z_]\w*=[\w./:-]*\s+)*([\w./+-]+)(?=\s|;|$)/.exec(argv[2] ?? '')?.[1] ?? '';
     if (program === '' || SHELL_WORDS.has(program)) continue;
     const agentError = (what: string, next: string): Problem => ({
@@ -345,6 +351,7 @@ async function missingProgramProblem(
       if ((await stat(program).catch(() => null)) === null)
         return agentError(`${program} does not exist`, 'correct the path of the program');
     } else if (program.includes('/')) {
+      // Paths outside the clone and installed packages cannot be looked up in the commit.
       if (/^\.\.|node_modules\//.test(program)) continue;
       const directoryWithoutProgram = startDirectories(agent).find((directory) => !at.committed.has(join(directory, program)));
       if (directoryWithoutProgram === undefined) continue;

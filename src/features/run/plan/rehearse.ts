@@ -1,11 +1,11 @@
 /**
- * A rehearsal runs a plan through the real `work` actor on the simulated runtime, in virtual time, with a statistical model in
+ * A rehearsal runs a plan through the run's real actor on the simulated runtime, in virtual time, with a statistical model in
  * place of agents and checks. It predicts the duration, the number of attempts and the cost before any money is spent. It starts
  * no process and touches no file, and the same input always gives the same result.
  *
- * It models cloning and setup, log-normal attempt durations, retries of failed and rejected attempts, and the landing queue with
- * `checksMax` check slots ("gates"). It does not model merge conflicts, checks that interfere with each other, or rate limits,
- * which can only make a run longer.
+ * It models cloning and setup, log-normal attempt durations, retries of failed and rejected attempts, and the landing queue. A
+ * "gate" is one pass of all checks over a change, and occupies one of `checksMax` check slots. It does not model merge conflicts,
+ * checks that interfere with each other, or rate limits, which can only make a run longer.
  */
 import { work } from '../../../core/contracts/index.ts';
 import { idSource, type Millis, type Random, sha256Hex } from '../../../core/kernel/index.ts';
@@ -31,7 +31,7 @@ export interface Spread {
   readonly p90: number;
 }
 
-/** The values that 50% and 90% of the simulated runs reach: the median and the 10th percentile. */
+/** Lower bounds: half of the simulated runs reach at least `p50`, and 90% reach at least `p10`. */
 export interface AtLeast {
   readonly p50: number;
   readonly p10: number;
@@ -43,8 +43,8 @@ export interface Rehearsal {
   readonly runs: number;
   readonly model: RehearsalModel;
   /**
-   * The checks of one landing: their total duration (`ms`), their number (`checks`), and how many of them an earlier run
-   * `measured`.
+   * The checks of one landing. `ms` is their total duration and `checks` is their number. `measured` counts those whose duration
+   * is known from an earlier run.
    */
   readonly gate: { readonly ms: number; readonly measured: number; readonly checks: number };
   readonly tasks: number;
@@ -56,7 +56,7 @@ export interface Rehearsal {
   readonly wouldLand: AtLeast;
   /** The number of tasks that would land within the time limit. */
   readonly wouldLandInTime: AtLeast;
-  /** The cost of all attempts in micro-units, or null if it is unknown. */
+  /** The cost of all attempts in millionths of a USD, or null if it is unknown. */
   readonly cost: { readonly low: number; readonly high: number } | null;
   /** The median duration for each number of concurrent agents. */
   readonly byAgents: readonly { readonly agents: number; readonly makespanMs: number }[];
@@ -67,7 +67,8 @@ export interface Rehearsal {
 export type RehearsalResult = { readonly ok: true; readonly rehearsal: Rehearsal } | { readonly ok: false; readonly why: string };
 
 const TASKS_MAX = 100; // more tasks would take too long to simulate interactively
-// CPU time for the simulations with the requested number of agents; all other agent counts together get as much again.
+// The CPU time for simulating the requested number of agents. The comparisons with other numbers of agents share a second budget
+// of this size.
 const CPU_BUDGET_MS = 300;
 const RUNS_MAX = 25;
 const RUNS_MIN = 3;
@@ -78,7 +79,7 @@ const CLONE_MS = 500;
 const GIT_MS = 20;
 
 /**
- * Simulates the prepared run, which takes at most about a second. `measured` has each check's duration in milliseconds from an
+ * Simulates the prepared run. The call takes at most about a second. `measured` has each check's duration in milliseconds from an
  * earlier run.
  */
 export function rehearse(
@@ -227,8 +228,8 @@ const REALM = 'rehearsal';
 type Steps<R> = Generator<ActivityStep, Outcome<R>, void>;
 
 /**
- * Simulates the activities of the run's actor, each as a delay and a random outcome. A git tree is modelled as the set of changes
- * in it.
+ * Simulates the activities of the run's actor, each as a delay and a random outcome. An activity is a generator that yields its
+ * delays: `wait` is the virtual time to pass, and `at` names the step. A git tree is modelled as the set of changes in it.
  */
 class RehearsalScenario implements Scenario {
   readonly #simulation: Simulation;
@@ -259,6 +260,7 @@ class RehearsalScenario implements Scenario {
       host: HOST,
       rooms: [() => this.#createActor()],
       table: this.#createActivities(),
+      // Skip hashing the host's writes, which is only needed to compare two simulations.
       unhashed: true,
     });
     this.#host.start();
@@ -272,6 +274,7 @@ class RehearsalScenario implements Scenario {
     });
   }
 
+  /** `Scenario` requires this method and `end`, but a rehearsal injects no faults and has nothing to do in them. */
   calm(): void {}
 
   settled(): boolean {
@@ -288,8 +291,8 @@ class RehearsalScenario implements Scenario {
   }
 
   /**
-   * Creates the actor with a replaced `put`. The simulated host never restarts, so records need not be stored. Only the run's own
-   * record is captured, to tell when the run has ended.
+   * Creates the actor, but discards the records that it writes with `put`, because the simulated host never restarts. Only the
+   * run's own record is kept, to tell when the run has ended.
    */
   #createActor(): Actor {
     const actor: Actor = new WorkActor();
@@ -340,6 +343,8 @@ class RehearsalScenario implements Scenario {
     this.#attempts += 1;
     const medianMs = task.estimate > 0 ? task.estimate : this.#model.attemptMs;
     const durationMs = Math.min(SIMULATED_AGENT.timeout - 1, Math.round(medianMs * logNormal(random, this.#model.spread)));
+    // One draw decides the outcome: the agent fails (`failedShare`), the checks will reject its change (`refusedShare`), or the
+    // change is good.
     const draw = random.unit();
     yield { at: 'worked', wait: durationMs };
     const failed = draw < this.#model.failedShare;

@@ -1,6 +1,6 @@
 /**
- * Validates the working directories of a run and its tasks against the commit, and adds notes that tell the user where the agents
- * will work. A task's "claims" are the globs of the paths that it may change.
+ * Validates the working directories of a run and its tasks against the base commit, and adds notes that tell the user where the
+ * agents will work.
  */
 import { realpath } from 'node:fs/promises';
 import { isAbsolute, relative, resolve } from 'node:path';
@@ -38,8 +38,9 @@ export async function resolveRunDirectories(
 }
 
 /**
- * Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. If the run was started in
- * a subdirectory, the returned tasks that have no directory get the field `startedIn`, so that their agents are told.
+ * Checks that the tasks' directories exist. `files` are the paths of the commit that agents start from. Returns the tasks and the
+ * notes. If the run was started in a subdirectory, each task without a directory gets the field `startedIn`, as a hint to its
+ * agent.
  */
 export function checkTaskDirectories(
   tasks: readonly work.TaskSpec[],
@@ -94,7 +95,10 @@ export function checkTaskDirectories(
   };
 }
 
-/** Returns notes about claims that match a file only relative to the directory in which the run was started. */
+/**
+ * Returns notes about claims that seem to be written relative to `startedIn`: they match a file from there, but none from the top
+ * of the repository.
+ */
 function misplacedClaims(tasks: readonly work.TaskSpec[], startedIn: string, files: readonly string[]): string[] {
   const nearby = files.flatMap((file) => (file.startsWith(`${startedIn}/`) ? file.slice(startedIn.length + 1) : []));
   const notes: string[] = [];

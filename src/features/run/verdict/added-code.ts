@@ -1,8 +1,10 @@
 /**
  * Analyses what a change adds to the code and tests. A change is verified by tests that fail on the old code and pass on the new
  * code. But if tests fail on the old code only because a new name is missing, that proves nothing about behaviour. This file
- * detects that case. It also builds a tree on which the tests can be tried instead: the new code, with each new function
- * "emptied" so that it returns at once.
+ * detects that case.
+ *
+ * It also builds a replacement for the old code: the new code, with each new function "emptied" so that it returns at once. There
+ * the names exist, so the tests can fail only because the behaviour is missing.
  */
 import type { ChangedFile, FileVersion } from '../checks/io/mixed-trees.ts';
 import { baseName, isCode, isTestFile } from './core/screening/file-roles.ts';
@@ -96,9 +98,9 @@ export class AddedCode {
    */
   async emptiedTree(): Promise<string | null> {
     const { files, panics } = await this.#emptyFunctions();
-    // Any assertion in the file suffices, since a new row in a table-driven test has none of its own. But `panics` means that the
-    // emptied functions panic because they have no empty value to return. Every caller then fails, so the new lines themselves
-    // must assert.
+    // Choose the test text that must contain an assertion. Normally it is the whole file, since a new row in a table-driven test
+    // has no assertion of its own. `panics` means that some emptied functions panic, because they have no empty value to return.
+    // Any test that calls them then fails, so the added lines themselves must assert.
     const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
     if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;
     const { trees, newTree } = this.#change;

@@ -1,6 +1,7 @@
 /**
  * Screening needs more than the diff to decide whether a change needs review. This file reads the rest from git: which scripts
- * and tools the checks use (a `CheckUse`), and both versions of the files that are compared by content, such as manifests.
+ * and tools the checks use (`use`), and the old and new text of files that are compared by content, such as manifests
+ * (`contents`).
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { detectChecks } from '../checks/io/detect.ts';
@@ -26,14 +27,19 @@ export interface ChangeContext {
 
 /** Larger than the lock file of a big monorepo, so that such a file can still be read. */
 const TEXT_BYTES_MAX = 32 * 1024 * 1024;
-/** Each file costs two processes. Files beyond this limit count as unreadable, so the change is held for review. */
+/**
+ * The most files whose content is read, since each costs two git processes. Further files count as unreadable, so the change is
+ * held for review.
+ */
 const CONTENTS_MAX = 500;
 /** The most paths to pass on one command line. */
 const GREP_PATHS_MAX = 200;
 
 /**
- * Reads the context of the change `taken`, which is based on `payload.base`. `payload.checks` are the run's checks,
- * `payload.spec.checks` are the task's own, and `payload.guards` are the checks of tasks that have already landed.
+ * Reads the context of the change `taken`, which is based on the commit `payload.base`. Three sets of checks count:
+ * - `payload.checks`: the run's checks.
+ * - `payload.spec.checks`: the task's own.
+ * - `payload.guards`: those of tasks that have already landed.
  */
 export async function readChange(
   payload: Pick<work.TakePayload, 'repository' | 'base' | 'checks' | 'guards'> & {
@@ -66,15 +72,19 @@ export async function readChange(
   }
 
   const paths = taken.files.map(({ path }) => path);
-  // If the checks may run a tool that supports tests inside source files, search the changed files for such tests. `words` are
-  // the words in the check commands, or null if they are unknown. `git grep` exits with 1 if nothing matches.
+  // Some tools run tests that are written inside source files. If the checks may run such a tool, search the changed files for
+  // such tests. `words` are the words in the check commands, or null if they are unknown.
   const words = use?.words ?? null;
   const mayRunInline =
     words === null || ['pytest', 'doctest', 'sphinx-build', 'unittest', 'vitest'].some((word) => words.has(word));
   const search = ['grep', '-q', '-F', '-e', '>>> ', '-e', 'import.meta.vitest', payload.base, taken.commit, '--', ...paths];
+  // With too many paths to search, assume that there are such tests. `git grep` exits with 1 if nothing matches.
   const hasInlineTests =
     mayRunInline && paths.length > 0 && (paths.length > GREP_PATHS_MAX || (await git(io, search, gitOptions)).code !== 1);
-  // `judgingFiles` finds changed files that look like code but may decide a check's result.
+  // A change may alter the checks in three ways:
+  // - It edits a file with inline tests.
+  // - It edits a manifest while the run has no checks, and so could add one.
+  // - It edits a file that looks like product code but may decide a check's result (`judgingFiles`).
   const mayAlterChecks =
     hasInlineTests ||
     (checks?.length === 0 && paths.some(isManifest)) ||
@@ -96,7 +106,10 @@ async function binarySizes(
   return new Map(paths.map((path, at) => [path, Number(sizes[at])]));
 }
 
-/** Reads both versions of the files with one git process. */
+/**
+ * Reads each file at `base` and at `commit`, with one git process for all contents. A text is '' if the file does not exist, and
+ * null if it cannot be read.
+ */
 export async function readVersions(
   { repository, base }: Pick<work.TakePayload, 'repository' | 'base'>,
   commit: string,

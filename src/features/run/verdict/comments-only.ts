@@ -22,12 +22,12 @@ const DIRECTIVE =
   /^#!|\/\/(?:go:|export |\s*\+build|\s*(?:Unordered o|O)utput:|\/\s*<)|^\s*#\s*(?:cgo|include)\b|\/\*\s*(?:eslint|globals?) |[@#]__\w+__|@(?:ts-|jsx|flow|type|satisfies|template|\w+-environment)|(?:eslint|oxlint|biome|prettier|istanbul|[cv]8)[- ](?:disable|enable|ignore)|\b(?:noqa|nolint|nosec|webpack[A-Z]\w+)\b|#\s*(?:type|pragma|pylint|pyright|mypy|ruff|fmt|rubocop|frozen_string_literal):|\bcoding[:=]|shellcheck |>>> /;
 const TODO_MARKER = /\b(?:TODO|FIXME|XXX)\b/;
 const FILES_NAMED = 3;
-/** A larger patch is skipped. It is far more than the note that an agent leaves when it gives up. */
+/** A larger patch is not examined. The rule looks for an agent that gave up and only left a comment, which is far smaller. */
 const PATCH_BYTES_MAX = 256 * 1024;
 
 /**
- * Returns one review reason if, documents aside, the change edits nothing but comments and the task's wording asks for more. Only
- * tasks that a person requested (`spec.given`) are examined. Editing a `DIRECTIVE` counts as editing code.
+ * Returns a review reason if the change edits only comments although the task asks for more. Changes to documents are ignored,
+ * and editing a `DIRECTIVE` counts as editing code. Only tasks that a person requested (`spec.given`) are examined.
  */
 export async function commentsOnlyReasons(
   payload: work.TakePayload,

@@ -1,8 +1,11 @@
 /**
  * Parses the attributes of a task, written in parentheses: `fix the parser (claims: src/parser/**, checks: npm test)`. It
  * distinguishes them from prose and from function signatures, and reports text that looks like an attribute but is not read as
- * one. `resembles` tests whether a word is a likely typo of a known key. In `Diagnostics`, a problem rejects the task list and a
- * note only informs the user.
+ * one.
+ *
+ * A "group" is the text in one pair of parentheses, and its "parts" are the pieces between commas. The imported `resembles` tests
+ * whether a word is a likely typo of a known key. In `Diagnostics`, a problem rejects the task list and a note only informs the
+ * user.
  */
 import { type Attribute, ATTRIBUTES, clip, type Diagnostics, type Fields } from './draft.ts';
 import { resembles, suggestion } from './spelling.ts';
@@ -50,7 +53,10 @@ export function hasOpenAttributes(text: string): boolean {
   return inner.trim() === '' || isAttribute(attributeKey(inner)) || resembles(attributeKey(inner) ?? '', ATTRIBUTES);
 }
 
-/** Whether text that is not parsed for attributes seems to contain one, even with a typo or other punctuation. */
+/**
+ * Whether the text seems to contain an attribute, even with a typo or other punctuation. It is used to warn about attributes in
+ * places where they are read as plain text.
+ */
 export function mentionsAttribute(text: string): boolean {
   const prose = (hasBalancedBackticks(text) ? text.replace(/`[^`]*`/g, '') : text).replace(
     /[*_]{1,2}(?=[A-Za-z])|(?<=[A-Za-z])[*_]{1,2}/g,
@@ -59,6 +65,7 @@ export function mentionsAttribute(text: string): boolean {
   if (/\b(?:claims|checks|allow|repairs) ?[:=：]|[([{（] ?capabilities ?[:=：]|[([{（] ?(?:claims|checks) /i.test(prose))
     return true;
   const keyed = prose.matchAll(/(?:^[\s>*+-]{0,40}|[([{（,;—] ?)([A-Za-z]{4,9}) ?[:=：]/g);
+  // The last argument is the number of typing errors that are tolerated.
   return [...keyed].some(([, key]) => resembles(key!.toLowerCase(), RESTRICTING_KEYS, /^c/i.test(key!) ? 2 : 1));
 }
 
@@ -126,9 +133,10 @@ function splitAttributeParts(text: string): string[] {
     const next = text.slice(at + 1, at + 16);
     const key = attributeKey(next) ?? '';
     if (text[at] === ';') return isAttribute(key) || resembles(key, RESTRICTING_KEYS);
+    // A space separates only if `key:` follows it and the current part already has a value.
     const before = text.slice(from, Math.min(at, from + 60));
     if (!/^[a-z]+:(?:\s|$)/i.test(next) || /^\s*(?:\w+\s*:\s*)?$/.test(before)) return false;
-    // Within `checks`, other words with a colon may be part of the command.
+    // A `checks` value is a shell command, which may itself contain `word:`. So only an exact restricting key ends it.
     return attributeKey(before) === 'checks'
       ? RESTRICTING_KEYS.includes(key)
       : isAttribute(key) || resembles(key, RESTRICTING_KEYS);
@@ -155,9 +163,9 @@ function attributeKey(part: string): string | null {
 const attributeValue = (part: string): string => part.slice(part.search(/[:：]/) + 1);
 
 /**
- * Whether a parenthesized group consists of attributes rather than prose or a function signature. A typo such as `(need: a)`
- * counts as an attribute, so that it gives an error. `isLast` means that the group ends the line, and `isAttached` that it
- * directly follows a word, as in `parse(id: string)`.
+ * Whether a group consists of attributes rather than prose or a function signature. A typo such as `(need: a)` counts as an
+ * attribute, so that it gives an error. `isLast` means that the group ends the line. `isAttached` means that it directly follows
+ * a word, as in `parse(id: string)`.
  */
 function areAttributes(parts: readonly string[], isLast: boolean, isAttached: boolean, line: number, out: Diagnostics): boolean {
   const keys = parts.map(attributeKey);
@@ -166,8 +174,11 @@ function areAttributes(parts: readonly string[], isLast: boolean, isAttached: bo
   const values = parts.map((part) => attributeValue(part).trim());
   const hasRestrictingKey = keys.some((key) => RESTRICTING_KEYS.includes(key ?? '') || resembles(key ?? '', RESTRICTING_KEYS));
   if (isAttached && values.every((value) => TYPE.test(value))) return false;
-  // A group with a restricting key is prose only if it is in mid-line and does not start with a key. Any other group is prose if
-  // it is attached to a word, is in mid-line and has a part without a known key, or has only type names as values.
+  // A group with one of the `RESTRICTING_KEYS` is prose only if it is in mid-line and does not start with a key.
+  // Any other group is prose in each of these cases:
+  // - It directly follows a word.
+  // - It is in mid-line, and one of its parts has no known key.
+  // - All its values are names of primitive types.
   const isProse = hasRestrictingKey
     ? !isLast && !isAttribute(first) && !resembles(first, RESTRICTING_KEYS)
     : isAttached || (!isLast && !keys.every(isAttribute)) || values.every((value) => PRIMITIVE.test(value));

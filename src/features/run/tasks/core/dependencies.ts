@@ -1,7 +1,11 @@
 /**
- * Resolves the dependencies of the open tasks in a task list. They come from `needs`, from links in prose or an issue tracker
- * (`dependsOn`, `blocks`), from parents and sub-tasks, and from the order of the list (`after`). A draft is a task as it was read
- * from the list.
+ * Resolves the dependencies of the open (unfinished) tasks in a task list. A "draft" is a task as it was read from the list. Its
+ * dependencies have four sources:
+ *
+ * - Its `needs` attribute.
+ * - Links in prose or in an issue tracker (`dependsOn`, `blocks`).
+ * - Its parent and its sub-tasks.
+ * - The order of the list (`after`).
  */
 import { buildDependencyDag } from '../../../../core/structures/index.ts';
 import { clip, type Diagnostics, type Draft, NEEDS_MAX, type Reference } from './draft.ts';
@@ -95,16 +99,17 @@ function append<K, V>(map: Map<K, V[]>, key: K, value: V): void {
 }
 
 interface StatedNeeds {
+  /** For each draft, the drafts of this list that it explicitly depends on. */
   readonly stated: Map<Draft, Draft[]>;
   /** Dependencies on the run's other tasks, which are not in this list. */
   readonly external: Map<Draft, string[]>;
-  /** For each draft, the name of an unfinished task that it waits for and that this run will not do. */
+  /** The drafts that wait for an unfinished task which this run will not do, each with that task's name. */
   readonly waiting: Map<Draft, string>;
 }
 
 /**
- * Looks up the dependencies that the drafts state explicitly. An unknown name in `needs` is a problem that rejects the list,
- * while one in prose or a tracker's link gets at most a note.
+ * Looks up the dependencies that the drafts state explicitly. An unknown name in `needs` rejects the list. An unknown name in
+ * prose or in a tracker's link gets at most a note.
  */
 function resolveStatedNeeds(
   drafts: readonly Draft[],
@@ -114,6 +119,8 @@ function resolveStatedNeeds(
 ): StatedNeeds {
   const findDraft = createDraftLookup(drafts, ids);
   const result: StatedNeeds = { stated: new Map(), external: new Map(), waiting: new Map() };
+  // Handles a link to a task that is not in the list. `state` is that task's state, if the source gives it. `tentative` means
+  // that the words may not refer to a task at all.
   const handleMissingReference = (draft: Draft, { name, state, tentative }: Reference): void => {
     if (state === 'open' || state === 'postponed') result.waiting.set(draft, name);
     else if (state === undefined && tentative !== true)
@@ -127,6 +134,7 @@ function resolveStatedNeeds(
     if (draft.state !== 'open') continue;
     for (const name of readListField(draft.fields.needs, 'needs', draft.line, out)) {
       const need = findDraft(name);
+      // If a draft's own name is also the id of one of the run's other tasks, `needs` means that other task.
       if (need !== undefined && !(need === draft && outside.has(name))) append(result.stated, draft, need);
       else if (outside.has(name)) append(result.external, draft, name);
       else if (out.problems.length < 20) {
@@ -149,6 +157,7 @@ function resolveStatedNeeds(
 
 /** Returns a function that looks up a task by id, then by alias, then by title. An ambiguous name finds nothing. */
 function createDraftLookup(drafts: readonly Draft[], ids: ReadonlyMap<Draft, string>): (name: string) => Draft | undefined {
+  // Maps lower-case names to drafts, or to null if several drafts share the name.
   const index = (getNames: (draft: Draft) => readonly unknown[]): Map<string, Draft | null> => {
     const found = new Map<string, Draft | null>();
     for (const draft of drafts)
@@ -179,6 +188,7 @@ function leaveOutWaiting(
 ): void {
   const dependents = new Map<Draft, Draft[]>();
   for (const [draft, own] of graph) for (const need of own) append(dependents, need, draft);
+  // A worklist of the tasks that will not run. It grows while the last loop iterates over it.
   const removed = [...dependents.keys()].filter((need) => !graph.has(need));
   const leaveOut = (draft: Draft, name: string): void => {
     if (!graph.delete(draft)) return;

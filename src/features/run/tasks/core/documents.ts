@@ -1,8 +1,9 @@
 /**
  * Reads task lists in YAML, JSON and JSON Lines. It finds the list of tasks in the document and the line of each entry, and
- * passes the entries to `RecordReader`, which turns them into drafts (tasks whose ids and dependencies are not yet resolved). It
- * also knows the formats of three outside tools: Ralph, Task Master and Beads. In `Diagnostics`, a problem rejects the list and a
- * note only informs the user.
+ * passes the entries to `RecordReader`. That turns them into drafts: tasks whose ids and dependencies are not yet resolved.
+ *
+ * The formats of three outside tools are supported too: Ralph (a loop that runs a coding agent on user stories), Task Master and
+ * Beads (task trackers). In `Diagnostics`, a problem rejects the list and a note only informs the user.
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
 import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, RECORDS_MAX, type TaskProblem } from './draft.ts';
@@ -14,7 +15,7 @@ import { resembles } from './spelling.ts';
 import { yamlError, yamlSizeProblem } from './yaml-text.ts';
 
 const ALIASES_MAX = 100; // limits YAML alias expansion, against "billion laughs" documents
-/** The list in a `prd.json`, the task format of the Ralph agent loop. */
+/** The key of the task list in Ralph's `prd.json`. */
 const RALPH_KEY = 'userStories';
 const LIST_KEYS = ['tasks', 'issues', 'items', RALPH_KEY];
 
@@ -80,6 +81,7 @@ function parseYaml(text: string, offset: number, diagnostics: Diagnostics): Yaml
   const document = parseDocument(text, { lineCounter: counter, prettyErrors: false, logLevel: 'error', uniqueKeys: false });
   const [error] = document.errors;
   if (error !== undefined) return reject(yamlError(text, error, counter.linePos(error.pos[0]).line));
+  // Warn about an unquoted value such as `fix #12`, of which YAML reads `#12` as a comment.
   visit(document, {
     Scalar(_key, { type, range }) {
       const comment = type === 'PLAIN' && range ? /^[ \t]+(#[^\s#].*)/.exec(text.slice(range[1], range[1] + 200)) : null;
@@ -127,7 +129,7 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
   const parsed = parseJson(text, 0, diagnostics);
   if (parsed === null) return [];
   let list = parsed.value;
-  // For a Ralph file, the project name and description that its stories share. Null for any other format.
+  // For a Ralph file, the project's name and description, which are added to every task. Null for any other format.
   let story: string | null = null;
   if (isRecord(list) && !containsTaskList(list)) {
     // A single issue, as `gh issue view --json` prints it.
@@ -158,7 +160,7 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
 
 /**
  * Reads Ralph's user stories. Ralph works on one story at a time, lowest `priority` first, so they run in that order unless the
- * file uses `needs`.
+ * file uses `needs`. `feature` is the project's name and description.
  */
 function readStories(
   stories: readonly unknown[],
@@ -213,7 +215,11 @@ function containsTaskList(value: unknown): boolean {
   return isRecord(value) && LIST_KEYS.some((key) => Array.isArray(value[key]));
 }
 
-/** Chooses the list to read from a Task Master file, which has one per tag: `{"master": {"tasks": [...]}, "feature-x": ...}`. */
+/**
+ * Chooses the list to read from a Task Master file, which has several named lists ("tags"):
+ * `{"master": {"tasks": [...]}, "feature-x": ...}`. Prefers the only non-empty list, then `master` or the only tag. Returns the
+ * tag, or null.
+ */
 function taskMasterTag(top: Record<string, unknown>, diagnostics: Diagnostics): string | null {
   const tags = Object.keys(top).filter((key) => containsTaskList(top[key]));
   const filled = tags.filter((key) => ((top[key] as { tasks?: unknown[] }).tasks?.length ?? 0) > 0);

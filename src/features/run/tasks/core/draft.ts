@@ -11,7 +11,7 @@ export const NEEDS_MAX = 256; // the limit of a TaskSpec
 export const NESTING_MAX = 100; // syntactic depth; parsers recurse, or take quadratic time
 export const TEXT_MAX = 32_768;
 export const DEPTH_MAX = 32; // depth of nested lists and sub-tasks; readers recurse
-const PROBLEMS_MAX = 20; // further problems show up once these are fixed
+const PROBLEMS_MAX = 20; // more are reported only after these are fixed
 const NOTES_MAX = 40;
 const RANGES_MAX = 12;
 const FILES_SHOWN = 3;
@@ -82,7 +82,8 @@ export interface Draft {
   /** The headings and introductory prose above the task in the list, which are added to the task's text. */
   context: string;
   /**
-   * Set if the title's paragraph continues in the task's text: the length of that continuation. `context` is inserted after it.
+   * If the title's paragraph continues in the task's text, the number of characters of that continuation. `context` is inserted
+   * after them.
    */
   leadLength?: number;
 }
@@ -114,7 +115,7 @@ export interface Source {
 /** Collects problems, which reject the task list, and notes, which report what was left out or was ambiguous. */
 export class Diagnostics {
   readonly problems: TaskProblem[] = [];
-  /** The lines that each note applies to, by its text. */
+  /** Maps the text of each note to the lines that it applies to. */
   readonly #notes = new Map<string, number[]>();
   /** The files of a folder, or empty when a single file is read. */
   readonly sources: Source[] = [];
@@ -144,7 +145,7 @@ export class Diagnostics {
     return `${[...shown].join(', ')}${lines.length > FILES_SHOWN ? ` and ${lines.length - FILES_SHOWN} more` : ''}`;
   }
 
-  /** Formats the notes. `unit` is the word for a position. */
+  /** Formats the notes. `unit` is what a position is called: `line` for a file, and `message` for tasks from the command line. */
   notes(unit: 'line' | 'message' = 'line'): string[] {
     const all = [...this.#notes];
     const shown = all

@@ -10,7 +10,7 @@ export interface Line {
   readonly isCode: boolean;
 }
 
-const WRAPPED_LINES_MAX = 40; // attributes still open after this many lines lack their closing parenthesis
+const WRAPPED_LINES_MAX = 40; // the most lines that a title, or attributes in one pair of parentheses, may span
 const BULLET = /^\s*(?:[-*+]|\d{1,9}[.)])\s/;
 
 export const WRAP_COLUMN_MIN = 60; // a shorter line is assumed not to be wrapped by an editor
@@ -18,16 +18,17 @@ const TITLE_LINE_MAX = 200; // a longer line is assumed not to be wrapped either
 const MARKER_WIDTH = '- [ ] '.length;
 /** Matches a line that ends in mid-sentence. */
 const UNFINISHED = /(?:,|\b(?:an|the|and|or|but|of|to|in|on|for|with|from|by|that|which|except|unless|not))$/;
-/**
- * Matches an explicit dependency line. In a task with steps, only the title and such lines are searched for dependencies, because
- * "after step 2" elsewhere refers to the task's own steps.
- */
+/** Matches a line that explicitly states a dependency, such as "Depends on: ...". */
 const DEPENDENCY_LINE = /^[\s*_>+-]{0,40}(?:depends|dependencies|blocked by|prerequisites?)\b|\b(?:depends on|blocked by) task/i;
 
 /**
  * Reads a task into a draft (a task whose id and dependencies are not yet resolved). It moves the attributes into fields, splits
- * the remaining lines into title and text, and finds dependencies in the prose. `form` is `item` for a list item, whose title may
- * wrap onto the following lines, `section` for a heading whose body has steps, and otherwise `text`.
+ * the remaining lines into title and text, and finds dependencies in the prose.
+ *
+ * `form` says how the task is written:
+ * - `item`: a list item, whose title may wrap onto the following lines.
+ * - `section`: a heading with steps below it.
+ * - `text`: anything else.
  */
 export function readEntry(
   head: Line,
@@ -74,12 +75,14 @@ export function readEntry(
   const isProse = (line: Line | undefined): boolean =>
     line?.isCode === false && line.text.trim() !== '' && !BULLET.test(line.text);
   if (form === 'item') while (isProse(kept[paragraph])) paragraph++;
+  // Returns the source line above `kept[i]`, with its attributes still in it.
   const originalLineAbove = (i: number): string => lines.find(({ number }) => number === kept[i]!.number - 1)?.text ?? '';
   while (
     titleLines < Math.min(paragraph, WRAPPED_LINES_MAX) &&
     continuesSentence(originalLineAbove(titleLines), kept[titleLines]!.text)
   )
     titleLines++;
+  // Attributes at the end of the title close it, so the rest of the paragraph does not continue it.
   const endsInAttributes =
     paragraph > titleLines &&
     /\)\W?$/.test(originalLineAbove(titleLines).slice(-2)) &&
@@ -93,13 +96,16 @@ export function readEntry(
   fields.text = outdent(texts.slice(titleLines));
   const draft = newDraft(head.number, fields, state);
   draft.slugSource = firstLine;
-  // Record where the first paragraph ends in the text, so that context is not inserted in the middle of it.
+  // If the title's paragraph continues in the text, record how far. The headings and prose above the task are later inserted into
+  // its text, and must not split that paragraph.
   if (paragraph > titleLines && !endsInAttributes)
     draft.leadLength = withoutControls(
       String(fields.text)
         .split('\n', paragraph - titleLines)
         .join('\n'),
     ).length;
+  // In a section with steps, "after step 2" refers to the task's own steps. So search only its title and its explicit dependency
+  // lines.
   const dependencyLines = form === 'section' ? prose.filter((line, i) => i === 0 || DEPENDENCY_LINE.test(line.text)) : prose;
   for (const reference of referencesIn(dependencyLines.map((line) => line.text).join('\n'))) draft.dependsOn.push(reference);
   return draft;

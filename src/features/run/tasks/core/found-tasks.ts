@@ -11,13 +11,14 @@ const RIVALS_MAX = 16; // agents that compete on one task
 const ID_MAX = 180; // leaves room for a numeric suffix
 const SLUG_MAX = 60;
 const TEXT_MAX = 8_000;
-const FINDINGS_CHARS = 96 * 1024; // with the measures, notes and task ids, this fits in a 256 KiB record
+// With `MEASURES_CHARS`, `NOTES_CHARS` and the task ids, a probe's result fits in a 256 KiB record.
+const FINDINGS_CHARS = 96 * 1024;
 const MEASURES_CHARS = 32 * 1024;
 const NOTES_CHARS = 16 * 1024;
 
 /**
- * Creates a repair task for each check that fails or times out on the base commit. The task's `mends` field names that check.
- * Checks in which the same tests fail share one task. `red` has the output lines of the failing checks.
+ * Creates a repair task for each check that fails or times out on the base commit. Checks in which the same tests fail share one
+ * task. `red` has the output lines of the failing checks.
  */
 export function tasksForFailingChecks(
   baseline: Pick<work.BaselineResult, 'verdicts'>,
@@ -47,9 +48,11 @@ export function tasksForFailingChecks(
       checks: [],
       agent: null,
       estimate: 0,
+      // No person requested the task, so it does not affect the run's exit code.
       given: false,
       ...work.WITHOUT_GOAL,
       goal: 'red',
+      // The check that the change must improve.
       mends: check,
     });
   }
@@ -57,8 +60,8 @@ export function tasksForFailingChecks(
 }
 
 /**
- * Returns the names of the user's agents that no task asks for. They compete with a goal's own agents (those with `only`) on the
- * tasks that the goal finds.
+ * Returns the names of the user's agents that no task names as its agent. They join the rivals on the tasks that a goal finds.
+ * Agents with `only` set are excluded, because they belong to a goal.
  */
 export function unassignedAgents(agents: readonly work.AgentSpec[], tasks: Iterable<work.TaskSpec>): string[] {
   const assigned = new Set([...tasks].map((task) => task.agent));
@@ -67,8 +70,8 @@ export function unassignedAgents(agents: readonly work.AgentSpec[], tasks: Itera
 
 /**
  * Selects the tasks of a probe that join the run, and gives them ids that are not in `known`. A task that depends on an unknown
- * task, or exceeds a limit, is dropped with a message in `refused`. `guests` are extra agents that are added to each non-empty
- * list of `rivals` (competing agents).
+ * task, or exceeds a limit, is dropped with a message in `refused`. If a task has rivals, the agents in `guests` are added to
+ * them.
  */
 export function admitFoundTasks(
   tasks: readonly work.TaskSpec[],
@@ -76,6 +79,7 @@ export function admitFoundTasks(
   known: ReadonlySet<string>,
   guests: readonly string[] = [],
 ): { readonly tasks: readonly work.TaskSpec[]; readonly refused: readonly string[] } {
+  // Maps the id that the probe gave a task to its id in the run.
   const names = new Map<string, string>();
   const taken = new Set(known);
   const joined: work.TaskSpec[] = [];

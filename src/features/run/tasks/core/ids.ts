@@ -6,6 +6,7 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
   // Assign explicit ids first, so that a derived id never takes one. Ids become git ref names, so compare them without case.
   const taken = new Map<string, number>();
   const ids = new Map<Draft, string>();
+  // Postponed tasks go last, so that other tasks get the first choice of ids.
   const isListed = (draft: Draft): boolean => draft.state !== 'postponed';
   const ordered = [...drafts.filter(isListed), ...drafts.filter((draft) => !isListed(draft))];
   for (const draft of drafts.filter(({ state }) => state === 'open')) {
@@ -22,7 +23,9 @@ export function assignIds(drafts: readonly Draft[], reserved: readonly string[],
     else if (id !== null) ids.set(draft, id);
   }
   const others = new Set(reserved.map((id) => id.toLowerCase()));
+  // For each derived id, the next numeric suffix to try.
   const next = new Map<string, number>();
+  // Derive an id for each draft that has none, or whose id is reserved.
   ordered.forEach((draft, i) => {
     const given = ids.get(draft);
     if (given !== undefined && !others.has(given.toLowerCase())) return;

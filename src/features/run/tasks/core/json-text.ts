@@ -27,6 +27,7 @@ export function jsonSizeProblem(text: string): TaskProblem | null {
 
 /** Locates the first syntax error in a text that `JSON.parse` has rejected, because its messages often have no position. */
 export function jsonError(text: string): TaskProblem {
+  // The brackets that would close the open arrays and objects, innermost last.
   const closers: string[] = [];
   let expected: 'value' | 'key' | 'colon' | 'comma' = 'value';
   let previous = 0; // offset of the previous token
@@ -79,10 +80,12 @@ export function jsonError(text: string): TaskProblem {
   );
 }
 
-/** Maps each array within `root`, the parsed `text`, to the lines on which its entries begin. */
+/** Maps each array within `root` to the lines on which its entries begin. `root` is the result of parsing `text`. */
 export function entryLines(text: string, root: unknown): Map<unknown, number[]> {
   const found = new Map<unknown, number[]>();
+  // The open arrays and objects, innermost last, each with its parsed value. `lines` is null for an object.
   const open: { readonly value: unknown; readonly lines: number[] | null }[] = [];
+  // `keyStart` and `keyEnd` delimit the latest string, which is the key if a nested value opens in an object.
   let [line, keyStart, keyEnd, startsEntry] = [1, 0, 0, false];
   for (let i = 0; i < text.length; i++) {
     const char = text[i]!;
@@ -115,6 +118,7 @@ function stringEnd(text: string, start: number): number {
   for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 1)) {
     let before = at - 1;
     while (text[before] === '\\') before--;
+    // The quote is unescaped if an even number of backslashes precedes it.
     if ((at - before) % 2 === 1) return at;
   }
   return text.length;

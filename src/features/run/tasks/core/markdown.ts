@@ -1,6 +1,6 @@
 /**
  * Reads task lists in Markdown and plain text into drafts (tasks whose ids and dependencies are not yet resolved). The first of
- * these forms that applies gives the tasks:
+ * these forms that applies gives the tasks, unless `--read-as` (`readAs`) chooses one:
  *
  * 1. The document itself, if its front matter has a title.
  * 2. Labelled headings, such as `## Task 1: …`.
@@ -8,9 +8,11 @@
  * 4. The rows of a table.
  * 5. Other headings, list items or lines.
  *
- * `--read-as` (`readAs`) overrides the choice. The headings and prose above a task become its "context", which is added to its
- * text. Anything that is not used is reported in a note. A heading or line that is a task is first converted to a block of kind
- * `item`. A heading keeps its `level` above 0.
+ * A heading or line that is a task is first converted to a block of kind `item`, so that `ListReader` handles them all. An item
+ * with a `level` above 0 was a heading, and one with level 0 is a list item or a line.
+ *
+ * The headings and prose above a task become its "context", which is added to its text. Anything that is not used is reported to
+ * the user in a note.
  */
 import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
@@ -34,12 +36,16 @@ const CONTEXT_TOTAL_MAX = 4_000_000;
 const LEADING_BOX = /^\s*(?:[-*+]|\d{1,9}[.)])\s+\[ \]/;
 const OPEN_BOX = /(?<!\w)[[［]\s\\?[\]］]|☐/;
 
+/** A heading, and the prose that introduces all tasks below it. */
 interface Section {
   readonly heading: Block | null;
   intro: readonly Block[];
 }
 
-/** The headings and prose above a task. */
+/**
+ * What stands above a task: the nearest `heading`, the titles of the enclosing headings and items (`path`), and the introductory
+ * `prose`. `isDone` means that the task is listed under something finished, such as a "Done" heading.
+ */
 interface Surroundings {
   readonly heading: Block | null;
   readonly path: readonly string[];
@@ -147,6 +153,7 @@ class ListReader {
       }
       if (block.kind !== 'item') label = block;
       const labelKind = label !== undefined && this.#isLabel(label) ? sectionKind(this.#lineAt(label.end)) : null;
+      // Without checkboxes, the list's label or heading tells whether its items are `tasks`, `done` tasks or just `prose`.
       const kind = this.#isChecklist ? null : (labelKind ?? sectionKind(section.heading?.title ?? ''));
       const isTask =
         block.kind === 'item' && (this.#isChecklist ? this.#containsBox(block) : kind !== 'prose' || block.level > 0);
@@ -173,10 +180,10 @@ class ListReader {
 
   /**
    * Reads one item and its sub-tasks. An item that only labels a nested list, such as `- Backend:`, adds to the context and is
-   * not a task. `box` is the text in an item's checkbox, or null if it has none.
+   * not a task. `marks.box` is the text in the item's checkbox, or null if it has none.
    */
   #readItem(block: Block, above: Surroundings, parent: Draft | null): void {
-    // The list will be rejected as too long, even if half of these tasks are later left out.
+    // Stop reading a list that is far too long and will be rejected. The factor of two allows for tasks that are left out later.
     if (this.#openTasks > 2 * TASKS_MAX) return;
     const marks = parseMarkers(block.title);
     const nested = block.children.filter((child) => child.kind === 'item');
@@ -208,6 +215,8 @@ class ListReader {
     if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
 
     const candidates = nested.filter((child) => !this.#isChecklist || this.#containsBox(child));
+    // If one nested item is a sub-task, all of them are. Otherwise they are steps in this task's text, except that unticked boxes
+    // below a task that is not open become tasks.
     let subtasks: Block[] = [];
     if (candidates.some((child) => this.#isSubtask(child, marks.title))) subtasks = candidates;
     else if (state !== 'open' && this.#isChecklist) subtasks = candidates.filter(containsOpenBox);
@@ -226,6 +235,7 @@ class ListReader {
     draft.hasOwnWork ||= draft.fields.text !== '';
     if (state === 'open') draft.context = this.#buildContext(above);
     if (block.number !== null && parent === null) draft.aliases.push(block.number);
+    // `given: false` marks an optional task, for which no other task waits.
     if (marks.isOptional) draft.fields.given = false;
     this.#placed.push({
       draft,
@@ -239,8 +249,8 @@ class ListReader {
   }
 
   /**
-   * Whether a nested item is a sub-task, because it has its own attributes or task number. Otherwise it is a step in its parent's
-   * text.
+   * Whether a nested item is a sub-task, because it or one of its descendants has its own attributes or task number. Otherwise it
+   * is a step in its parent's text.
    */
   #isSubtask(block: Block, parentTitle: string): boolean {
     if (block.kind !== 'item') return false;
@@ -315,8 +325,8 @@ class ListReader {
   }
 
   /**
-   * Reports a block that is not a task. If it became context, reports only the checkboxes and attributes in it, which have no
-   * effect.
+   * Reports a block that is not a task as left out. If the block became the context of a task, this only warns that checkboxes
+   * and attributes in it have no effect.
    */
   #noteUnread(block: Block): void {
     if (!this.#contextTexts.has(block))

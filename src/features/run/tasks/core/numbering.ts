@@ -1,7 +1,11 @@
 /**
- * Derives the order of a Markdown list's tasks from their numbers, in the formats of two planning tools: Spec Kit
- * (`T001 [P] ...`, in phases) and Kiro (`2.1 ...`, in sequence). A draft's `after` lists the tasks that it waits for, and
- * `given: false` marks an optional task.
+ * Derives the order of a Markdown list's tasks from their numbers, in the formats of two planning tools:
+ *
+ * - Spec Kit: `T001 [P] ...`. Tasks run in the order written, and `[P]` marks those that may run in parallel.
+ * - Kiro: `2.1 ...`. Tasks run one after another.
+ *
+ * A "draft" is a task as it was read from the list. Its `after` lists the tasks that it waits for, and `given: false` marks it as
+ * optional.
  */
 import type { Diagnostics, Draft } from './draft.ts';
 import { orderInSequence, orderPhases, type Phase } from './phases.ts';
@@ -18,8 +22,10 @@ export interface Placed {
 
 const SPEC_KIT = /^[*[]{0,2}(T\d{3,4}[a-z]?)\b/;
 const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
+/** Captures the number or id that starts a title, as in `Task 3`, `ENG-12` or `1.2)`. */
 const LABEL =
   /^\W{0,4}(?:(?:task|step|issue|ticket|story|feature) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
+/** Matches a title that suggests a sequence, such as `Task 1` or `Step A`. */
 const SEQUENCE = /^\W{0,6}(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)/i;
 
 const draftTitle = (draft: Draft): string => String(draft.fields.title);
@@ -36,15 +42,16 @@ export function isSubNumber(title: string, parentTitle: string): boolean {
 
 export interface Layout {
   readonly isChecklist: boolean;
-  /** The phase of each line that belongs to one. */
+  /** Maps a line number to the phase (such as "Phase 2") under which the line stands. */
   readonly phases: ReadonlyMap<number, Phase>;
   /** False if the user has chosen the order with `--read-as`. */
   readonly setsOrder: boolean;
 }
 
 /**
- * Registers each task's number as an alias, and sets the order by the first scheme that applies: Spec Kit numbers, Kiro numbers,
- * numbered task headings with steps, or phases such as "Phase 2". Otherwise the tasks stay parallel.
+ * Registers each task's number as an alias, by which dependencies can refer to it. Then sets the order by the first scheme that
+ * applies: Spec Kit numbers, Kiro numbers, numbered task headings with steps, or phases such as "Phase 2". Otherwise the tasks
+ * stay parallel.
  */
 export function applyNumbering(
   placed: readonly Placed[],
@@ -89,8 +96,10 @@ export function applyNumbering(
  * for the user.
  */
 function orderSpecKit(placed: readonly Placed[], diagnostics: Diagnostics): string {
+  // The sections that have Spec Kit tasks, each identified by the line of its heading.
   const phases = new Set(placed.filter(({ draft }) => SPEC_KIT.test(draftTitle(draft))).map(({ section }) => section));
   const parents = new Set(placed.map(({ draft }) => draft.parent));
+  // `current` is the group of parallel tasks that is being collected, and `previous` is the group that it waits for.
   let previous: Draft[] = [];
   let current: Draft[] = [];
   let parallelSection: number | null = null;
@@ -136,8 +145,8 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
     if (parent.fields.checks !== undefined || parent.fields.repairs !== undefined) continue;
     parent.hasOwnWork = false;
     if (!hasOwnSteps && subtasks.some((child) => child.fields.given !== false)) continue;
-    // The parent has steps of its own, or only optional sub-tasks. Detach the sub-tasks so that the parent runs first, because
-    // they are mostly tests that build on its steps.
+    // The parent has steps of its own, or only optional sub-tasks. Such sub-tasks are mostly tests that build on the parent's
+    // work. A parent would run after its sub-tasks, so detach them to make it run first.
     for (const child of subtasks) child.parent = parent.parent;
     parent.fields.text =
       `${String(parent.fields.text)}\n\nSeparate tasks follow for: ${subtasks.map(draftTitle).join('; ')}`.trim();
@@ -147,6 +156,7 @@ function orderKiro(drafts: readonly Draft[], hasExplicitNeeds: boolean, diagnost
   let previous: Draft[] = [];
   for (const draft of drafts) {
     if (draft.state !== 'open' || children.has(draft)) continue;
+    // Kiro inserts "Checkpoint" items, which only ask to verify the work so far.
     if (/^[\d.\s*]+(?:final )?checkpoint\s*(?:$|[-–—:])/i.test(draftTitle(draft)) && draft.fields.checks === undefined) {
       draft.state = 'done';
       diagnostics.note(draft.line, 'a checkpoint changes no file and the checks run after every task; counted as done');

@@ -108,11 +108,13 @@ function parseBlocks(lines: readonly string[]): Node {
  * would end the block at the first inner fence.
  */
 function lengthenOuterFences(lines: string[]): void {
+  // The line of the outermost open fence, the number of open fences, and whether an inner fence was seen.
   let [start, depth, isNested] = [0, 0, false];
   // A fence without a language opens an inner block if it follows a blank line or a colon, and has text directly below it.
   const isIntroduced = (i: number): boolean =>
     /^$|:\**$/.test(lines[i - 1]!.trim().slice(-3)) && (lines[i + 1] ?? '').trim() !== '';
-  let longFence = ''; // the marker of an open fence that needs no lengthening (four or more backticks, or tildes), or ''
+  // The marker of the open fence if it uses tildes or at least four backticks, and otherwise ''. Such a block is skipped.
+  let longFence = '';
   lines.forEach((line, i) => {
     const long = /^[ \t]{0,40}(`{4,20}|~{3,20})/.exec(line)?.[1];
     if (long !== undefined && depth === 0) longFence = longFence === '' ? long : long.startsWith(longFence) ? '' : longFence;
@@ -178,7 +180,8 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
     return { kind, line: from + offset, end: end + offset, title: '', level: 0, number: null, children: [], ...more };
   };
 
-  // Returns the lines as a text block. If they hide a checklist, parses the lines from there on again, without their indentation.
+  // Returns lines `from` to `to` as a text block. If they contain a checklist line that CommonMark took for text, the lines from
+  // that one on are unindented and parsed again.
   const text = (from: number, to: number, depth: number): Block[] => {
     if (from > to) return [];
     const own = lines.slice(from - 1, to);
@@ -212,7 +215,8 @@ function parseLines(lines: readonly string[], offset: number, startDepth: number
     return [block('item', from, to, { title, number: /^\s*(\d+)/.exec(first)?.[1] ?? null, children })];
   };
 
-  // Nest blocks by indentation, because people often indent by two spaces below `1.`, where CommonMark requires three.
+  // Attach a block to the item before it if it is indented further. People often indent by two spaces below `1.`, where
+  // CommonMark requires three.
   const blocks: Block[] = [];
   for (const next of childNodes(parseBlocks(lines)).flatMap((node) => convert(node, startDepth))) {
     const last = blocks.at(-1);

@@ -1,6 +1,7 @@
 /**
- * Orders the tasks of a list by its phases: a task under "Phase 2" waits for those under "Phase 1". A draft's `after` lists the
- * tasks that it waits for, and `given: false` marks an optional task, for which nothing waits.
+ * Orders the tasks of a list by its phases: a task under "Phase 2" waits for those under "Phase 1". A "draft" is a task as it was
+ * read from the list. Its `after` lists the tasks that it waits for, and `given: false` marks it as optional, so that nothing
+ * waits for it.
  */
 import { type Diagnostics, type Draft, NEEDS_MAX } from './draft.ts';
 import { parseMarkers } from './markers.ts';
@@ -15,7 +16,9 @@ const PHASE = new RegExp(
   String.raw`^[^\p{L}]{0,12}(?:(?:phase|fase|stage|milestone|sprint|wave|iteration|week|阶段)[ #-]{0,2}(?:(\d{1,4}(?:\.\d{1,3}){0,3})([a-z])?|(?<=[ #-])(${[...NUMBER_WORDS, ...ROMAN].join('|')}|[a-h]))(?![\p{L}\d])|第 ?(\d{1,3}|[一二三四五六七八九十]) ?阶段)`,
   'iu',
 );
-/** In a sentence or a task title, "Phase 2" names a phase only if punctuation or the end of the line follows. */
+/**
+ * Matches what must follow "Phase 2" in a sentence or a task title for it to name a phase: punctuation or the end of the line.
+ */
 const SEPARATED = /^[*_]{0,2}\s{0,3}(?:$|[:：.(–—-])/;
 
 /** Returns the phase that a heading or label names, or null. */
@@ -23,6 +26,7 @@ export function phaseIn(title: string, needsSeparator = false): Phase | null {
   const found = PHASE.exec(title);
   if (found === null || (needsSeparator && !SEPARATED.test(title.slice(found[0].length)))) return null;
   const [, digits, suffix, word, chinese] = found;
+  // Numbers the letters from a = 1.
   const letter = (one: string): number => Number.parseInt(one, 36) - 9;
   if (digits !== undefined) return [...digits.split('.').map(Number), ...(suffix === undefined ? [] : [letter(suffix)])];
   if (chinese !== undefined) return [Number(chinese) || '一二三四五六七八九十'.indexOf(chinese) + 1];
@@ -41,6 +45,7 @@ export function phasesByLine(blocks: readonly Block[], lines: readonly string[])
     if (own === null) for (const child of block.children) mark(child, phase);
   };
   const headings: { readonly level: number; readonly phase: Phase }[] = [];
+  // The phase that a line of text such as "Phase 2:" has set since the last heading.
   let label: Phase = [];
   for (const block of blocks) {
     if (block.level > 0) {

@@ -1,6 +1,6 @@
 /**
- * Handles Markdown documents whose tasks are headings or plain lines. Both are converted to list items, so that one reader
- * handles every form.
+ * Handles Markdown documents whose tasks are headings or plain lines. Both are converted to blocks of kind `item`, so that one
+ * reader handles every form. A block's `level` is its heading level, or 0 if it was not a heading.
  */
 import { type Diagnostics, EXAMPLE } from './draft.ts';
 import { hasOpenAttributes } from './attributes.ts';
@@ -16,9 +16,11 @@ const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
  */
 export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   const headings = blocks.filter((block) => block.kind === 'heading');
+  // Headings that are explicitly tasks: they have a label such as "Task 1", attributes or a checkbox.
   const marked = headings.filter(
     ({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || parseMarkers(title).box !== null,
   );
+  // Headings that could be tasks: all but generic section titles such as "Backlog" or "Done".
   const named = headings.filter(({ title }) => title !== '' && sectionKind(title) === null);
   const level = marked.length > 0 ? marked.reduce((least, one) => Math.min(least, one.level), 6) : taskLevel(blocks, named);
   const onlyLabelled = marked.some(({ title }) => TASK_LABEL.test(title));
@@ -40,8 +42,10 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
     }
   }
   const hasList = blocks.some((block) => block.kind === 'item');
-  // No heading is marked as a task, so guess. Prefer the list items unless there are several headings and most sections begin
-  // with a description. Prefer the lines if a single heading is followed by a list of lines.
+  // No heading is marked as a task, so guess. The headings are not the tasks in these cases:
+  // - There is a list, and there is only one heading, or a list item has attributes.
+  // - There is a list, and at most half of the sections begin with a description.
+  // - There is no list, and a single heading is followed by lines that are not sentences.
   if (marked.length === 0 && !isForced) {
     const isDescribed = ([first]: Block[]): boolean =>
       first?.kind !== 'item' && !/:\W*$/.test(lines[(first?.end ?? 0) - 1] ?? '');
@@ -59,7 +63,10 @@ export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diag
   return result.map((block) => (block.kind === 'item' && block.level === 0 ? { ...block, kind: 'text' } : block));
 }
 
-/** Returns the outermost heading level that has several headings, skipping levels whose headings only group those below them. */
+/**
+ * Returns the outermost heading level that has several headings. A level is skipped if each of its headings is directly followed
+ * by a subheading, because those headings only group the tasks.
+ */
 function taskLevel(blocks: readonly Block[], named: readonly Block[]): number {
   const next = new Map(blocks.map((block, i) => [block, blocks[i + 1]]));
   const at = (level: number): Block[] => named.filter((heading) => heading.level === level);
@@ -73,9 +80,12 @@ function taskLevel(blocks: readonly Block[], named: readonly Block[]): number {
 }
 
 /**
- * For a document with both plain lines and lists, guesses whether the lines are the tasks or only introduce the lists. The answer
- * is `yes` if there are at least three such lines, no list is titled like a task list, and either most list items are single
- * words or the lines without closing punctuation outnumber the items.
+ * For a document with both plain lines and lists, guesses whether the lines are the tasks or only introduce the lists.
+ *
+ * - `no`: fewer than three lines could be tasks, or a list item has attributes.
+ * - `yes`: no list has a title such as "Tasks", and the lines look more like tasks than the items do. That is so if most items
+ * are single words, or if the lines without closing punctuation outnumber the items.
+ * - `perhaps`: any other case.
  */
 export function areLinesTasks({ blocks, lines }: Outline): 'yes' | 'perhaps' | 'no' {
   const items = blocks.filter(({ kind }) => kind === 'item');
@@ -106,6 +116,7 @@ function isLineList(section: readonly Block[], lines: readonly string[]): boolea
 /** Returns the blocks with every line of text as an item. Indented lines, lists and code belong to the line above. */
 export function lineTasks({ blocks, lines }: Outline, isMarkdownFile: boolean, diagnostics: Diagnostics): Block[] {
   const result: Block[] = [];
+  // The latest list item that became a task itself, because no line introduced it.
   let lastBullet: Block | undefined;
   for (const block of blocks) {
     if (block.kind !== 'text' && block.kind !== 'item') {

@@ -1,6 +1,7 @@
 /**
- * Reads tasks that are given as records with named fields: objects in YAML and JSON, and the rows of a table. It understands the
- * exports of issue trackers such as Jira, Beads and Task Master, and turns each record into a draft task.
+ * Reads tasks that are given as "records", here meaning sets of named fields: objects in YAML and JSON, and the rows of a table.
+ * It understands the exports of issue trackers such as Jira, Beads and Task Master. Each record becomes a draft: a task whose id
+ * and dependencies are not yet resolved. In `Diagnostics`, a problem rejects the list and a note only informs the user.
  */
 import { mentionsAttribute } from './attributes.ts';
 import {
@@ -76,8 +77,9 @@ export class RecordReader {
   }
 
   /**
-   * Adds one record as a task. Each field is used by its `Meaning` (record-fields.ts): `Summary` and `name` both mean the title,
-   * for example, and `own` covers Skein's attributes such as `checks`. `parent` is set for a nested sub-task.
+   * Adds one record as a task. Trackers name their fields differently, so each name is first mapped to a `Meaning`. For example,
+   * `Summary` and `name` both mean `title`. The meaning `own` stands for Skein's attributes, such as `checks`. `parent` is set
+   * for a nested sub-task.
    */
   addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
     const all = this.#groupByMeaning(given, line);
@@ -109,8 +111,7 @@ export class RecordReader {
     for (const [, value] of fieldsWith('parent').slice(0, 1)) this.#links.push([draft, referenceName(value)]);
     for (const [, value] of fieldsWith('subIssues')) for (const { name } of toReferences(value)) this.#links.push([name, draft]);
     if (fieldsWith('type').some(([, value]) => referenceName(value).toLowerCase() === 'epic')) this.#epics.add(draft);
-    // Derives a task's state from its status names and its done or cancelled flags. A task that is `blocked` without naming a
-    // blocker is postponed, which leaves it out of the run.
+    // A nested sub-task of a parent that is not open gets the parent's state.
     draft.state = parent === null || parent.state === 'open' ? this.#readState(fieldsWith, draft) : parent.state;
     this.#add(draft);
     if (parent !== null) this.#links.push([draft, parent]);
@@ -119,7 +120,8 @@ export class RecordReader {
     // Anyone can open an issue, so attributes in its text are not applied: they could add a command or waive a review.
     if (draft.state === 'open' && prose.split('\n').some((one) => one.includes('(') && mentionsAttribute(one)))
       this.#diagnostics.note(line, 'attributes within a title or description are not applied; give them as fields or columns');
-    // Search the prose for dependencies only if the field names show that the record comes from a tracker.
+    // Search the prose for dependencies only if the record comes from a tracker, which shows in field names other than Skein's
+    // `text` and `id`.
     if (texts.some(([name]) => name !== 'text') || fieldsWith('id').some(([name]) => name !== 'id'))
       for (const reference of referencesIn(prose)) draft.dependsOn.push(reference);
     for (const [name, value] of fieldsWith('subtasks')) this.#addSubtasks(draft, name, value, depth);
@@ -197,6 +199,7 @@ export class RecordReader {
       if (type === 'parent-child') this.#links.push([draft, referenceName(one)]);
       else if (type === null || type === undefined || type === 'blocks' || type === 'waits-for')
         draft.dependsOn.push(toReference(one));
+      // Such a task runs only if the other one fails. Depending on something postponed leaves it out of the run.
       else if (type === 'conditional-blocks')
         draft.dependsOn.push({ name: `a failure of ${referenceName(one)}`, state: 'postponed' });
       else this.#diagnostics.note(draft.line, `a \`${clip(scalarText(type))}\` link does not set an order`);
@@ -205,7 +208,7 @@ export class RecordReader {
 
   #addSubtasks(parent: Draft, name: string, value: unknown, depth: number): void {
     if (depth >= DEPTH_MAX) return this.#diagnostics.problem(parent.line, 'sub-tasks are nested too deeply', 'flatten them');
-    // In a table, this column only repeats what the sub-tasks' own rows state.
+    // In a table, the sub-tasks column is plain text, and only repeats what the sub-tasks' own rows state.
     if (!Array.isArray(value)) return this.skip(name);
     const siblings: Draft[] = [];
     for (const [i, one] of (value as unknown[]).entries()) {
@@ -219,6 +222,7 @@ export class RecordReader {
       }
     }
     this.#renumber(parent, siblings);
+    // A sub-task may name a sibling by its short number, so expand `2` to `5.2`.
     const ids = new Set(siblings.map((draft) => draft.fields.id));
     for (const { dependsOn } of siblings)
       dependsOn.forEach((reference, i) => {
@@ -237,6 +241,10 @@ export class RecordReader {
       this.#diagnostics.note(parent.line, `all its sub-tasks have the id \`${clip(id)}\`, so they are numbered by position`);
   }
 
+  /**
+   * Derives a task's state from its status names, and from fields that mark it as done or cancelled. A task that is `blocked`
+   * without naming a blocker is postponed, which leaves it out of the run.
+   */
   #readState(fieldsWith: (meaning: Meaning) => Field[], draft: Draft): State {
     const words = fieldsWith('status').map(([, value]) => referenceName(value));
     const named = words.map(stateNamed);

@@ -22,6 +22,7 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
   const countKnownColumns = ({ cells }: Row): number =>
     isHeader(cells) ? cells.filter((cell) => fieldMeaning(cell) !== undefined).length : 0;
   const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
+  // The header is the first row with several known columns, or else the first row with only a title column.
   const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
   const header = rows[at]?.cells.map((cell) => cell.trim());
   if (header === undefined) {
@@ -84,6 +85,7 @@ export function markdownTable({ blocks, lines }: Outline, diagnostics: Diagnosti
   });
   if (tables.length === 0) return null;
   const header = splitCells(tables[0]!.line);
+  // Only the tables with the same header as the first one are read.
   const same = new Set(tables.filter(({ line }) => splitCells(line).join('|') === header.join('|')));
   const rows: Row[] = [{ line: tables[0]!.line, cells: header }];
   for (const block of blocks) {

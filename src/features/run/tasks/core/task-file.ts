@@ -1,6 +1,7 @@
 /**
  * Parses a task list into TaskSpecs, or into problems that name the line and the fix. This file detects the format and calls the
- * readers beside it. It does no I/O and never throws, because a task list is often generated and may be malicious.
+ * readers beside it. They produce "drafts": tasks whose ids and dependencies are not yet resolved. The code does no I/O and never
+ * throws, because a task list is often generated and may be malicious. An example of a list:
  *
  *   - [ ] fix the parser (id: parser, needs: lexer, claims: src/parser/**, checks: npm test, agent: claude, estimate: 5m)
  *         the lines below a task, including bullets, are its text
@@ -67,8 +68,8 @@ const EXTENSIONS: ReadonlyMap<string, Format> = new Map([
 ]);
 
 /**
- * Parses a task file. The format follows from the extension of `fileName`, or else from the content. The tasks may depend on
- * those in `otherIds`, which do not affect their own ids. Never throws.
+ * Parses a task file. The format follows from the extension of `fileName`, or else from the content. `otherIds` are the ids of
+ * the run's existing tasks. The new tasks may depend on them, but are not renamed to avoid them. Never throws.
  */
 export function parseTasks(
   text: string,
@@ -117,13 +118,14 @@ export function parseFolder(
   const diagnostics = new Diagnostics();
   const readAll = (): Draft[] => {
     const reader = new RecordReader(diagnostics);
+    // The lines of all files are numbered in one sequence, and `offset` is the number of lines in the earlier files.
     let offset = 0;
     for (const { name, text, isCompleted } of files) {
       if (reader.isFull) break;
       diagnostics.sources.push({ name, offset });
       const clean = normalizeText(text);
-      // Discard this file's notes, because Backlog.md marks its sections with comments. Problems in a finished task are discarded
-      // too.
+      // Collect this file's diagnostics separately, and pass on only the problems of an unfinished task. Notes are dropped,
+      // because Backlog.md marks its sections with HTML comments, and each of those would get a note.
       const fileDiagnostics = new Diagnostics();
       const { frontMatter } = splitFrontMatter(clean);
       const isDone = isCompleted || stateNamed(/^status:(.*)/m.exec(frontMatter)?.[1] ?? '') === 'done';
@@ -137,7 +139,8 @@ export function parseFolder(
       offset += lineAt(clean, clean.length);
     }
     const drafts = reader.finish();
-    // A parent has its own acceptance criteria. So once none of its sub-tasks is open, the parent runs as a task itself.
+    // In Backlog.md, a parent task has its own acceptance criteria. So once none of its sub-tasks is open, it runs as a task
+    // itself.
     const parentsOfOpenTasks = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
     for (const draft of drafts) draft.hasOwnWork ||= !parentsOfOpenTasks.has(draft);
     const names = clip(files.map(({ name }) => name).join(', '));
@@ -152,10 +155,7 @@ export function parseFolder(
   return draftsToTasks(readAll, otherIds, options, diagnostics);
 }
 
-/**
- * Validates `--read-as`, reads the drafts (tasks whose ids and dependencies are not yet resolved) and turns them into final
- * tasks.
- */
+/** Validates `--read-as`, reads the drafts and turns them into final tasks. */
 function draftsToTasks(
   readDrafts: () => Draft[],
   otherIds: readonly string[],

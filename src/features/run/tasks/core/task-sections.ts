@@ -19,6 +19,7 @@ const CRITERIA =
 const NON_TASK_SECTION =
   /criteria|acceptance|definition of done|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)/i;
 const STATUS = /^[\s*_>-]{0,8}status[*_]{0,2}:[*_\s]{0,4}([^(,;]{1,40})/i;
+/** The character in the checkbox for each state. */
 const BOXES: Readonly<Record<State, string>> = { open: ' ', done: 'x', cancelled: 'x', postponed: '-' };
 
 interface Section {
@@ -51,6 +52,7 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   // If there are task headings, a heading such as "Step 1" is part of a task or groups several, and is not a task itself.
   const tasks = findSections(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
   const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : findSections(outline.blocks, isTaskHeading);
+  // Without labelled headings, take the headings that have acceptance criteria.
   const sections = labelled.length > 0 ? labelled : sectionsWithCriteria(outline);
   const sectionBlocks = new Set(sections.flatMap(({ blocks }) => blocks));
   const steps = boxesIn([...sectionBlocks]);
@@ -58,8 +60,8 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   const outsideTasks = outline.blocks.filter(
     (block) => !sectionBlocks.has(block) && !nonTaskCheckboxes.has(block) && boxesIn([block]).length > 0,
   );
-  // The checkboxes are the tasks if there is no task section, if a checkbox inside one is explicitly a task, or if all checkboxes
-  // lie outside the sections.
+  // The checkboxes are the tasks if there is no task section. Unless headings are forced, they are also the tasks if one inside a
+  // section is explicitly a task, or if all of them lie outside the sections.
   if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || (steps.length === 0 && outsideTasks.length > 0)))) {
     const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
     for (const { heading } of sections) diagnostics.note(heading.line, hint);
@@ -78,7 +80,8 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
   for (const { line } of outsideTasks) diagnostics.note(line, 'a checkbox outside the task headings is a task of its own');
   return outline.blocks.flatMap((block, i): Block | Block[] => {
     if (sectionBlocks.has(block) || nonTaskCheckboxes.has(block)) return [];
-    // Sections above the first task, such as "Architecture", introduce all tasks.
+    // Sections above the first task, such as "Architecture", introduce all tasks. Turn them into text, so that they are added to
+    // each task. Headings that enclose the first task stay headings.
     if (i < first && !ancestors.has(block)) return { ...block, kind: 'text', level: 0 };
     return items.get(block) ?? block;
   });
@@ -113,7 +116,10 @@ function findCriteria({ blocks, lines }: Outline): Map<Block, Block | undefined>
   return found;
 }
 
-/** Returns the sections that have acceptance criteria, except for phases and whole plans, which are not tasks. */
+/**
+ * Returns the sections that have acceptance criteria and therefore are tasks. Phases, generic sections such as "Plan", and
+ * sections that contain other tasks are excluded.
+ */
 function sectionsWithCriteria(outline: Outline): Section[] {
   const criteria = findCriteria(outline);
   if (criteria.size === 0) return [];
@@ -125,6 +131,7 @@ function sectionsWithCriteria(outline: Outline): Section[] {
       owners.delete(heading);
   const sections = findSections(outline.blocks, (heading) => owners.has(heading));
   const hasOnlyCriteria = outline.blocks.every((block) => criteria.has(block) || boxesIn([block]).length === 0);
+  // A single such section counts only if the document has no other checkboxes.
   return sections.length > 1 || hasOnlyCriteria ? sections : [];
 }
 

@@ -53,7 +53,7 @@ export function buildTaskSpec(
     diagnostics.note(line, 'its text is too long to add the headings and introduction above it');
     context = '';
   }
-  // The first `lead` characters of the text continue the title's paragraph, so the context is inserted after them.
+  // The first `lead` characters of the text are the rest of the title's paragraph, so the context is inserted after them.
   const lead = context === '' ? 0 : (draft.leadLength ?? 0);
   const rest = lead === 0 ? text : text.slice(lead).replace(/^\n+/, '');
   text = [overlongTitle, text.slice(0, lead), context, rest].filter((part) => part !== '').join('\n\n');
@@ -83,7 +83,7 @@ export function buildTaskSpec(
     checks: directory === '' ? checks : readListField(checks, 'checks', line, diagnostics),
     agent: readNameField(fields.agent, 'agent', line, diagnostics),
     estimate: readEstimate(fields.estimate, line, diagnostics),
-    // `given` means that a person requested the task, as opposed to a goal that found it.
+    // Only tasks with `given: true` determine the run's exit code. A task list sets it to false for an optional task.
     given: fields.given !== false,
     ...work.WITHOUT_GOAL,
     // The check that the task must improve. Task lists call this field `repairs`.

@@ -39,8 +39,8 @@ function excessTask(text: string, lines: readonly string[]): number | null {
   const marker = /^(?:(?:#.*|---|\w+:[ \t]*|[ \t]*)\n){0,100}( *- )/.exec(text.slice(0, 10_000))?.[1];
   if (marker === undefined || lines.filter((line) => /^\w/.test(line)).length > 1) return null;
   const entries = lines.flatMap((line, i) => (line.startsWith(marker) ? i + 1 : []));
-  // Whether a line may mark its task as finished: a status field whose value is not "open", or an inline map, alias or merge key,
-  // which could hide such a field.
+  // Whether a line may mark its task as finished. That is so for a status field whose value is not "open". It is also so for an
+  // inline map, an alias or a merge key, which could hide such a field.
   const mayMarkFinished = (line: string): boolean => {
     const [, key = '', value = ''] = /^[ -]{0,40}["']?([\w -]{1,40})["']?:(.{0,40})/.exec(line) ?? [];
     const isState = key === 'passes' || /^status$|Flag$/.test(fieldMeaning(key)?.meaning ?? '');

@@ -4,8 +4,11 @@
  * written.
  *
  * Drafting is an "unrecorded run": it calls a run's activities directly, without an actor or stored records. Expected failures
- * are returned as a `Problem`, which has the message (`what`), the advice to the user (`next`) and a `kind`: `policy` for a halt,
- * limit or interruption, `missing` for something that the environment lacks, and `refused` if no draft was valid.
+ * are returned as a `Problem`, with a message (`what`), advice to the user (`next`) and one of these kinds:
+ *
+ * - `policy`: a halt, a limit or an interruption.
+ * - `missing`: the environment lacks something.
+ * - `refused`: no draft was valid.
  */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -110,7 +113,7 @@ class Drafting {
     const watching = watchRun(places.haltRecord, run, [`run/${run}`, ...scopes], {
       drain: (why) => stop(`drafting was stopped: ${why}`, false, 'skein halt --list'),
       kill: (why) => stop(`drafting was stopped: ${why}`, true, 'skein halt --list'),
-      hold: async () => {}, // a hold only concerns other agents, and drafting has just one
+      hold: async () => {}, // this callback pauses some of a run's agents, and drafting has just one
     });
     signal?.addEventListener('abort', interrupt);
     if (signal?.aborted === true) interrupt();
@@ -159,9 +162,11 @@ class Drafting {
     const rateLimits = new RateLimits();
     const failures: string[] = [];
     let errors: readonly string[] = [];
+    // The id of the agent program's own conversation, which the next attempt resumes.
     let session: string | null = null;
     // oxlint-disable no-await-in-loop -- each attempt corrects the one before
     while (failures.length < limits.attemptsMax) {
+      // What the next attempt may spend, or a problem if a limit is used up.
       const budget = this.#spending.allot();
       const stopped = this.#stopReason ?? this.#timeProblem() ?? (budget.ok ? null : budget.problem);
       if (stopped !== null || !budget.ok) return { ...stopped!, details: errors };
@@ -243,8 +248,10 @@ class Drafting {
   }
 
   /**
-   * Returns a problem that another attempt would not fix, or null. `touched` lists the changes that were detected in the user's
-   * repository, `over` is the limit that the agent exceeded, and `provider` is a refusal by the model provider.
+   * Returns a problem that another attempt would not fix, or null. In the agent's result:
+   * - `touched` lists the changes that were detected in the user's repository.
+   * - `over` is the limit that the agent exceeded.
+   * - `provider` is set if the model provider refused the agent's requests.
    */
   #fatalProblem({ touched, over, provider }: work.AgentResult): Problem | null {
     const { name } = this.#agent;

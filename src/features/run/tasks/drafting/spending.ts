@@ -1,6 +1,6 @@
 /**
- * Tracks what an agent's attempts at drafting a task file have used, and applies a run's limits and the daily budget to them. The
- * daily budget is a cost limit that all runs of the repository share.
+ * Tracks the cost and tokens of an agent's attempts at drafting a task file. The same limits apply as to a run. The spending also
+ * counts towards the daily budget, a cost limit that all runs of the repository share.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
@@ -22,7 +22,8 @@ export class DraftSpending {
   readonly #agent: work.AgentSpec;
   readonly #budgetPath: string;
   /**
-   * Whether the daily budget's store may have an entry for this drafting, which must then be updated even if nothing was spent.
+   * Whether the daily budget's store may already have an entry for this job. Such an entry must be updated even if nothing was
+   * spent.
    */
   #hasEntry: boolean;
 
@@ -44,8 +45,8 @@ export class DraftSpending {
         [],
         'declare its price in skein.yaml',
       );
-    // `allot` is the function with which a run budgets an attempt, so present drafting as a run with one task and one slot. It
-    // answers `go` with a budget, or `over` with the limit that was exceeded.
+    // Reuse the imported `allot`, with which a run budgets its attempts, by describing this job as a run with one task and one
+    // concurrent agent. Its result is of kind `go` with a budget, or `over` with the limit that was exceeded.
     const spender = { spec: this.#spec, spent: this.spent, used: { [name]: { cost: this.spent, tokens: this.tokens } } };
     const allotted = allot(spender, [{ state: 'ready', attempts: this.#attempts }], name, 1);
     const exceeded = allotted.kind === 'over' ? allotted.over : findExhaustedLimit(spender, name);

@@ -125,6 +125,7 @@ function excerpt(text: string, max: number): string {
   const start = first < 0 ? 0 : Math.max(0, first - LEAD_LINES);
   const offset = lines.slice(0, start).reduce((sum, line) => sum + line.length + 1, 0);
   const headEnd = text.length - last.length;
+  // The first failure already lies in the last lines, so show only the end.
   if (offset >= headEnd) return `[${offset} characters left out]\n${truncateBytes(text, available, 'end')}`;
   const head = truncateBytes(text.slice(offset, headEnd), available - byteLength(last), 'start');
   const missing = headEnd - offset - head.length;

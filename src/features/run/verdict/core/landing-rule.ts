@@ -12,10 +12,11 @@ import { pairTests } from './test-names.ts';
 import { Violations } from './screening/violations.ts';
 
 /**
- * Returns the regressions of the candidate against the baseline.
+ * Returns the regressions of a change, whose verdicts are `candidate`, against the baseline.
  *
  * `unstable` lists the flaky tests and checks, whose results differed between two runs of the same tree. Their failures are
  * ignored. A test is listed as `check: test` or just `test`. A whole check is listed by its name, if its output names no tests.
+ *
  * `mends` lists the checks that the change must improve.
  */
 export function findRegressions(
@@ -81,12 +82,15 @@ function compareVerdicts(
   for (const finding of addedFindings(before, after)) violations.add('finding-added', `${check}: ${finding}`);
   // Excuse the failure if only flaky tests failed. A whole check counts as flaky only if it names no tests.
   const excused = before.tests === null ? flaky.has(check) : onlyUnstableFailed(after, flaky);
-  // A scanner's failure is already reported through its findings.
+  // Report a check that passed before and fails now. For a scanner with results, its findings were already reported above.
   if (before.status === 'green' && !excused && (after.sarif?.results.length ?? 0) === 0)
     violations.add('green-turned-red', failureDetail);
 }
 
-/** Whether the check used to pass some tests, and now fails with no test run or with new compile or load errors (`findings`). */
+/**
+ * Whether the check used to pass some tests, and now fails without running any test or with new compile or load errors
+ * (`findings`).
+ */
 function hasCrashed(before: work.CheckVerdict, after: work.CheckVerdict): boolean {
   if (after.status !== 'red' || (testCounts(before)?.passed ?? 0) === 0) return false;
   const counts = testCounts(after);
@@ -102,6 +106,7 @@ function compareTests(
   const { check } = before;
   for (const { before: was, after: is } of pairTests(before.tests, after.tests)) {
     if (is?.state !== 'fail' || was?.state === 'fail' || isUnstable(check, is.name, flaky)) continue;
+    // `was` is null for a new test, whose failure counts only if the check as a whole fails.
     if (was !== null) violations.add('test-failed', `${check}: ${is.name}`);
     else if (after.status !== 'green') violations.add('test-failed', `${check}: ${is.name} (new)`);
   }

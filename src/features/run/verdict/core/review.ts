@@ -1,6 +1,7 @@
 /**
- * Determines which review reasons keep a change from landing unattended, after the `allow:` setting and a person's approval are
- * applied. Throughout, `found` is what the checks reported about the change while it was queued for landing.
+ * Determines which review reasons hold a change. A reason does not hold it if a person has approved that reason, or if the user's
+ * `allow:` setting lists its kind. Throughout, `found` is what the checks reported about the change while it was queued for
+ * landing.
  */
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { work } from '../../../../core/contracts/index.ts';
@@ -8,10 +9,13 @@ import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { clip } from '../../core/record-size.ts';
 import { isDisproved } from './completion.ts';
 
-// Listed for one diff or one check; kept small because a task's record stores the reasons of several attempts.
+// The most reasons that are listed for one diff or one check. It is small because a task's record stores the reasons of several
+// attempts.
 const REASONS_MAX = 30;
 const DETAIL_MAX = 500;
-const APPROVED_MAX = 100; // exceeds what one check can report; if an older reason is dropped and recurs, it needs approval again
+// The most reasons that an approval stores, which is more than one check can report. The oldest are dropped, and need approval
+// again if they recur.
+const APPROVED_MAX = 100;
 
 /**
  * The violation that each kind of review reason becomes when several agents compete on a task. Such tasks run unattended, so a
@@ -42,7 +46,8 @@ const RULE_OF_KIND: Readonly<Record<work.ReviewKind, work.Violation['rule']>> = 
   incomplete: 'not-mended',
 };
 /**
- * A change has at most one reason of each of these kinds. Its wording may differ between checks, so only the kind is compared.
+ * A change has at most one reason of each of these kinds. Its wording may differ each time that the change is checked, so only
+ * the kind is compared.
  */
 const SINGLE_KINDS: ReadonlySet<work.ReviewKind> = new Set(['regeneration']);
 
@@ -98,8 +103,8 @@ export function mayInstallOnline(run: work.RunRecord, task: work.TaskSpec | null
 }
 
 /**
- * Shortens a list of reasons to fit in a record. For each kind, the omitted reasons are replaced by one reason with their count
- * and hash, so that an approval still covers exactly what was found.
+ * Shortens a list of reasons to fit in a record. The omitted reasons of each kind are replaced by one summary reason with their
+ * count and hash. The hash ensures that approving the summary covers exactly those reasons.
  */
 export function boundedReasons(reasons: readonly work.ReviewReason[]): readonly work.ReviewReason[] {
   const rest = reasons.slice(REASONS_MAX);

@@ -3,9 +3,11 @@
  * restores the previous tests and runs them against the new code. Either restoring or keeping an ambiguous file could hide a
  * regression, so a change that edits such a file is tried both ways.
  *
- * The parameter `use` describes what the checks use. `files` are their scripts and configuration files, and `callers` are the
- * scripts among these that run other files. `operands` are files that a check runs or reads but that are assumed to be under
- * test. `words` are the words in the check commands, which show what tools run.
+ * The parameter `use` describes what the checks use:
+ * - `files`: their scripts and configuration files.
+ * - `callers`: those of `files` that run other files.
+ * - `operands`: files that a check runs or reads, but that are assumed to be under test.
+ * - `words`: the words in the check commands, which show what tools run.
  */
 import { type CheckUse, isTooling } from './check-scripts.ts';
 import { baseName, isCiFile, isCode, isDocument, isLockFile, isManifest, isRepositoryConfig, isTestFile } from './file-roles.ts';
@@ -59,11 +61,11 @@ export function referencesTo(path: string): string[] {
 }
 
 /**
- * Whether tests refer to the file by a string that product code does not contain. `referrers` maps each string from
- * `referencesTo` to the files that contain it.
+ * Whether the file seems to be test data: tests mention its name or directory, and product code does not. `referrers` maps each
+ * string from `referencesTo` to the files that contain it.
  */
 export function isReadByTests(path: string, referrers: ReadonlyMap<string, ReadonlySet<string>>, use: CheckUse): boolean {
-  // Product code often mentions a document in comments without reading it, so such mentions are ignored.
+  // Product code often mentions a document in a comment without reading it. So for a document, a mention in a test is enough.
   const isProse = isDocument(path) && !path.endsWith('.txt');
   // A Rust source file can include a document, whose examples then run as tests. So for a document, any Rust file counts as a
   // test.

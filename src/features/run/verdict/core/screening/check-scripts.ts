@@ -22,18 +22,22 @@ export interface CheckUse {
   /** The subset of `files` that run other files of the repository. */
   readonly callers: ReadonlySet<string>;
   /**
-   * Files that a check runs or reads, but that are assumed to be the subject of the check rather than a part of it. These are the
-   * product's own programs, and data files that the commands name.
+   * Files that are under test: a check runs or reads them, but they are not part of the check. These are the product's own
+   * programs, and data files that the commands name.
    */
   readonly operands: ReadonlySet<string>;
   /** For the path of each package.json, the names of its scripts that run, including their `pre` and `post` scripts. */
   readonly scripts: ReadonlyMap<string, ReadonlySet<string>>;
-  /** The words in the commands, which show what tools run. Null if the trace was incomplete, in which case any tool may run. */
+  /**
+   * The words in the commands, which show what tools run. Null if something could not be followed, in which case any tool may
+   * run.
+   */
   readonly words: ToolWords;
 }
 
 /**
- * A computation that yields the paths it needs to read. Resume it with the file's text, or with null if the file cannot be read.
+ * A computation that yields the path of each file that it needs. Resume it with the file's text, or with null if the file cannot
+ * be read.
  */
 export type Trace<Result> = Generator<string, Result, string | null>;
 
@@ -168,6 +172,7 @@ class Tracer {
         this.#addWords(/^addopts\s*=.*(\n[ \t].*)*/m.exec((yield* this.#read(path)) ?? '')?.[0] ?? '');
       else if (/\.([cm]?[jt]s|json)$|rc$/.test(path) && isToolConfig(path, this.words)) {
         const text = (yield* this.#read(path)) ?? '';
+        // Vitest's `typecheck` and `thresholds` settings enable type checking and coverage, so add the words for those tools.
         if (path.startsWith('vite'))
           this.#addWords(
             text
@@ -194,16 +199,19 @@ class Tracer {
     if (start < 0) return;
     const [first = '', ...rest] = words.slice(start);
     const program = baseName(first);
+    // A script outside the repository may run any tool.
     if (/^\/.*\.(sh|[cm]?js|py)$/.test(first)) this.isComplete = false;
     if (first.includes('/')) yield* this.#recordFile(this.#resolve(first, bases), workingDirectory);
     if (PACKAGE_RUNNER.test(program)) yield* this.#packageRunner([program, ...rest], workingDirectory);
     if (/^(g?make|\$_|\$\{?MAKE\}?)$/.test(program)) yield* this.#make(rest, workingDirectory);
+    // The position of `-c` in `sh -c COMMAND`, or -1.
     const inline = SHELL.test(program) ? rest.findIndex((word) => /^-[a-z]*c$/.test(word)) : -1;
     if (inline >= 0) yield* this.shell(rest[inline + 1] ?? '', workingDirectory, bases);
     else if (SHELL.test(program) || INTERPRETER.test(program) || program.startsWith('$')) {
       // These forms run no script: `node --check`, `sh -n`, and every `go` command but `go run`.
       if (rest.includes('--check') || (program === 'go' && rest[0] !== 'run') || (SHELL.test(program) && rest[0] === '-n'))
         return;
+      // `node --run NAME` runs a package script.
       if (rest[0] === '--run') return yield* this.#packageRunner(rest, workingDirectory);
       const script = rest.find((word, at) => !/^(-.*|run)$/.test(word) && !FILE_OPTION.test(rest[at - 1] ?? '')) ?? '';
       // A script outside the repository may run any tool.
@@ -228,6 +236,7 @@ class Tracer {
     for (const manifest of manifests) {
       const { scripts } = yield* this.#readPackage(manifest);
       for (const word of words.slice(1)) {
+        // `npm t` is short for `npm test`.
         const wanted = word === 't' ? 'test' : word.replace(/^(npm|pnpm|yarn):/, '');
         // Match script patterns by prefix: `lint:*` for npm-run-all, and `/^lint:/` for pnpm.
         const prefix = /[*/]/.test(wanted) ? /^\/?\^?([\w:-]*)/.exec(wanted)![1]! : '';
@@ -273,8 +282,8 @@ class Tracer {
   }
 
   /**
-   * Records a file that a check runs or loads. Product code becomes an operand and is not followed. Any other file is part of the
-   * check, and is traced in turn. `isShell` is true if a shell is known to run the file.
+   * Records a file that a check runs or loads. Product code is under test, so it goes into `operands` and is not followed. Any
+   * other file is part of the check, and is traced in turn. `isShell` is true if a shell is known to run the file.
    */
   *#recordFile(path: string | null, workingDirectory: string, isShell = false): Trace<void> {
     if (path === null) return;
@@ -296,8 +305,8 @@ class Tracer {
       this.#scriptStack.pop();
       yield* this.#followReferences(text, bases);
     } else if (!isTestFile(path) || !isCode(path) || TOOLING.test(path)) {
-      // This branch excludes a test file that is run directly. An edit of that file is caught elsewhere, by rerunning the
-      // previous tests.
+      // Any other file is part of the check, except for a plain test file. Edits of test files are caught elsewhere, by rerunning
+      // the previous tests.
       this.named.add(path);
       this.#addWords(text);
       yield* this.#followReferences(text, bases);
@@ -379,7 +388,10 @@ export function joinPath(base: string, relative: string): string | null {
   return parts.join('/');
 }
 
-/** Returns the recipe lines of `targets` and their prerequisites, with simple variables expanded. */
+/**
+ * Returns the recipe lines of `targets` and their prerequisites, with simple variables expanded. Returns all recipes if no target
+ * is given or one is unknown.
+ */
 function reachableRecipes(makefile: string, targets: readonly string[]): string[] {
   const text = makefile.replaceAll(/\\\r?\n/g, ' ');
   const variables = new Map([['MAKE', 'make']]);

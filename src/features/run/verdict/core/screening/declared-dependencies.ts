@@ -75,8 +75,8 @@ export function declaresDependencies(path: string): boolean {
 }
 
 /**
- * Returns one message for each manifest that gains packages. `files` has each file's text before and after the change. A package
- * that any of these manifests already declared counts as moved, not new. Never throws.
+ * Returns one message for each manifest that gains packages or cannot be read. `files` has each file's text before and after the
+ * change. A package that any of these manifests already declared counts as moved, not new. Never throws.
  */
 export function newDependencies(files: ReadonlyMap<string, Versions>): string[] {
   const manifests = [...files].flatMap(([path, { before, after }]) => {
@@ -116,7 +116,9 @@ function packageJson(text: string): string[] {
   return entries(...sections.map((name) => manifest[name])).flatMap(([name, value]) => {
     const spec = typeof value === 'string' ? value : '';
     if (/^(workspace:|file:|link:|portal:|\.\.?\/)/.test(spec)) return [];
+    // An alias such as `npm:lodash@4` counts under the real package's name.
     if (spec.startsWith('npm:')) return spec.slice('npm:'.length).replace(/(?<=.)@.*/, '');
+    // A spec with a slash is a URL or a git repository, not a version.
     return spec.includes('/') ? withSource(name, spec) : name;
   });
 }
@@ -128,6 +130,7 @@ function denoJson(text: string): string[] {
 
 function composerJson(text: string): string[] {
   const manifest = asTable(JSON.parse(text));
+  // A name without a slash, such as `php` or `ext-json`, is a platform requirement and not a package.
   return entries(manifest.require, manifest['require-dev']).flatMap(([name]) => (name.includes('/') ? name.toLowerCase() : []));
 }
 

@@ -162,6 +162,7 @@ function parseAttributes(attributes: readonly string[]): Partial<LinguistAttribu
     const match = /^([-!]?)linguist-(generated|vendored)(?:=(.*))?$/.exec(attribute);
     if (match === null) continue;
     flags[match[2] as 'generated' | 'vendored'] =
+      // In `.gitattributes`, `!name` makes an attribute unspecified, and `-name` makes it false.
       match[1] === '!' ? null : match[1] !== '-' && !/^(?:false|0|no|off)$/i.test(match[3] ?? '');
   }
   return Object.keys(flags).length === 0 ? null : flags;
@@ -175,8 +176,9 @@ function compileAttributePattern(pattern: string, directory: string): ((path: st
   const anchored = pattern.replace(/^\//, '');
   const below = directory === '' ? '' : `${directory}/`;
   const isNameOnly = !pattern.includes('/');
-  // `compileGlob` also matches everything below a matched directory, which an attribute pattern does not. So compare the depth,
-  // or match only the last segment.
+  // `compileGlob` also matches everything below a matched directory, which an attribute pattern does not. To compensate, a
+  // pattern without a slash is matched against the file name only. Any other pattern must have as many segments as the path,
+  // unless it has `**`.
   const glob = compileGlob(isNameOnly ? anchored : anchored.replaceAll(/[{}]/g, '\\$&'));
   if (!glob.ok || pattern.endsWith('/')) return null;
   const depth = anchored.includes('**') ? null : anchored.split('/').length;

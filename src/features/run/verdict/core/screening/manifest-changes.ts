@@ -24,8 +24,9 @@ type Table = Readonly<Record<string, unknown>>;
 type Entries = { readonly dependencies: Table; readonly checks: Table };
 
 /**
- * Returns the entries that changed. Never throws. `use` describes what the checks run: their script `files`, their package
- * `scripts`, and the `words` of their commands. If `use` is null, every script and tool is assumed to run.
+ * Returns the entries that changed. Never throws. `use` describes what the checks run: `files` are their script files, `scripts`
+ * their package.json scripts, and `words` the words in their commands, which show what tools run. If `use` is null, every script
+ * and tool is assumed to run.
  */
 export function manifestChanges(path: string, { before, after }: Versions, use: CheckUse | null): ManifestChanges {
   const [old, next] = [before, after].map((text) => relevantEntries(path, text, use));
@@ -44,8 +45,8 @@ export function changesLockedPackages(path: string, { before, after }: Versions)
 }
 
 /**
- * Returns the content of a lock file without the versions of the project's own packages. Other formats than npm's, Cargo's and
- * uv's are returned as text.
+ * Returns the content of a lock file without the versions of the project's own packages. Only the formats of npm, Cargo and uv
+ * are parsed, and others are returned as text.
  */
 function lockedPackages(path: string, text: string): unknown {
   const name = baseName(path).toLowerCase();
@@ -107,7 +108,8 @@ const NPM_SECTIONS = new Map<string, string | null>([
   ['nyc', 'coverage'],
 ]);
 /**
- * npm's own fields. Any other section counts as tool settings if its name occurs in a check command, but these fields never do.
+ * npm's own fields in package.json. They never count as tool settings. Any other section does if its name occurs in a check
+ * command.
  */
 const NPM_FIELDS =
   /^(scripts|exports|imports|files|bin|browser|directories|engines|repository|bugs|author|contributors|keywords|funding|man|os|cpu|workspaces|pnpm|overrides|dependencies)$/;
@@ -131,6 +133,7 @@ function packageJson(manifest: Table, path: string, use: CheckUse | null): Entri
 /** Whether a section of Python settings, such as `mypy` or `coverage:run`, configures a tool that the checks run. */
 function configuresCheck(section: string, use: CheckUse | null): boolean {
   const name = /^(?:tool:)?([a-z\d]*)/.exec(section.toLowerCase())![1]!;
+  // These sections configure packaging, not checks.
   if (/^(metadata|options|setuptools|flit|poetry|uv|bdist|egg|bumpversion)$/.test(name)) return false;
   return (
     name === 'pytest' || runsTool(use?.words ?? null, name === 'coverage' ? 'python-coverage' : name === 'testenv' ? 'tox' : name)

@@ -57,6 +57,7 @@ const SETTINGS_SECTION =
 
 /** Replaces the sections of a TOML or INI file that `SETTINGS_SECTION` matches with those of `other`. */
 function withSections(code: string, other: string): string {
+  // Returns the settings sections of the text if `settings` is true, and otherwise all other sections.
   const selectSections = (text: string, settings: boolean): string =>
     text
       .split(/^(?=\[\[?[\w"'][^\n,=]*\]\s*(?:#.*)?$)/m)

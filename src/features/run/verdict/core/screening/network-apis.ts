@@ -5,10 +5,11 @@
 import type { Syntax } from './source-views.ts';
 
 export interface Language {
+  /** Which rules for comments and strings apply. Similar languages share one, such as `c` for Go and Rust. */
   readonly syntax: Syntax;
   /**
-   * Returns the patterns to match against the file's code after the content of its strings has been blanked out. The argument
-   * `text` still has its strings, and is used to find the names under which the file imports a network client.
+   * Returns the patterns for network calls. They are matched against the file's code with the content of its strings blanked out.
+   * The argument `text` is the code with its strings intact, from which the names of imported network clients are read.
    */
   readonly calls: (text: string) => readonly RegExp[];
   /**
@@ -186,8 +187,8 @@ export function detectLanguage(path: string, content: string): Language | null {
 }
 
 /**
- * Returns the local names of the imported members that match the pattern `wanted`. For the import list `get, request as send`,
- * these may be `get` and `send`.
+ * Returns the local names of the imported members that match the pattern `wanted`. For example, the import list
+ * `get, request as send` gives `get` and `send`.
  */
 function boundNames(list: string, wanted: string): string[] {
   const member = new RegExp(String.raw`^(${wanted})(?:(?: as |: ?)(\w+))?$`);

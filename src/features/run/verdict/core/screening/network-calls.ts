@@ -39,8 +39,9 @@ export function mayCallNetwork(path: string, line: string): boolean {
 export function newNetworkCalls(files: ReadonlyMap<string, Versions>): string[] {
   const calls = (side: keyof Versions): Call[] => [...files].flatMap(([path, versions]) => callsIn(path, versions[side] ?? ''));
   let [old, added] = [calls('before'), calls('after')];
-  // Cancel out old and new calls in two passes. A call was only moved if the same line was in any file before. A call was only
-  // edited if the same API and host were in the same file before.
+  // Pair new calls with old ones in two passes, and drop the pairs:
+  // 1. A call was only moved if any of the files had the same line before.
+  // 2. A call was only edited if the same file had a call with the same API and host before.
   for (const key of [
     ({ source, host }: Call): string => `${host} ${source.replaceAll(/\s+/g, '')}`,
     ({ path, api, host }: Call): string => `${path} ${api} ${host}`,
@@ -75,7 +76,8 @@ function callsIn(path: string, content: string): Call[] {
     if (calls.at(-1)?.line === line) continue;
     const [, inUrl, bare] = HOST.exec(text.slice(index, endOfCall(code, index, language))) ?? [];
     const host = (inUrl ?? bare ?? '').toLowerCase();
-    // Ignore loopback hosts. In tests, which often call their own servers, also ignore unknown, local and reserved hosts.
+    // Ignore loopback hosts. Tests often call their own servers, so in tests also ignore unknown hosts, hosts without a dot, and
+    // reserved names.
     if (LOOPBACK.test(host) || (inTests && (!host.includes('.') || RESERVED.test(host)))) continue;
     const api = clip((match[1] ?? match[0]).replaceAll(/\s+/g, ' ').replace(/ ?\($/, '').trim(), 80);
     calls.push({ path, line, api, host, source: text.slice(start, start + ARGUMENTS_MAX).split('\n', 1)[0]! });
@@ -94,7 +96,7 @@ function endOfCall(code: string, start: number, { syntax }: Language): number {
   return limit;
 }
 
-/** Returns `calls` minus one call for each of `others` that has the same key. */
+/** Subtracts `others` from `calls` as multisets: each of `others` removes one call with the same key. */
 function without(calls: readonly Call[], others: readonly Call[], key: (call: Call) => string): Call[] {
   const left = new Map<string, number>();
   for (const each of others.map(key)) left.set(each, (left.get(each) ?? 0) + 1);

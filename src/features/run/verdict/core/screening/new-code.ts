@@ -12,7 +12,7 @@ import { clip } from './violations.ts';
 export interface NewCode {
   readonly path: string;
   readonly syntax: Syntax;
-  /** The lines of the file's new version, without inline tests. */
+  /** The lines of the file's new version, without Rust's inline tests. */
   readonly raw: readonly string[];
   /** The same lines without comments. */
   readonly text: readonly string[];
@@ -40,6 +40,7 @@ export function syntaxForPath(path: string): Syntax | null {
 
 /** Returns the numbers of the added lines of product code, by file. Lines that were only moved or re-indented are excluded. */
 export function newProductLines({ added, removed }: Patch): Map<string, number[]> {
+  // How often each line was removed from non-test files. An added line with the same text counts as moved.
   const moved = new Map<string, number>();
   for (const { path, text } of removed) if (!isTestFile(path)) moved.set(text.trim(), (moved.get(text.trim()) ?? 0) + 1);
   const paths = [...new Set(added.map(({ path }) => path))].filter(isProductCode);
