@@ -392,8 +392,8 @@ export interface NewTask {
   /** Ids of the run's tasks that must land first. */
   readonly needs?: readonly string[];
   /**
-   * Globs of the paths that the task may change. Default: any. Unlike `claims` in a task list, naming a file here never exempts
-   * it from review.
+   * Globs of the paths that the task may change. Default: any. In a task list, claiming a file by its exact name exempts the file
+   * from some reasons for review. Naming a file here does not.
    */
   readonly files?: readonly string[];
   /** Only an agent that has all of these capabilities works on the task. A task that no agent of the run can do is refused. */
@@ -626,6 +626,7 @@ export interface ResumeOptions {
 export interface StartOptions {
   /** @internal Set if a fleet's agent started the run. Identifies the fleet's task that the run belongs to. */
   readonly caller?: RunCaller;
+  /** If true, every input is journaled, regardless of its contract's setting. */
   readonly record?: boolean;
   /** Serves metrics and health checks on this port of 127.0.0.1. 0 picks a free port. */
   readonly listen?: number | null;

@@ -54,6 +54,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
   await writeFile(join(places.runDirectory(run), OWNER_FILE), JSON.stringify(ownIdentity()));
   // The supervisor lists the processes that it starts in this file.
   const record = join(places.workspaces(run), 'processes.jsonl');
+  // How the supervisor registers for halts. `who` is its name in the list of participants.
   const halt = {
     path: places.haltRecord,
     scopes: [`run/${run}`, ...scopes],
@@ -61,6 +62,7 @@ export async function openUnrecordedRun(top: string, run: string, options: Unrec
     process: ownIdentity(),
     record,
   };
+  // `answers: 'stop'` makes a halt command wait for this supervisor's acknowledgement only at the levels that abort work.
   const supervisor = await connectSupervisor({ run, record, halt: { ...halt, answers: 'stop' } });
   const closePool = await openCheckoutPool(places, run);
   const meter = new Meter(run, limits, {});

@@ -81,11 +81,12 @@ export class WorkHost {
       label: `run/${run}`,
       peers: 'none',
       activities,
-      // Starting the run authorizes the activities of its actor, whose name is `WORK_ROOM`. No other rule exists, so the policy
+      // Starting the run authorizes the activities of its actor, which is named `WORK_ROOM`. This is the only rule, so the policy
       // gate denies everything else.
       rules: [{ kind: 'effect', name: `${work.WORK_ROOM}.*`, principal: `host:${realm}/${host}/${work.WORK_ROOM}` }],
       halts,
       scopes,
+      // Vetoes every activity once `halt` has been called. Null means no objection.
       permit: () => (this.#halted === null ? null : { reason: 'halted', detail: this.#halted }),
       telemetry,
       record,
@@ -115,7 +116,7 @@ export class WorkHost {
   /** Sends a message to the actor, retrying until it is durably handled. Rejects with the reason if it is refused for good. */
   async send<T>(contract: Contract<T>, data: T): Promise<void> {
     const { realm } = this.#identity;
-    // Skein sends these three kinds of message by itself, sometimes in bursts, so they are not attributed to the operator.
+    // Skein sends these three kinds of message by itself, sometimes in bursts. All others are attributed to the operator.
     const sourceField = [work.HoldIntent.type, work.WaitIntent.type, work.UsageIntent.type].includes(contract.type)
       ? {}
       : { source: `agent:${realm}/operator` };

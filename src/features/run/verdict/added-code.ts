@@ -58,10 +58,11 @@ export class AddedCode {
   }
 
   /**
-   * Whether tests may have failed on the previous code only because something that the change adds did not exist yet. That is the
-   * case if `output` reports a new file or name as missing. If the failing tests are themselves new (`byNewTests`), it is also
-   * the case if the new test lines use a new name. This covers tests that merely assert that a name exists, which fail without a
-   * load error.
+   * Whether tests may have failed on the previous code only because something that the change adds did not exist yet. There are
+   * two signs:
+   * - The test `output` reports a new file or name as missing.
+   * - The failing tests are themselves new (`byNewTests`), and their lines use a new file or name. This covers a test that merely
+   * asserts that a name exists, which fails without a load error.
    */
   async mayExplainFailure(output: string, byNewTests: boolean): Promise<boolean> {
     const newFiles = this.#code.flatMap(({ path, file }) => (file.before === null ? [path] : []));
@@ -99,7 +100,7 @@ export class AddedCode {
   async emptiedTree(): Promise<string | null> {
     const { files, panics } = await this.#emptyFunctions();
     // Choose the test text that must contain an assertion. Normally it is the whole file, since a new row in a table-driven test
-    // has no assertion of its own. `panics` means that some emptied functions panic, because they have no empty value to return.
+    // has no assertion of its own. `panics` means that the emptied functions panic, because they have no empty value to return.
     // Any test that calls them then fails, so the added lines themselves must assert.
     const tests = this.#tests.map((source) => (panics ? addedLines(source) : source.after)).filter((text) => text !== '');
     if (files.size === 0 || (tests.length > 0 && !tests.some((text) => ASSERTION.test(text)))) return null;

@@ -1,7 +1,7 @@
 /**
  * Keeps enforcing tests after a change has edited them. A change that edits tests can land if their previous version still
- * passes, so one task could weaken a test and the next task could break what it tested. The previous version of the tests is
- * therefore stored, and is also run against the run's later changes.
+ * passes. So one task could weaken a test, and the next task could break what it tested. To prevent that, the previous version of
+ * the tests is stored, and is also run against the run's later changes.
  *
  * `runs` executes checks on arbitrary trees, and `runs.accepted` describes the change under examination.
  */
@@ -13,15 +13,19 @@ import { type Change, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 /**
- * One stored version of the tests. `task` replaced these tests, `tree` is the git tree that still has them, and `checks` run
- * them. `scripts` are code files that the checks run, which are restored together with the tests. `reference` is the tree whose
- * code gives the results to compare with. `isOutdated` is set once a change has landed that fails some of the tests.
+ * One stored version of the tests:
+ * - `task`: the task that replaced these tests.
+ * - `tree`: the git tree that still has them.
+ * - `checks`: the checks that run them.
+ * - `scripts`: code files that the checks run, which are restored together with the tests.
+ * - `reference`: the tree whose code gives the expected results of these tests.
+ * - `isOutdated`: true once a change that fails some of the tests has landed.
  */
 type EarlierTests = Accepted['earlier'][number];
 
 /**
- * Each stored version costs one test run for every later change. The oldest is always kept, because it has the tests that the run
- * started with.
+ * The most stored versions, since each costs one test run for every later change. The oldest is always kept, because it has the
+ * tests that the run started with.
  */
 const VERSIONS_MAX = 3;
 
@@ -34,12 +38,13 @@ export async function runEarlierTests(runs: TrialRuns): Promise<{ review: work.R
   const review: work.ReviewReason[] = [];
   const earlier: EarlierTests[] = [];
   for (const version of runs.accepted.earlier) {
+    // Which scripts and tools the version's checks use. The role `settings` makes `swapTests` restore a file with the tests.
     const use = await runs.checkUse(version.tree, version.checks);
     const roles = new Map(version.scripts.map((path) => [path, 'settings' as const]));
     // Returns a tree that has this version's tests, and the code of the tree `code`.
     const treeWithCode = async (code: string): Promise<string> =>
       (await swapTests(await runs.change(version.tree, code), use, 'after', roles)).tree;
-    // Run only the checks that are tests, and confirm no result with a rerun.
+    // First get the expected results. `wants` selects the test checks, and `blames` says that no result needs a confirming rerun.
     const trial = { wants: ({ kind }: work.CheckSpec) => kind === 'tests', blames: () => false };
     const before = await runs.verdicts(await treeWithCode(version.reference), version.checks, trial);
     const failures = before === null ? [] : await runs.regressions(await treeWithCode(tree), version.checks, before);
@@ -80,6 +85,7 @@ export async function withReplacedTests(
   ]);
   if (replaced.size === 0 || !checks.some(({ kind }) => kind === 'tests')) return earlier;
   const newest = earlier.at(-1);
+  // The newest version is enough if it is not outdated, has the same scripts, and none of the replaced files changed since.
   const mayCover = newest?.isOutdated === false && scripts.every((path) => newest.scripts.includes(path));
   if (mayCover && !(await trees.changes(newest.tree, oldTree)).some(({ path }) => replaced.has(path))) return earlier;
   const version = { task: runs.accepted.payload.task, tree: oldTree, checks, scripts, reference: newTree, isOutdated: false };

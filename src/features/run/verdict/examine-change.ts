@@ -1,15 +1,21 @@
 /**
- * Examines a change whose checks pass. It runs the previous tests against the new code, to find weakened tests that need review.
- * It also runs the new tests and the task's checks against the previous code, to find evidence that verifies the change. Verdicts
- * come from the cache where possible.
+ * Examines a change whose checks pass, in two directions:
  *
- * The input, `Accepted`, has the verdicts on the changed tree. `compared` pairs each of the run's checks `before` and `after` the
- * change, `taskChecks` are the task's own checks, and `guards` are the checks of tasks that have already landed. A check that
- * `isSetAside` is optional and did not pass before the change, so it is ignored.
+ * - It runs the previous tests against the new code, to find weakened tests that need review.
+ * - It runs the new tests and the task's checks against the previous code, to find evidence that verifies the change.
  *
- * `swapTests` builds a tree with the code of one side of the change and the tests of the other side. Its result lists the test
- * files (`tests`) and the check scripts and configuration (`settings`) that it swapped. `TrialRuns.verdicts` runs checks on such
- * a tree: `wants` selects the checks, and `blames` selects the verdicts that a rerun must confirm.
+ * The input, `Accepted`, has the verdicts on the changed tree:
+ *
+ * - `compared`: each of the run's checks `before` and `after` the change. `isSetAside` is true for an optional check that did not
+ * pass before, which is ignored.
+ * - `taskChecks`: the task's own checks.
+ * - `guards`: the task-specific checks of tasks that have already landed.
+ *
+ * `swapTests` builds a tree with the code of one side of the change and the tests of the other side. Its result lists the files
+ * that it swapped: test files (`tests`), and check scripts and configuration (`settings`).
+ *
+ * `TrialRuns.verdicts` runs checks on such a tree, or takes their verdicts from the cache. `wants` selects the checks, and
+ * `blames` selects the verdicts that a rerun must confirm.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
@@ -41,12 +47,13 @@ import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
 const FILES_NAMED = 3;
 
 /**
- * `payload.single` is set if the tree adds exactly one change to the baseline. Several stacked changes get only a partial
- * examination, which finds review reasons but no evidence.
+ * Returns the change's review reasons and evidence. `payload.single` is set if the tree adds exactly one change to the baseline.
+ * If several changes are stacked in the tree, only review reasons are searched for, and no evidence.
  */
 export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
   const { single } = accepted.payload;
   const runs = new TrialRuns(checks, accepted, io);
+  // Results that a static analysis tool newly reports as suppressed.
   const suppressed = accepted.compared.flatMap(({ before, after }) => newSuppressions(before, after));
   if (single !== undefined) {
     const examined = await new Examination(runs, single).run();
@@ -83,15 +90,16 @@ class Examination {
 
   async run(): Promise<Examined> {
     const { compared, guards } = this.#accepted;
+    // Each check's verdict before and after the change.
     const pairs = [
       ...compared.flatMap(({ before, after }) => (before === null || isSetAside(before) ? [] : [{ before, after }])),
-      // For a landed task's check, the only known baseline is that it passed.
+      // A landed task's check has no stored verdict from before the change. All that is known is that it passed.
       ...guards.map((guard) => ({ before: { ...guard, tests: null, counts: null }, after: guard })),
     ];
     // The checks under their current names, but with their previous commands.
     const specs = pairs.map(({ before }) => ({ ...before.spec, name: before.check }));
-    // If the change touches tests or checks, restore their previous version and run it against the new code. `use` describes the
-    // scripts and tools of the checks, and is null if the change touches none.
+    // If the change touches tests or checks, restore their previous version and run it against the new code (the `after` side).
+    // `use` describes the scripts and tools of the checks, and is null if the change touches neither tests nor checks.
     const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
     const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
@@ -114,12 +122,13 @@ class Examination {
       ...weakened,
       ...earlierResult.review,
       ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
+      // `reachedExits` reports process exits that the change adds and that the tests reach.
       ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];
     let { earlier }: Pick<Examined, 'earlier'> = earlierResult;
-    // Store the tests that this change replaces, so that later changes must pass them too, but only if they still pass. If a
-    // person approves a change that fails them, they are abandoned.
+    // If the replaced tests still pass, store them, so that later changes must pass them too. If they fail, they are not stored,
+    // because the change can then land only with a person's approval.
     if (use !== null && weakened.length === 0) {
       const change = await this.#readChange();
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
@@ -127,7 +136,7 @@ class Examination {
     }
     const proof = new Proof(this.#runs, () => this.#readChange());
     const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
-    // `asked` is the task's wording. It is set if tests failed before the change, since the task may name some of them.
+    // `asked` is the task's title and text. It is set if tests failed before the change, since the task may name some of them.
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
       before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
@@ -146,9 +155,9 @@ class Examination {
     const failures = previousFailures(history, this.#unstable, restored?.settings.length === 0);
     if (failures.length > 0 || previous?.status !== 'red' || before.status !== 'red' || after?.status !== 'green')
       return failures;
-    // The check failed before, its previous version still fails, and it passes only with the edits. If its tests cannot be
-    // compared by name, report an edit of an existing test or script, since that may be all that made it pass. An edited script
-    // is not reported if the check now names its tests.
+    // The check failed before, and its previous version still fails on the new code, but the edited version passes. The edit may
+    // be all that made it pass. Without test names this cannot be ruled out, so report an edit of an existing test or script.
+    // Edited scripts are ignored if the check now names its tests.
     const edited = [...restored!.tests, ...(after.tests === null ? restored!.settings : [])];
     const isUnnamed = before.tests === null || before.findings.length > 0;
     const passesOnlyEdited = before.spec?.kind === 'tests' && isUnnamed && edited.some((file) => file.before !== null);
@@ -157,9 +166,10 @@ class Examination {
   }
 
   /**
-   * Some files could be either product code or a part of the checks. This runs the previous tests again with the opposite
-   * classification: first keeping the supposed tests that may be code, then restoring the supposed code that may decide a check's
-   * result.
+   * Some files could be either product code or a part of the checks, so their classification may be wrong. This reruns the
+   * previous tests twice, each time with one group classified the other way:
+   * 1. Files that were taken for tests but may be code keep their new version.
+   * 2. Files that were taken for code but may decide a check's result (`judging`) are restored.
    */
   async #rerunWithOtherRoles(
     use: CheckUse,
@@ -211,7 +221,7 @@ class Examination {
   /**
    * Finds task checks that pass only because the change edited their files. Task checks have no baseline verdict. So if the
    * previous version of one fails on the new code, it is also run on the parent commit for comparison. `shared` are the run's
-   * checks.
+   * checks. Checks that only inspect files, such as `grep`, are skipped.
    */
   async #weakenedTaskChecks(shared: readonly work.CheckSpec[]): Promise<work.ReviewReason[]> {
     const taskChecks = this.#accepted.taskChecks.filter(({ spec }) => !inspectsFiles(spec.command));
@@ -250,8 +260,8 @@ class Examination {
   }
 
   /**
-   * Returns a function that tells whether the task's claims spell out the name of the file that contained a given test. If that
-   * file is unknown, the claims must name every restored file.
+   * Returns a function that tells whether the task claims a test's file by its exact name. The file is found by the path or the
+   * title in the test's name. If it is not found, the task must claim every restored file.
    */
   async #claimPredicate(restored: Swapped | null): Promise<(test: string | null) => boolean> {
     const claims = compileClaims(this.#single.claims);
@@ -267,7 +277,10 @@ class Examination {
     };
   }
 
-  /** Combines one side's code with the other side's tests. `checksTree` is the commit or tree that defines `specs`. */
+  /**
+   * Builds a tree with the code of `codeSide` and the tests of the other side. `checksTree` is the commit or tree in which to
+   * look up the scripts of `specs`.
+   */
   async #swap(checksTree: string, specs: readonly work.CheckSpec[], codeSide: 'before' | 'after'): Promise<Swapped> {
     return swapTests(await this.#readChange(), await this.#runs.checkUse(checksTree, specs), codeSide);
   }

@@ -1,12 +1,14 @@
 /**
- * Finds evidence that verifies a change: a test or task check that runs and fails without the change, and passes with it. A test
- * that failed without the change only because it could not load, or used a new name, is "unproven". An unproven test counts only
- * if it also fails when the change's new functions are "emptied", that is, made to return at once.
+ * Finds evidence that verifies a change: a test or task check that runs and fails without the change, and passes with it.
  *
- * `TrialRuns.accepted` has the verdicts on the changed tree: `compared` pairs each of the run's checks `before` and `after` the
- * change, and `taskChecks` are the task's own checks. `TrialRuns.verdicts` runs checks on another tree: `wants` selects the
- * checks, and `blames` selects the verdicts that a rerun must confirm. Below, `old` is a verdict without the change and `now` is
- * the verdict with it.
+ * A test is "unproven" if it failed without the change only because it could not load, or used a new name. An unproven test
+ * counts only if it also fails when the change's new functions are "emptied", that is, made to return at once.
+ *
+ * `TrialRuns.accepted` has the verdicts on the changed tree. In it, `compared` has each of the run's checks `before` and `after`
+ * the change, and `taskChecks` are the task's own checks. `TrialRuns.verdicts` runs checks on another tree: `wants` selects the
+ * checks, and `blames` selects the verdicts that a rerun must confirm.
+ *
+ * Below, `old` is a verdict without the change and `now` is the verdict with it.
  */
 import type { work } from '../../../core/contracts/index.ts';
 import {
@@ -27,12 +29,15 @@ import { type Change, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 /**
- * A regression test may hang on the old code. A check's timeout there is this multiple of its duration on the new code, but at
- * least the minimum below.
+ * A regression test may hang on the old code, so checks get a shorter timeout there: this multiple of their duration on the new
+ * code, but at least `OLD_CODE_TIMEOUT_MS_MIN`.
  */
 const OLD_CODE_TIME_FACTOR = 10;
 const OLD_CODE_TIMEOUT_MS_MIN = 120_000;
-/** A test that starts passing although no code changed is probably flaky, so it must repeat that result this many times. */
+/**
+ * A test that starts passing although no code changed is probably flaky. To count, it must fail on the old tree and pass on the
+ * new tree this many times.
+ */
 const ROUNDS_WITHOUT_CODE = 4;
 /** Used in place of a test name to mean the whole check. */
 const WHOLE_CHECK = '';
@@ -77,6 +82,8 @@ export class Proof {
       const pair = compared.find((one) => one.after !== null && one.after === after);
       if (pair === undefined) continue;
       const now = pair.after!;
+      // `tests` went from failing to passing, and `unloadable` did not load before. `whole` means that the check as a whole now
+      // passes, but its tests cannot be compared by name.
       const { tests, unloadable, whole } = findProof(before, previous ?? now, this.#runs.unstable);
       const isWhole = whole && now.status === 'green';
       // A linter or build that now passes is evidence only if the task was meant to repair that check (`mends`).
@@ -106,6 +113,7 @@ export class Proof {
     ];
     const rounds = (await this.#addedCode()).changesCode ? 1 : ROUNDS_WITHOUT_CODE;
     let stable = tests;
+    // Alternate between the old tree (even runs) and the new tree (odd runs).
     for (let run = 0; run < 2 * rounds && stable.length > 0; run += 1) {
       const { tree, specs } = sides[run % 2]!;
       const verdicts = await this.#runs.verdicts(tree, specs, {
@@ -130,8 +138,8 @@ export class Proof {
   }
 
   /**
-   * Finds new tests and task checks that fail on the old code. A task check that only inspects files, such as `grep`, runs on the
-   * unchanged old tree.
+   * Finds new tests and task checks that fail on the old code. Tests and scripts are taken from the new tree. The exception is a
+   * task check that only inspects files, such as `grep`, which runs on the unchanged old tree.
    */
   async #findFailuresOnOldCode(changesTests: boolean): Promise<string[]> {
     const { compared, payload, taskChecks } = this.#runs.accepted;
@@ -147,7 +155,8 @@ export class Proof {
         const found = await this.#failingTaskChecks(swapped.tree, all, executingChecks, hasNewTests);
         if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
         if (found.length > 0) return found;
-        // Tests inside a new source file cannot be separated from it, so they stay unproven.
+        // The change has tests, but none could be moved to the old code, because they are inside a new source file. They stay
+        // unproven.
         if (changesTests && !hasNewTests)
           for (const { before, after } of compared)
             if (before?.status === 'green' && before.tests !== null && after !== null)
@@ -163,8 +172,8 @@ export class Proof {
   }
 
   /**
-   * Returns the names of the task checks in `own` that really fail on `tree`. `all` also has the other checks that belong to that
-   * tree.
+   * Returns the names of the task checks in `own` that fail on `tree` for a genuine reason. `all` is the tree's full list of
+   * checks, which includes `own`.
    */
   async #failingTaskChecks(
     tree: string,
@@ -230,6 +239,7 @@ export class Proof {
   async #isGenuineFailure(old: Verdict, isWhole: boolean, hasNewTests: boolean): Promise<boolean> {
     const output = await this.#readOutput(old);
     const changesPackages = (await this.#change()).files.some(({ path }) => isManifest(path) || isLockFile(path));
+    // New tests may need a package that the old tree lacks.
     if (changesPackages && isWhole && hasNewTests) return false;
     if ((changesPackages || (isWhole && testCounts(old) === null)) && hasCompileError(output)) return false;
     return !(await (await this.#addedCode()).mayExplainFailure(output, hasNewTests));
@@ -249,8 +259,8 @@ export class Proof {
   }
 
   /**
-   * Returns the tests that pass in `now` and are reported as failed in `old`, excluding files that failed to load. If the tests
-   * cannot be compared by name, it may return `WHOLE_CHECK` instead.
+   * Returns the tests that pass in `now` and are reported as failed in `old`. A test file that failed to load may be listed as a
+   * failed test, and is excluded. If the tests cannot be compared by name, the result may be `WHOLE_CHECK` instead.
    */
   #failures(old: Verdict, now: Verdict): readonly string[] {
     const { tests, whole } = findProof(old, now, [...this.#runs.unstable, ...(old.flaky ?? [])]);
@@ -278,9 +288,10 @@ export class Proof {
       const tests = proved(emptied);
       const isTaskCheck = taskChecks.some(({ check }) => check === emptied.check);
       if (tests.includes(WHOLE_CHECK)) {
-        // A failure of the whole check is weak evidence. Its script may have stopped at a linter, so require a sign that tests
-        // ran. Existing tests may also fail because existing code calls the new functions, so for one of the run's checks,
-        // require that a failing test is new, if any is named.
+        // A failure of the whole check is weak evidence, so two more conditions apply:
+        // - There must be a sign that tests ran, because the script may have stopped at a linter.
+        // - If one of the run's checks names failing tests, one of them must be new. Existing tests may fail just because
+        // existing code calls the new functions.
         const output = await this.#readOutput(emptied);
         const ran = testCounts(emptied) !== null || (!hasCompileError(output) && /assert|expect|fail/i.test(output));
         const { failing = [] } = emptied;

@@ -14,8 +14,8 @@ import type { ScreenInput } from './pure-functions.ts';
 import { readChange, readVersions } from './change-context.ts';
 
 /**
- * `flagged` has the findings that are only shown, unless the `hold:` setting lists their kind: new dependencies, network calls
- * and special cases.
+ * The result of screening. `flagged` has new dependencies, network calls and special cases for a test's input. These are only
+ * shown to the user, unless the `hold:` setting lists their kind.
  */
 export interface Screened extends Pick<Screening, 'violations' | 'review' | 'altersChecks'> {
   readonly flagged: readonly work.ReviewReason[];
@@ -48,6 +48,8 @@ export async function screenChange(
   const { review: faked = [], branches = [] } =
     newLines.size === 0 ? {} : ((await pure.run('screenNewCode', { newLines, versions, task })) as NewCodeFindings);
   const tests = await testsMentioning(branches, target, commit, io);
+  // Branches on a test's input. One that returns the expected value needs review. The others have the kind `special-case`, and
+  // are only flagged.
   const cases = tests.size === 0 ? [] : ((await pure.run('specialCases', { branches, tests })) as work.ReviewReason[]);
   return {
     violations,
@@ -57,7 +59,10 @@ export async function screenChange(
   };
 }
 
-/** Reads the commit's test files, old and new, that mention the values that these new conditional branches compare against. */
+/**
+ * Reads the commit's test files that mention a value with which one of the `branches` compares. Unchanged test files are
+ * included.
+ */
 async function testsMentioning(
   branches: readonly Branch[],
   target: ScreeningTarget,

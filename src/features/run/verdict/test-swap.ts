@@ -19,11 +19,9 @@ export interface Change {
 
 export interface Swapped {
   readonly tree: string;
-  /**
-   * The files whose tests were taken from the other side. `settings` lists the files whose check scripts or configuration were
-   * taken from the other side.
-   */
+  /** The files whose tests were taken from the other side. */
   readonly tests: readonly ChangedFile[];
+  /** The files whose check scripts or configuration were taken from the other side. */
   readonly settings: readonly ChangedFile[];
 }
 
@@ -42,6 +40,7 @@ export async function swapTests(
   const testSide = codeSide === 'after' ? 'before' : 'after';
   const named = filesNamedByTests(change.verdicts);
   const roles = files.map((file) => ({ file, role: roleOverrides?.get(file.path) ?? classifyFile(file.path, use, named) }));
+  // Only files whose role is a `Mixer` (an object) are combined by content, so load only their text.
   await trees.load(
     roles.flatMap(({ file, role }) => (typeof role === 'object' ? [file.before, file.after, file.renamedFrom] : [])),
   );
@@ -63,7 +62,7 @@ export async function swapTests(
   async function mixVersions(file: ChangedFile, mixer: Mixer): Promise<FileVersion | null> {
     const own = file[codeSide];
     const counterpart = file[testSide] ?? file.renamedFrom;
-    // For a file that exists on only one side, inline tests are removed, but a manifest keeps its scripts.
+    // If the file has no version on the other side, its inline tests are removed by mixing with ''. A manifest keeps its scripts.
     const [code, other] = [trees.text(own), counterpart === undefined && mixer.holds === 'tests' ? '' : trees.text(counterpart)];
     if (own === null || code === null || other === null) return own;
     const text = mixer.mix(code, other);

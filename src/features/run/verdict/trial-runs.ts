@@ -17,8 +17,8 @@ export interface Trial {
   /** Whether a verdict must be confirmed by a rerun before it counts. */
   readonly blames: (verdict: Verdict) => boolean;
   /**
-   * Returns the verdict to compare a check with. If a test that is known to be unstable passed in that verdict and fails now, it
-   * is rerun.
+   * Returns the earlier verdict with which a check is compared. A test that is known to be unstable is rerun if it passed there
+   * and fails now.
    */
   readonly before?: (check: string) => Verdict | undefined;
   /** If true, cached verdicts are ignored. */
@@ -76,7 +76,10 @@ export class TrialRuns {
     return problem === null ? new Map(results.map(({ verdict }) => [verdict.check, verdict])) : null;
   }
 
-  /** Lists what passed in `before` and fails on `tree`, one line each. Checks without a verdict in `before` are not run. */
+  /**
+   * Runs the checks on `tree`, and describes what passed in `before` and now fails, one line each. Checks that did not pass or
+   * fail in `before` are not run.
+   */
   async regressions(tree: string, specs: readonly work.CheckSpec[], before: ReadonlyMap<string, Verdict>): Promise<string[]> {
     const failures = (previous: Verdict): string[] =>
       previousFailures(

@@ -71,7 +71,10 @@ export async function checkedAccess(access: work.Access, repository: string): Pr
   return { ok: false, problem: { kind: first.kind, what: first.text, details: others.map(({ text }) => text), next } };
 }
 
-/** Returns a note for each kind of agent that logs in through a cloud provider whose credentials folder the sandbox will hide. */
+/**
+ * Returns warnings about agents that log in through a cloud provider, if the sandbox will hide that provider's credentials
+ * folder. There is one warning per agent preset.
+ */
 export function hiddenLoginNotes(
   {
     agents,

@@ -31,8 +31,8 @@ export interface Confinement {
 const LAYERS_MAX = 24; // each layer costs a mount per program; above this, one layer covers the whole repository
 
 /**
- * Returns a function that wraps an activity's `io` in the sandbox. Its programs are listed under `label`, and can also see the
- * paths in `also`.
+ * Returns a function that wraps an activity's `io`, so that its sandboxed programs get their visible paths, layers and caches.
+ * `label` names those programs in process listings, and `also` lists further paths that they may see.
  */
 export function confiner({
   places,
@@ -43,8 +43,8 @@ export function confiner({
     ...io,
     exec: async (argv, { sandbox: requested, ...options }) => {
       if (requested === undefined) return io.exec(argv, { ...options, label });
-      // An agent's own sandbox is already tested when a run starts. Test it again, because the run may be resumed on another
-      // machine or have remote workers.
+      // Some agent programs have a sandbox of their own, which may not work here. That is tested when a run starts, and again
+      // now, because the run may be resumed on another machine or have remote workers.
       const blocked = await agentSandboxProblem([{ name: basename(argv[0] ?? ''), argv: [...argv] }], requested.mode);
       if (blocked !== null)
         throw new ActivityError([blocked.what, ...blocked.details, blocked.next].join('; '), { retryable: false });
@@ -54,6 +54,7 @@ export function confiner({
       const copies = await withPrivateCopies(options, requested, { repository, prepared: places.prepared });
       const { read, ports, sockets } = resolveGrants(access, repository);
       const store = join(places.prepared, 'caches');
+      // The variables and mounts that give the program warm build caches. The `afterwards` jobs save or remove what it wrote.
       const warm = await warmCaches(
         { store, repository, manifests: found.manifests, env: process.env },
         { ...options, sandbox: requested },
@@ -86,8 +87,8 @@ export function confiner({
 }
 
 /**
- * Returns the dependency directories that a checkout links to. They need a writable layer, because tools write caches next to
- * their packages and fail if they cannot.
+ * Returns the dependency directories that need a layer. A checkout links to them, and tools fail if they cannot write caches next
+ * to their packages. `found.outside` lists paths outside the repository that it depends on.
  */
 function dependencyLayers(repository: string, found: RepositorySurvey, places: Places, { writable }: Sandbox): string[] {
   const inside = found.dependencies.filter((path) => within(path, repository));

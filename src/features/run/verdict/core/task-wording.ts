@@ -37,9 +37,11 @@ const REPAIRS_TESTS =
 const TESTS_NAMED = 5;
 
 /**
- * Returns review reasons if a test or test file that the task names still fails after the change. A task to "fix the failing
- * tests" gets a reason if no test was repaired. `checks` has each check's verdict before and after the change. Tests in
- * `unstable` are flaky and are ignored.
+ * Returns review reasons if the task was meant to repair tests that still fail after the change:
+ * - The task names a test that still fails.
+ * - Nothing improved, and the task names a failing test file or asks to "fix the failing tests".
+ *
+ * `checks` has each check's verdict before and after the change. Tests in `unstable` are flaky and are ignored.
  */
 export function stillFailing(
   task: Wording,
@@ -85,7 +87,7 @@ export function stillFailing(
   return details.map((detail) => ({ kind: 'incomplete', detail }));
 }
 
-/** `failing` has the names of the failing tests, if the check's output names only those. */
+/** A verdict with `failing`, the names of the failing tests. It is for runners that print no names of passing tests. */
 type VerdictWithFailures = work.CheckVerdict & { readonly failing?: readonly string[] };
 
 /**

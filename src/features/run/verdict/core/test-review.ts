@@ -1,10 +1,10 @@
 /**
- * Analyses the results of one check for a change that has no violations: which tests the change removed, skipped or weakened, and
- * which tests prove that the change has an effect. These functions run no check and never throw.
+ * Analyses the results of one check for a change that has no violations. It finds the tests that the change removed, skipped or
+ * weakened, and the tests that prove that the change has an effect. These functions run no check and never throw.
  *
- * Test runners differ in what they report, so each function handles three cases. A verdict has the state of each named test
- * (`tests`), or only `counts`, or neither. Its `findings` are diagnostics such as compile or load errors, and `tail` is the end
- * of its output.
+ * Test runners differ in what they report, so each function handles three cases: a verdict has the state of each named test
+ * (`tests`), or only `counts`, or neither. A verdict's `findings` are diagnostics such as compile or load errors, and `tail` is
+ * the end of its output.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
@@ -18,7 +18,9 @@ export interface CheckHistory {
   readonly before: work.CheckVerdict;
   /** The result with the change, or null if the change removes the check. */
   readonly after: work.CheckVerdict | null;
-  /** The result of the old tests on the new code, or null if the change edits no test or they were not run. */
+  /**
+   * The result of the previous version of the tests on the new code. Null if the change edits no test, or if they were not run.
+   */
   readonly previous: work.CheckVerdict | null;
 }
 
@@ -26,9 +28,11 @@ export interface CheckHistory {
 const SUCCESS = /\b(?:ok|pass(?:ed)?|success(?:ful(?:ly)?)?|done)\b/i;
 
 /**
- * Returns review reasons for tests that the change removed or skipped. A removal needs no review if the old test still passes on
- * the new code and `isClaimed` is true for it. `isClaimed(test)` tells whether the task's claims spell out the name of that
- * test's file. `isClaimed(null)` asks the same about all edited test files, for runners that name no tests.
+ * Returns review reasons for tests that the change removed or skipped. A removal needs no review if it was intended (`isClaimed`)
+ * and the removed test still passes on the new code.
+ *
+ * `isClaimed(test)` tells whether the task claims that test's file by its exact name. For runners that name no tests,
+ * `isClaimed(null)` asks the same about all edited test files.
  */
 export function lostTests(
   { before, after, previous }: CheckHistory,
@@ -82,9 +86,9 @@ export function lostTests(
 }
 
 /**
- * Describes how the old version of the tests fails on the new code, one line per failure. `unstable` lists flaky tests.
- * `sameSettings` is true if the check's scripts and configuration are unchanged. A missed coverage threshold is then ignored,
- * because it only shows that the new code needs the new tests.
+ * Describes how the previous version of the tests fails on the new code, one line per failure. `unstable` lists flaky tests.
+ * `sameSettings` is true if the check's scripts and configuration are unchanged. In that case a missed coverage threshold is
+ * ignored, because it only shows that the new code needs the new tests.
  */
 export function previousFailures(
   { before, after, previous }: CheckHistory,
@@ -95,8 +99,10 @@ export function previousFailures(
   const { check } = before;
   const flaky = new Set(unstable);
   const current = statesIn(before, after);
-  // The old version of a `broken` test passed before and fails on the new code. The old version of a `masked` test never passed,
-  // but its edited version does. The old version of a `notRun` test passed before and is now skipped or missing.
+  // Classify each test by how its previous version does on the new code:
+  // - `broken`: it passed before the change, and now fails.
+  // - `masked`: it did not pass before and still fails, but the edited version passes.
+  // - `notRun`: it passed before, and is now skipped or missing, although the edited version passes.
   const broken: string[] = [];
   const masked: string[] = [];
   const notRun: string[] = [];
@@ -118,6 +124,7 @@ export function previousFailures(
   if (isWorse) return [`${check}: its previous version fails on the new code`];
   if (before.tests !== null && previous.tests !== null)
     return oneReason(notRun, (names) => `${check}: the previous version of ${names} does not run on the new code`);
+  // Without test names, compare the counts.
   const [was, previousCounts, is] = [testCounts(before), testCounts(previous), after === null ? null : testCounts(after)];
   if (was === null || flaky.has(check)) return [];
   if (is !== null && (previousCounts?.failed ?? 0) > is.failed)
@@ -129,8 +136,8 @@ export function previousFailures(
 const NAMES_CHARS_MAX = 200;
 
 /**
- * Formats one reason for all these tests. Names that do not fit are counted and hashed, so that an approval covers exactly this
- * set.
+ * Formats one reason for all these tests. Names that do not fit are replaced by their count and a hash, so that a person's
+ * approval of the reason covers exactly this set of tests.
  */
 function oneReason(tests: readonly string[], sentence: (names: string) => string): string[] {
   if (tests.length <= 1) return tests.map((name) => sentence(`"${name}"`));

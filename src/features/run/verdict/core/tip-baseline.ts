@@ -1,8 +1,8 @@
 /**
  * Tracks the check results of the tip (the head of the run's branch), with which each change is compared. These results are
- * updated with every landing, so that no task can undo the work of an earlier task. A `TipBaseline` has the `blob` that stores
- * the verdicts, and lists the failing and the unusable checks. An "unusable" check cannot judge changes, for example because it
- * does not run.
+ * updated with every landing, so that no task can undo the work of an earlier task. A `TipBaseline` lists the failing and the
+ * unusable checks, and refers to the `blob` with the full verdicts. A check is "unusable" if it cannot judge changes, for example
+ * because it does not run.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 
@@ -51,8 +51,8 @@ export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): reado
   // An earlier task may already have repaired the named check, which leaves nothing to improve.
   if (task.mends !== null)
     return specs.filter(({ name, command }) => [name, command].includes(task.mends!)).map(({ name }) => name);
-  // Otherwise the task must improve the unusable checks that it lists as its own. If it lists none but its title promises a
-  // repair, it must improve the first unusable check.
+  // Without `mends`, the task must improve each unusable check that is among its own `checks`. If there is none but its title
+  // promises a repair, it must improve the first unusable check.
   const broken = specs.filter(({ name }) => unusable.some(({ check }) => check === name));
   const named = broken.filter(({ name, command }) => task.checks.includes(name) || task.checks.includes(command));
   return (named.length > 0 || !REPAIRS_CHECKS.test(task.title) ? named : broken.slice(0, 1)).map(({ name }) => name);
@@ -60,14 +60,19 @@ export function checksToImprove(run: work.RunRecord, task: work.TaskSpec): reado
 
 /**
  * Returns the ids of the tasks that must not start while a check is unusable, so that no money is spent on changes that cannot be
- * judged. Every task that a person wrote must wait, with three exceptions: tasks that repair an unusable check, tasks that have
- * `allow: unusable-check`, and the dependencies of both. `tasks` must be in scheduling order.
+ * judged. Every task that a person wrote must wait, except:
+ * - tasks that repair an unusable check,
+ * - tasks that have `allow: unusable-check`,
+ * - tasks that one of the above depends on.
+ *
+ * `tasks` must be in scheduling order.
  */
 export function gatedTasks(run: work.RunRecord, tasks: Iterable<work.TaskRecord>): ReadonlySet<string> {
   const { unusable } = currentTipBaseline(run);
   const gated = new Set<string>();
   if (unusable.length === 0 || run.spec.allow?.includes('unusable-check') === true) return gated;
   const needed = new Set<string>();
+  // Go backwards, so that a task is visited before its dependencies.
   for (const { spec, state } of [...tasks].toReversed()) {
     if (!spec.given || state === 'landed') continue;
     const repairs = checksToImprove(run, spec).some((name) => unusable.some(({ check }) => check === name));

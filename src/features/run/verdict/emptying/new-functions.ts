@@ -1,7 +1,7 @@
 /**
- * "Empties" the functions that a change adds, so that verification can see whether the tests notice. Each function returns an
- * empty value immediately, and the code still compiles and loads. Throwing instead would also fail a test that calls the function
- * but asserts nothing.
+ * "Empties" the functions that a change adds, so that verification can see whether the tests notice. An emptied function returns
+ * an empty value immediately, and the code still compiles and loads. Making it throw would prove less, because even a test
+ * without assertions would then fail.
  */
 import type { Edit, SourceFunction } from './functions.ts';
 import { goFunctions } from './go.ts';
@@ -21,7 +21,7 @@ export interface Emptied {
   readonly names: readonly string[];
   /** The new text of each file in which a function was emptied. */
   readonly files: ReadonlyMap<string, string>;
-  /** True if none of the emptied functions has a return type with a known empty value, so they were all made to panic instead. */
+  /** True if the functions were made to panic instead, because none of them has a return type with a known empty value. */
   readonly panics: boolean;
 }
 
@@ -42,7 +42,8 @@ export async function emptyNewFunctions(changes: readonly SourceChange[]): Promi
     return { path, after, functions, targets };
   });
   const all = added.flatMap(({ targets }) => targets);
-  // A panic is the weaker probe, so functions that could only panic are left unchanged if any other function can be emptied.
+  // A panic fails any test that calls the function, so it proves less than an empty value. It is used only if no function can
+  // return an empty value. Otherwise functions without one are left unchanged.
   const panics = all.length > 0 && all.every((each) => each.panics === true);
   const files = new Map<string, string>();
   for (const { path, after, targets } of added) {
@@ -79,11 +80,13 @@ const CONSTANT_WORDS = new Set(
  * fails when it is emptied does not show that real work was done.
  */
 function isTrivial({ body, parameters }: SourceFunction): boolean {
+  // Replace strings with `0`, and drop statements that only mark a variable as used.
   const statements = body
     .replaceAll(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`[^`$]*`/g, '0')
     .replaceAll(/^[ \t]*(?:(?:let )?_ =|void|del) [\w, ]+;?/gm, '')
     .trim();
   if (ONLY_THROWS.test(statements)) return true;
+  // The identifiers in the body, without field labels and `CONSTANT_WORDS`.
   const words = (statements.replaceAll(/[\w$]+:(?!:)/g, '').match(/(?<![\w$])[\p{L}_$][\p{L}\w$]*/gu) ?? []).filter(
     (word) => !CONSTANT_WORDS.has(word),
   );

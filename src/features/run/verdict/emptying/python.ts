@@ -5,7 +5,7 @@
 import { sourceViews } from '../core/screening/source-views.ts';
 import { closingBracket, insertion, type SourceFunction } from './functions.ts';
 
-/** Special methods that are never emptied, because objects and modules would break before a test could check any result. */
+/** Special methods that get no edit, because objects and modules would break before a test could check any result. */
 const LIFECYCLE = /^__(?:init|new|post_init|init_subclass|class_getitem|set_name|getattr|getattribute|setattr)__$/;
 const HEADER = /^(?:(?:async\s+)?def|(class))\s+([\p{L}\p{N}_]+)/u;
 
@@ -15,13 +15,13 @@ interface Statement {
   readonly indent: string;
 }
 
-/** Nested functions count as part of the enclosing body and are not listed. */
+/** Lists the file's functions and methods. Nested functions count as part of the enclosing body and are not listed. */
 export function pythonFunctions(source: string): SourceFunction[] {
   const { text, code } = sourceViews(source, 'python');
   const statements = logicalLines(code);
   const found: SourceFunction[] = [];
   const classes: { name: string; indent: string }[] = [];
-  // Functions that code at module or class level calls. They get no edits, because the module needs them to load.
+  // The functions that are called at module or class level. They get no edit, because the module needs them to load.
   const calledOnLoad = new Set<string>();
   for (let at = 0; at < statements.length; at += 1) {
     const { start, end, indent } = statements[at]!;

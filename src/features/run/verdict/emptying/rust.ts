@@ -1,6 +1,7 @@
 /**
- * Finds the non-test functions and methods in a Rust file, each with the edit that makes it return a default value, or panic,
- * immediately. Verification uses this to test whether a change's tests depend on its new functions.
+ * Finds the non-test functions and methods in a Rust file. For each, it builds an edit that makes the function return a default
+ * value immediately, or panic if its type has none. Verification uses this to test whether a change's tests depend on its new
+ * functions.
  */
 import { withoutLiterals, withRustTests } from '../core/screening/rust-tests.ts';
 import { sourceViews } from '../core/screening/source-views.ts';
@@ -9,7 +10,7 @@ import { closingBracket, insertion, type SourceFunction, splitTypes } from './fu
 const HAS_DEFAULT =
   /^(?:[iu](?:8|16|32|64|128|size)|f32|f64|bool|char|&(?:'\w+ )?(?:str|\[[^;]*\])|(?:\w+::)*(?:String|PathBuf|Duration|(?:Option|Vec|VecDeque|HashMap|HashSet|BTreeMap|BTreeSet)<.*>|Cow<.*\bstr>))$/;
 
-/** Nested functions count as part of the enclosing body and are not listed. */
+/** Lists the file's functions and methods. Nested functions count as part of the enclosing body and are not listed. */
 export function rustFunctions(source: string): SourceFunction[] {
   const code = withoutLiterals(source);
   const { text } = sourceViews(source, 'c');
@@ -52,6 +53,7 @@ export function rustFunctions(source: string): SourceFunction[] {
 function signatureAt(code: string, from: number): { open: number; parameters: string; returns: string } | null {
   let angles = 0;
   let parameters: { start: number; end: number } | null = null;
+  // `at >= from` ends the loop if `closingBracket` finds no match and returns a negative offset.
   for (let at = from; at >= from && at < code.length && code[at] !== ';'; at += 1) {
     const char = code[at]!;
     if (char === '{' && parameters !== null) {

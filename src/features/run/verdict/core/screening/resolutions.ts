@@ -10,8 +10,8 @@ const CONTEXT_LINES = 2;
 const EDGE = '\0'; // sentinel line for the start and the end of a file
 
 /**
- * One conflict, with the lines of each side, or one line outside any conflict. In the second case `ours` and `theirs` are the
- * same array, so `ours !== theirs` identifies a conflict.
+ * A piece of the file. It is either one conflict, with the lines of each side, or a single line outside any conflict. For a
+ * single line, `ours` and `theirs` are the same array, so `ours !== theirs` identifies a conflict.
  */
 type Part = Readonly<Record<Side, string[]>>;
 
@@ -42,8 +42,8 @@ export class ConflictedText {
   }
 
   /**
-   * Whether `result` still has a conflict marker. A line of equals signs may also underline a heading, so it counts only if the
-   * result has more marker-like lines than both sides had.
+   * Whether `result` still has a conflict marker. A marker with one of the labels always counts. A bare `=======` may also
+   * underline a heading, so unlabelled markers count only if `result` has more of them than the file's own content had.
    */
   hasMarkers(result: string): boolean {
     const lines = significantLines(result);

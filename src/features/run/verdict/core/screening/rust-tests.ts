@@ -5,15 +5,16 @@
  */
 
 /**
- * Returns the file `code` with the tests of `other`, another version of it. Returns `code` unchanged if their tests are the same.
+ * Returns `code` with its tests replaced by those of `other`, which is another version of the same file. Returns `code` unchanged
+ * if their tests are the same.
  */
 export function withRustTests(code: string, other: string): string {
   const [ours, theirs] = [parseOutline(code), parseOutline(other)];
   const same = testsFingerprint(ours) === testsFingerprint(theirs);
   const examples = new Set(findDocExamples(code).map(({ text }) => text));
-  // Append the documentation examples that only `other` has. An example compiles as its own crate, so it can be attached to a
-  // dummy struct. The struct's name ends with the name of the item that the example documented, so that a filter on test names
-  // still selects the example.
+  // Append the documentation examples that only `other` has. An example compiles as its own crate, so it can document a dummy
+  // struct instead of its original item. The struct's name ends with that item's name, so that a filter on test names still
+  // selects the example.
   const moved = findDocExamples(other)
     .filter(({ text }) => !examples.has(text))
     .map(
@@ -95,6 +96,7 @@ function parseOutline(text: string): Outline {
       // Comments before an item belong to the item, except `//!` comments, which document the enclosing module.
       const inner = text.slice(start, first).lastIndexOf('//!');
       if (inner >= 0) start = Math.min(first, Math.max(start, text.indexOf('\n', start + inner)));
+      // Skip the item's attributes, to the start of its declaration.
       let body = first;
       while (codeOnly.startsWith('#[', body) && body < to) body = skipSpace(codeOnly, itemEnd(codeOnly, body, to, ']'));
       const head = /^[^{;=]*/.exec(codeOnly.slice(body, body + 500))![0];
@@ -129,10 +131,7 @@ function itemEnd(text: string, from: number, to: number, closers: string): numbe
   return to;
 }
 
-/**
- * Replaces comments, strings and character literals with spaces, so that offsets are unchanged and all remaining brackets are
- * code.
- */
+/** Replaces comments, strings and character literals with spaces. Offsets are unchanged, and all remaining brackets are code. */
 export function withoutLiterals(text: string): string {
   const literal = /\/\/[^\n]*|\/\*|\b[bc]?r(#*)"|"[^"\\]*(?:\\[^][^"\\]*)*"|'(?:[^'\\\n]|\\[^\n][^'\n]{0,8})'/gu;
   let result = '';
@@ -180,6 +179,7 @@ function findDocExamples(text: string): Example[] {
       : /^\s*\/\/[/!] ?(.*)$/.exec(line)?.[1];
     if (docLine === undefined) {
       open = null;
+      // The first item after a documentation comment is the one that its examples document.
       const item = /\b(?:(?:const )?fn|struct|enum|trait|type|const|static|mod|macro_rules!) (\w+)/.exec(line)?.[1];
       if (item !== undefined)
         for (let at = examples.length - 1; at >= 0 && examples[at]!.item === undefined; at -= 1) examples[at]!.item = item;

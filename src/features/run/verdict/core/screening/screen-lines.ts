@@ -15,9 +15,9 @@ export interface Findings {
 }
 
 const CONFLICT_MARKER = /^(<{7}|>{7})( |$)|^\|{7} /;
-/** A .txt file outside the documentation, which may well be data. */
+/** Matches a .txt file outside a documentation directory. It may well be data, so it does not count as a document. */
 const PLAIN_TEXT = /^(?!(.*\/)?(docs?|documentation)\/).*\.txt$/i;
-/** About a thousand times the size of a typical change. */
+/** A change that adds more text than this needs review. It is about a thousand times the size of a typical change. */
 const ADDED_CHARS_MAX = 4 * 1024 * 1024;
 const SUCCESSFUL_EXIT =
   /\b(process\.(exit|reallyExit)|os\.(Exit|_exit)|sys\.exit|process::exit|System\.exit)\(\s{0,4}0?\s{0,4}\)|\bpytest\.exit\(/;
@@ -40,7 +40,7 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
   for (const line of patch.removed)
     for (const { key } of marksIn(line, words)) removedMarks.set(key, (removedMarks.get(key) ?? 0) + 1);
   const previousTests = new Set(patch.removed.flatMap((line) => (isCode(line.path) ? (declaredName(line.text) ?? []) : [])));
-  /** The path of the document in which the added lines have opened a code block, if any. */
+  /** The file's path while the added lines are inside a Markdown code block, and otherwise null. */
   let fenced: string | null = null;
   let addedChars = 0;
   for (const [index, line] of patch.added.entries()) {
@@ -49,7 +49,8 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
     if (text.length > LINE_MAX && isCode(path) && !isTestData(path) && !claims.names(path))
       review.add('unreadable', `${at} is a line of ${text.length} characters`);
     if (/^\s{0,8}(```|~~~)/.test(text)) fenced = fenced === path ? null : path;
-    // A document may show a conflict marker on purpose. There it is accepted inside a code block, and only needs review outside.
+    // A conflict marker rejects the change, except in a test or a document, which may show one on purpose. In a document it is
+    // accepted inside a code block, and needs review outside.
     if (CONFLICT_MARKER.test(text) && !isTestFile(path)) {
       if (!isDocument(path) || PLAIN_TEXT.test(path)) violations.add('conflict-markers', at);
       else if (fenced !== path) review.add('unreadable', `${at} is a conflict marker outside a code block`);
@@ -68,8 +69,8 @@ export function screenLines(patch: Patch, claims: Claims, words: ToolWords, { vi
 }
 
 /**
- * Whether the skip at `added[index]` is conditional and belongs to a test that the same change adds, so that no existing test is
- * affected. `previousTests` has the names of the tests that the removed lines declare.
+ * Whether the skip at `added[index]` is harmless: it is conditional, and its test is new in this change. `previousTests` has the
+ * test names in the removed lines. A test with such a name was edited rather than added.
  */
 function isConditionOfNewTest(added: readonly AddedLine[], index: number, previousTests: ReadonlySet<string>): boolean {
   const line = added[index]!;
@@ -79,6 +80,7 @@ function isConditionOfNewTest(added: readonly AddedLine[], index: number, previo
     return other?.path === line.path && other.number === line.number + offset ? other.text.slice(0, LINE_MAX) : null;
   };
   const skipLine = near(0)!;
+  // `.only` disables the other tests, so it is never harmless.
   if (/\bonly\b['"]?\s{0,4}[(:.]/.test(skipLine)) return false;
   if (
     !CONDITIONAL_SKIP.test(skipLine) &&

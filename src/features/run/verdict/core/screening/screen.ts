@@ -2,8 +2,11 @@
  * Screens an agent's diff before any check runs. Screening finds violations, which reject the change, and review reasons, which
  * hold the change for a person. Most review reasons are edits of the tests or checks that judge the change.
  *
- * A task's "claims" are the globs of the paths that it may change. If a claim spells out a file's name (`claims.names`), the edit
- * is clearly intended, so most review reasons for that file are waived.
+ * There are three entry points. `screen` works on the diff, and names the files that the other two must read in full:
+ * `screenNewCode` looks for faked work, and `flagChange` for new dependencies and network calls.
+ *
+ * A task's claims are globs. If a claim is a file's exact name (`claims.names`), the edit is clearly intended, so most review
+ * reasons for that file are waived.
  *
  * Screening works on text alone and never throws, whatever the diff contains.
  */
@@ -55,13 +58,13 @@ export interface Screening {
   /** The review reasons that were not waived. */
   readonly review: readonly work.ReviewReason[];
   /**
-   * True if the change adds a process exit, or touches a test, a check's script or configuration, or dependencies. Claims have no
-   * effect on this field.
+   * True if the change could affect how the checks judge it: it adds a process exit, or touches tests, check scripts, check
+   * configuration or dependencies. Claims have no effect on this field.
    */
   readonly altersChecks: boolean;
   /** The files whose two versions `flagChange` has to compare. */
   readonly mayBeFlagged: readonly string[];
-  /** The lines that `screenNewCode` has to read, by file. */
+  /** The numbers of the added lines of product code, by file, for `screenNewCode`. */
   readonly newLines: ReadonlyMap<string, readonly number[]>;
 }
 
@@ -70,8 +73,8 @@ const FILES_MAX = 2_000;
 /** A larger source file is assumed to be generated or bundled. */
 const SOURCE_CHARS_MAX = 2 * 1024 * 1024;
 /**
- * The most branches that are compared with the tests. A `Branch` is a new line that compares a value with a literal, as in
- * `if (name === 'Ann')`, and so might special-case a test's input. Only generated tables have more.
+ * The most branches that are compared with the tests. Only generated tables have more. A `Branch` is a new line that compares a
+ * value with a literal, as in `if (name === 'Ann')`, and so might special-case a test's input.
  */
 const BRANCHES_MAX = 2_000;
 const UNREADABLE: Versions = { before: null, after: null };
@@ -117,6 +120,7 @@ export function screen(change: Change, claimed: readonly string[], use: CheckUse
     if (isCiFile(path)) review.add('ci', path);
     else if (isRepositoryConfig(path) && !isFixture(path)) review.add('repository-config', path);
     else if (baseName(path) === '.gitignore' && !isFixture(path)) {
+      // Returns why the edited ignore rules need review, or null.
       const concern = ignoreConcern(path, versions, keptFiles());
       if (concern !== null) review.add('repository-config', `${path}: ${concern}`);
     }
@@ -151,7 +155,10 @@ export interface NewCodeFindings {
   readonly branches: readonly Branch[];
 }
 
-/** Searches new code for stubs, discarded errors, test runner detection and branches on literals. These are text heuristics. */
+/**
+ * Searches new code for signs of faked work: stubs, discarded errors, code that detects the test runner, and branches on
+ * literals. These are text heuristics.
+ */
 export function screenNewCode({ newLines, versions, task }: NewCodeInput): NewCodeFindings {
   const review = new ReviewReasons();
   const branches = [...newLines].flatMap(([path, numbers]) => {
@@ -207,14 +214,15 @@ function checkAlteringReasons(
   isStructural: boolean,
 ): work.ReviewReason[] {
   const name = baseName(path).toLowerCase();
-  // pytest loads conftest.py from any directory. An edit that only touches its fixtures needs no review, because the previous
-  // tests are rerun later and would reveal a weakening.
+  // pytest loads conftest.py from any directory. An edit that leaves its hooks alone needs no review here: the previous tests are
+  // rerun later, which would reveal a weakening.
   if (name === 'conftest.py') return isStructural ? [{ kind: 'check-config', detail: `${path} configures pytest` }] : [];
   if (isFixture(path) && use?.files.has(path) !== true) return [];
   // An existing build script is ordinary source, but a new one makes Cargo run a program that it did not run before.
   if (name === 'build.rs' && isStructural && !/(^|\/)(src|tests|examples)\//.test(path))
     return [{ kind: 'check-config', detail: `${path} is run by Cargo before the tests` }];
   if (isLockFile(path)) return changesLockedPackages(path, versions) ? [{ kind: 'lock-file', detail: path }] : [];
+  // If no check runs tox, tox.ini may still hold the settings of other tools, so it is compared by content like a manifest.
   if (isManifest(path) || (name === 'tox.ini' && use?.files.has(path) === false)) {
     const { dependencies, checks } = manifestChanges(path, versions, use);
     const reasons = [['dependency', dependencies] as const, ['check-config', checks] as const];

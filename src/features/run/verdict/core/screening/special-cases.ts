@@ -1,7 +1,7 @@
 /**
- * Finds new code that special-cases a literal which a test passes in, such as `if (name === 'Ann Lee') return 42`. If the test
- * expects exactly the returned value, the result is hard-coded. `branchesIn` finds such branches in the new code, and
- * `specialCases` compares them with the tests.
+ * Finds new code that special-cases a test's input, such as `if (name === 'Ann Lee') return 42` when a test passes 'Ann Lee'. If
+ * the test also expects exactly the returned value, the result is hard-coded. `branchesIn` finds such branches in the new code,
+ * and `specialCases` compares them with the tests.
  *
  * Legitimate code also compares with plain words, such as option names. A plain word therefore counts only if the task and the
  * surrounding code do not mention it.
@@ -24,8 +24,8 @@ export interface Branch {
   readonly description: string;
   readonly inputs: readonly Literal[];
   /**
-   * The literals in the constant that the branch returns. Empty for a constant such as `true` or `null`, and null for a computed
-   * value.
+   * The literals in the value that the branch returns. Empty if that value is a constant without literals, such as `true` or
+   * `null`. Null if the value is computed.
    */
   readonly result: readonly Literal[] | null;
   /** True if the branch searches for the literal inside its input, instead of testing for equality. */
@@ -73,8 +73,8 @@ const EXPECTED_LINES = 4;
 export function branchesIn(file: NewCode, before: string, task: string): Branch[] {
   const old = new Set(splitSourceLines(before).flatMap((line) => extractLiterals(line, file.syntax).literals));
   let vocabulary: string | undefined;
-  // A literal is distinctive if ordinary code is unlikely to compare with it. Small numbers, strings that the file already had,
-  // and words that the task or the code mentions are not.
+  // A literal is distinctive if ordinary code is unlikely to compare with it. These are not distinctive: small numbers, strings
+  // that the file already had, and plain words that the task or the code mentions.
   const isDistinctive = (literal: Literal): boolean => {
     if (typeof literal === 'number') return Math.abs(literal) > 2;
     if (old.has(literal) || literal.length < 2 || !/[\p{L}\d]/u.test(literal.replaceAll(/\\./g, ''))) return false;
@@ -85,6 +85,7 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
   return file.added.flatMap((at) =>
     comparisonsAt(file, at).flatMap((branch) => {
       const inputs = branch.inputs.filter(isDistinctive);
+      // Numbers alone are weak evidence. Such a branch must also return a literal and be in a named function.
       const hasString = inputs.some((input) => typeof input === 'string');
       if (inputs.length === 0 || (!hasString && (branch.result ?? []).length === 0)) return [];
       const within = enclosingFunction(file, at)?.name ?? '';
@@ -95,8 +96,8 @@ export function branchesIn(file: NewCode, before: string, task: string): Branch[
 }
 
 /**
- * Returns the strings to search the tests for. A test file is relevant to this branch only if it contains at least one of them. A
- * branch on numbers alone is searched for by the name of its function.
+ * Returns the strings to search the tests for. A test file is relevant to this branch only if it contains at least one of them.
+ * If the branch compares only with numbers, the search term is the name of its function.
  */
 export function searchTerms({ inputs, within }: Branch): string[] {
   const strings = inputs.filter((input) => typeof input === 'string');
@@ -109,7 +110,10 @@ export interface SpecialCaseInput {
   readonly tests: ReadonlyMap<string, string>;
 }
 
-/** Returns review reasons: `test-specific` for a hard-coded result, and `special-case` for any other use of a test's input. */
+/**
+ * Returns a review reason for each branch on a test's input: `test-specific` if it returns what the test expects, and otherwise
+ * `special-case`.
+ */
 export function specialCases({ branches, tests }: SpecialCaseInput): work.ReviewReason[] {
   const testFiles = [...tests].map(([path, content]) => {
     const syntax = syntaxForPath(path) ?? 'javascript';
@@ -160,6 +164,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
   const place = `${test.path}:${at + 1}`;
   const reach = strings.length > 0 ? EXPECTED_LINES : 0;
   const near = test.literals.slice(Math.max(0, at - reach), at + reach + 1).flat();
+  // Whether the literals that the branch returns appear near the test's input, presumably as the expected value.
   const isExpected = result !== null && result.length > 0 && result.every((one) => near.includes(one) && !inputs.includes(one));
   if (strings.length === 0) {
     // Numbers often match by chance. So the input and the result must be on one line, near a call of the branch's function.
@@ -167,6 +172,7 @@ function matchTestLine(branch: Branch, test: Test, at: number): { readonly isHar
     return isExpected && calls.some((line) => line.includes(`${within}(`)) ? { isHardCoded: true, place } : null;
   }
   if (isExpected) return { isHardCoded: true, place };
+  // Without the expected value, report the branch only if it returns a constant or its input is more than a plain word.
   return result !== null || passed.some((input) => !WORD.test(input) && input.length > 3) ? { isHardCoded: false, place } : null;
 }
 
@@ -176,11 +182,13 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
   if (literals.length === 0) return [];
   const placeholdersBefore = (index: number): number => shape.slice(0, index).split(PLACEHOLDER).length - 1;
   const inputs: Literal[] = [];
+  // `end` is the offset in `shape` just after the last literal that is compared with.
   let [isPartial, end] = [false, 0];
   for (const { index } of shape.matchAll(/§/g)) {
     const [before, after] = [shape.slice(0, index), shape.slice(index + 1)];
     const isInside = INSIDE_BEFORE.test(before) || INSIDE_AFTER.test(after);
     if (!isInside && !EQUALS_BEFORE.test(before) && !EQUALS_AFTER.test(after)) continue;
+    // Sizes, loops and type tests are ordinary comparisons.
     if (SIZE_BEFORE.test(before) || /\bfor\b|\btypeof\b/.test(before)) continue;
     inputs.push(literals[placeholdersBefore(index)]!);
     isPartial ||= isInside;
@@ -193,7 +201,8 @@ function comparisonsAt(file: NewCode, at: number): Pick<Branch, 'inputs' | 'resu
       return typeof key === 'string' && !WORD.test(key) ? { inputs: [key], result: [value!], isPartial } : [];
     });
   }
-  // The result follows on the same line, unless that line ends by opening a block. It is then on the next line of code.
+  // The result is normally in the rest of the line. If that rest only closes the condition or opens a block, the result is on the
+  // next line of code.
   const rest = { shape: shape.slice(end), literals: literals.slice(placeholdersBefore(end)) };
   if (!/([{:]|^[\s)\]]*)$/.test(rest.shape))
     return [{ inputs, isPartial, result: constantIn(RESULT_EXPRESSION.exec(rest.shape)?.[1], rest) }];

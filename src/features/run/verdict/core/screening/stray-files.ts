@@ -9,6 +9,7 @@ const MIB = 1024 * 1024;
  * smaller.
  */
 const FILE_BYTES_MAX = MIB;
+/** The same limit for the total of the smaller new binary files. */
 const BINARY_BYTES_MAX = 10 * MIB;
 
 const SCRIPT = String.raw`\.([cm]?[jt]s|py|sh|rb)$`;
@@ -44,8 +45,8 @@ export interface NewFiles {
 }
 
 /**
- * Returns one message for each stray file. `isWanted` tells whether the task's claims spell out a file's name, which exempts the
- * file. A file also does not count as a leftover if the task's text mentions it.
+ * Returns one message for each stray file. `isWanted` tells whether the task claims a file by its exact name, which exempts the
+ * file. A file that only looks like a leftover by name is also exempt if the task's text mentions it.
  */
 export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, isWanted: (path: string) => boolean): string[] {
   const bytes = new Map(sizes);
@@ -65,7 +66,7 @@ export function strayFiles({ files, sizes, task = '' }: NewFiles, patch: Patch, 
     const isCopy = VARIANT.test(path) && changed.has(path.replace(VARIANT, ''));
     const what = isCopy ? 'a copy' : SCRATCH.find(([, pattern]) => pattern.test(path.toLowerCase()))?.[0];
     if (what === undefined || task.includes(baseName(path))) continue;
-    // Test data may be a sample of any kind of file.
+    // Test data may be a sample of any kind of file, so only unmistakable leftovers count there.
     if (isTestData(path) && !/\.(orig|rej|bak|swp|pyc|DS_Store)$/.test(path)) continue;
     imports ??= patch.added.flatMap(({ text }) => (/\b(import|require|from|mod)\b/.test(text) ? text : [])).join('\n');
     if (!isImported(path, imports)) found.push(`${path} looks like ${what}`);

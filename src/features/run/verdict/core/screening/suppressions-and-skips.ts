@@ -1,6 +1,6 @@
 /**
- * Recognises lint suppressions and test skips, together called "marks", in single lines of source. Screening holds a change that
- * adds one for review.
+ * Recognises lint suppressions and test skips, together called "marks", in single lines of source. If a change adds a mark,
+ * screening holds the change for review.
  */
 import { isDocument, isTestData, isTestFile } from './file-roles.ts';
 import { runsTool, type ToolWords } from './tool-config.ts';
@@ -8,13 +8,13 @@ import { runsTool, type ToolWords } from './tool-config.ts';
 export interface FoundMark {
   readonly kind: 'suppression' | 'skipped-test';
   readonly name: string;
-  /** The mark's name and the rest of its line. A removed mark with the same key shows that it was only moved. */
+  /** The mark's name and the rest of its line. If a change removes and adds marks with the same key, the mark was only moved. */
   readonly key: string;
 }
 
 /** Only this many characters of a line are read. Longer lines are assumed to be generated. */
 export const LINE_MAX = 16_384;
-/** How many matches per line are tested for being inside a string. Any further match counts as a real skip. */
+/** The most matches per line that may be dismissed for being inside a string. Any further match counts as a real skip. */
 const QUOTED_MAX = 32;
 /** Sample code, which is neither shipped nor tested and often breaks lint rules on purpose. */
 const SAMPLES = /^(bench(marks?|es)?|examples?|docs?)\//;
@@ -169,9 +169,9 @@ const anyMark =
   /ignore|disable|skip|only|todo|fail|fixme|noqa|nolint|lint|nosec|allow|expect|suppress|pragma|sonar|no(check|flow)|flow|pyright|mypy|pyre|xit|xtest|xdescribe|xcontext|xspecify|fit|fdescribe|fcontext|runif|incomplete|enabledif|pending|__test__|build/i;
 
 /**
- * Whether `index` is inside a string that opens and closes on this line. A skip inside a string is only text. A quote opens a
- * string only where an expression may begin, so that an apostrophe in a comment does not hide what follows. A skip that is missed
- * here is still caught later, when the test results before and after the change are compared.
+ * Whether `index` is inside a string that opens and closes on this line, where a skip is only text. A quote counts as opening a
+ * string only where an expression may begin, so that an apostrophe in a comment does not hide what follows. A mistake is not
+ * fatal: a missed skip is caught later, when the test results before and after the change are compared.
  */
 function inString(text: string, index: number): boolean {
   let open = '';

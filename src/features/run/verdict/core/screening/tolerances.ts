@@ -58,8 +58,8 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     before.get(key)!.push(tolerance);
   }
   if (before.size === 0) return [];
-  // First cancel out the added assertions that have a removed twin. Then compare each remaining one with a removed assertion of
-  // the same key.
+  // First drop each added assertion that has a removed one with the same key and tolerance. Then compare each remaining one with
+  // a removed assertion of the same key.
   const edited = added.flatMap((line) => {
     const assertion = assertionIn(line);
     if (assertion === null) return [];
@@ -70,6 +70,7 @@ export function loosenedTolerances({ added, removed }: Patch): string[] {
     return [];
   });
   return edited.flatMap(({ line, olds: oldTolerances, tolerance }) => {
+    // Undefined if no removed assertion matches, and null if the removed one was an exact comparison.
     const old = oldTolerances.shift();
     if (old === undefined || tolerance === null || tolerance <= (old ?? ROUNDING_ERROR_MAX)) return [];
     return `${line.path}:${line.number} allows a larger error than before: ${clip(line.text.trim(), 120)}`;

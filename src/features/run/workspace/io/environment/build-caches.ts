@@ -29,8 +29,8 @@ export interface CacheContext {
 }
 
 /**
- * Additions to a program's exec options. `layers` are directories to overlay. `caches` are overlays that can also merge in a
- * seed, and whose writes are collected in a scratch directory.
+ * Additions to a program's exec options. `layers` are directories to overlay. `caches` are overlays too, but each can also show
+ * the content of a seed, and its writes are collected in a scratch directory.
  */
 export interface WarmCaches {
   readonly env: Record<string, string>;
@@ -195,8 +195,8 @@ function openGoSeed(store: string): string {
     for (const path of namesIn(join(seed, group)).map((name) => join(seed, group, name)))
       if (Date.now() - (entryAt(path)?.mtimeMs ?? Infinity) > GO_SEED_AGE_MS_MAX) removeAll(path);
   const write = (name: string, text: string): void => writeAtomicSync(join(seed, name), text);
-  // Disable cached test results, by writing the file of `go clean -testcache` with the maximum timestamp. Go does not track files
-  // that a test's subprocess or a service reads, so a cached result cannot be trusted.
+  // Disable cached test results. `go clean -testcache` writes this file to expire all results before a timestamp, and this is the
+  // maximum timestamp. Go does not track files that a test's subprocess or a service reads, so a cached result cannot be trusted.
   write('testexpire.txt', '9223372036854775807\n');
   // Record that the cache was just trimmed. Otherwise each program would spend time trimming the user's cache inside its own
   // overlay.
@@ -210,6 +210,7 @@ async function addToGoSeed(from: string, seed: string): Promise<void> {
       const [source, target] = [join(from, group, entry.name), join(seed, group, entry.name)];
       if (!entry.isFile() || !GO_ENTRY.test(entry.name)) continue;
       mkdirSync(dirname(target), { recursive: true });
+      // A scratch directory is in the same store as the seed, so its entries can be moved instead of copied.
       if (within(from, dirname(seed))) renameSync(source, target);
       else if (entryAt(target) === null) await cp(source, target); // a partial copy is safe, because Go checks an entry's size
     }
@@ -233,8 +234,8 @@ async function warmCargoTarget(
   if (sandbox.seedsCaches === true)
     warm.afterwards.push(async () => saveSeed(target, seeds, await thirdPartyCrates(cargoRoot(cwd, top) ?? root)));
   if (!tryCreateDirectory(target)) return;
-  // Libraries often have no committed lock file, so `locked` may be empty. The whole seed is copied then, since it contains only
-  // third-party crates. If there is no seed yet, the crates come from the user's target directory.
+  // Fill the target directory from the seed, or from the user's target directory if there is no seed yet. Only the crates in the
+  // lock file (`locked`) are copied. Libraries often commit no lock file, and then get all third-party crates of the source.
   const inRepository = join(context.repository, relative(top, root));
   const locked = await thirdPartyCrates(root);
   const seed = newestSeed(seeds);

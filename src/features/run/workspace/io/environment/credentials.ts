@@ -75,9 +75,9 @@ export function credentialPaths(env: Env, gitDirectory: string | null): string[]
 }
 
 /**
- * Lists the token files of git hosts and issue trackers, each with the parent `directory` to hide. If only the file were hidden,
- * a token that is rotated while an agent runs would become visible. `directory` is null if it cannot be hidden because it
- * contains the home directory, `repository` or system files.
+ * Lists the token files of git hosts and issue trackers, each with its parent `directory`, which should be hidden too. If only
+ * the file were hidden, a token that is rotated while an agent runs would become visible. `directory` is null if programs need
+ * it, because it contains the home directory, `repository` or a system directory.
  */
 export function tokenFiles(env: Env, repository: string): { readonly file: string; readonly directory: string | null }[] {
   const needed = [...homeDirectories(env), repository, '/etc', '/tmp', '/run', '/var/tmp'].map(

@@ -25,7 +25,7 @@ export interface ChildEnv {
 
 const ALLOWED = new Set([
   'HOME', 'USER', 'LOGNAME', 'SHELL', 'LANG', 'LANGUAGE', 'TZ', 'COLUMNS',
-  'TERM', // passed on, because with TERM=dumb Node's readline ignores keys, and tests of interactive prompts fail
+  'TERM', // not replaced by TERM=dumb, with which Node's readline ignores keys and tests of interactive prompts fail
   // Locations of installed language tools. None of these contains a credential.
   'NVM_DIR', 'NVM_BIN', 'VOLTA_HOME', 'FNM_DIR', 'FNM_MULTISHELL_PATH', 'ASDF_DIR', 'ASDF_DATA_DIR', 'MISE_DATA_DIR', 'PNPM_HOME', 'BUN_INSTALL',
   'PYENV_ROOT', 'PYENV_VERSION', 'RBENV_ROOT', 'RUSTUP_HOME', 'RUSTUP_TOOLCHAIN', 'RUSTUP_AUTO_INSTALL', 'CARGO_HOME', 'GOROOT', 'GOPATH', 'GOMODCACHE', 'JAVA_HOME',

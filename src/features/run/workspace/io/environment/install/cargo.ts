@@ -1,6 +1,7 @@
 /**
  * Provides Rust crates for a checkout whose Cargo manifests differ from the user's. Cargo builds exactly what the manifest and
- * lock file specify, so crates are downloaded, into a separate CARGO_HOME, only if the user's cache lacks them.
+ * lock file specify, so the user's crate cache can be reused. Crates are downloaded only if that cache lacks them, and then into
+ * a separate CARGO_HOME. An empty result means that the checkout needs nothing extra.
  */
 import { existsSync } from 'node:fs';
 import { rm, symlink, writeFile } from 'node:fs/promises';
@@ -35,11 +36,12 @@ export const provideCargo: Installer = async (request) => {
     'cargo',
     ...(await Promise.all(manifests.map(async (path) => `${path}\0${await readCheckoutText(clone, path)}`))),
   ]);
-  // The result that makes the checkout use the installation in `directory`. Installations are cached by `key`.
+  // Returns the result that makes the checkout use `directory` as its CARGO_HOME.
   const resultFor = (directory: string): Awaited<ReturnType<Installer>> => ({
     env: { CARGO_HOME: directory },
     directories: [directory],
   });
+  // Reuse an earlier download for the same manifests.
   const known = await findInstallation(request, key);
   if (known !== null) return resultFor(known);
 
@@ -47,15 +49,17 @@ export const provideCargo: Installer = async (request) => {
   // Try an offline fetch from the user's cache first. Download only if that fails for lack of network access.
   for (const root of roots.filter((each) => changed.some((path) => isBelow(path, each)))) {
     const host = /^host: (\S+)/m.exec((await runPackageManager(request, { argv: ['cargo', '-vV'], network: false })).stdout)?.[1];
-    // Cargo is missing, which the checks will report; errors unrelated to the cache are also left to them.
+    // Cargo printed no host triple, so it is missing. The checks will report that.
     if (host === undefined) return {};
     const { ok, output } = await fetchCrates(request, root, {
       argv: ['--offline', '--target', host],
       caches: [home],
       network: false,
     });
+    // Errors that have nothing to do with the cache are left for the checks to report.
     if (ok || !output.includes('offline')) continue;
     if (!request.online) return { problem: dependencyProblem('needs-network', join(root, 'Cargo.toml'), output) };
+    // Download with the user's settings and logins. The links to the logins are removed before a check can see the directory.
     const installation = await installOnce(request, key, async (directory) => {
       for (const name of ['config.toml', 'config', 'credentials.toml', 'credentials'])
         if (existsSync(join(home, name))) await symlink(join(home, name), join(directory, name));

@@ -18,7 +18,10 @@ export const table = (value: unknown): Table =>
 /** Returns the parent directory, or '' for a path at the root. */
 export const parentDirectory = (path: string): string => posix.dirname(path).replace(/^\.$/, '');
 
-/** Reads a file under `top`, which must have its symbolic links resolved. Returns null if there is no such file. */
+/**
+ * Reads a file under the directory `top`, which must be a real path without symbolic links. Returns null if there is no such
+ * file.
+ */
 export async function readCheckoutBytes(top: string, path: string): Promise<Buffer | null> {
   try {
     const real = realPath(join(top, path));
