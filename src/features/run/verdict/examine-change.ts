@@ -122,7 +122,7 @@ class Examination {
       ...weakened,
       ...earlierResult.review,
       ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
-      // `reachedExits` reports process exits that the change adds and that the tests reach.
+      // A check may pass only because it reaches a process exit that the change adds.
       ...(use === null ? [] : await reachedExits(this.#runs, await this.#readChange())),
       ...histories.flatMap((history) => lostTests(history, isClaimed)),
     ];

@@ -88,7 +88,7 @@ export function confiner({
 
 /**
  * Returns the dependency directories that need a layer. A checkout links to them, and tools fail if they cannot write caches next
- * to their packages. `found.outside` lists paths outside the repository that it depends on.
+ * to their packages. `found.outside` lists the directories outside the repository to which its installed packages link.
  */
 function dependencyLayers(repository: string, found: RepositorySurvey, places: Places, { writable }: Sandbox): string[] {
   const inside = found.dependencies.filter((path) => within(path, repository));

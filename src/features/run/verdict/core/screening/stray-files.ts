@@ -9,7 +9,7 @@ const MIB = 1024 * 1024;
  * smaller.
  */
 const FILE_BYTES_MAX = MIB;
-/** The same limit for the total of the smaller new binary files. */
+/** The total size above which the smaller new binary files need review. */
 const BINARY_BYTES_MAX = 10 * MIB;
 
 const SCRIPT = String.raw`\.([cm]?[jt]s|py|sh|rb)$`;
