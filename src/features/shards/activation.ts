@@ -52,11 +52,15 @@ export class Activation {
     this.#halts = watchHaltState(options.home, options.haltScopes, () => this.refresh());
   }
 
+  /** Whether the shard may act now. The lease's `token` is null while the lease is not held. */
   get isActive(): boolean {
     return this.#mode === 'active' && !this.#isClosed && this.#lease?.token !== null;
   }
 
-  /** Resolves when it is known who holds the role, so that the shard that opens first is the active one. */
+  /**
+   * Tries to acquire the role, and resolves once this or another shard holds it. Waiting ensures that the shard that opens first
+   * is the active one.
+   */
   async start(): Promise<void> {
     const { host, role, leaseMs } = this.#options;
     if (role !== undefined) {

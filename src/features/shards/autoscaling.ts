@@ -28,11 +28,12 @@ export class Helpers {
   }
 
   /**
-   * Starts a helper with the origin's handlers for `capabilities`, through the program's `start` option or else in this process.
-   * The helper has the access rules of its origin, and every halt of the origin covers it. `closed` aborts when the origin
-   * closes.
+   * Starts a helper with the origin's handlers for `capabilities`. It uses the `start` function of the origin's options if there
+   * is one, and otherwise opens the helper in this process. The helper has the access rules of its origin, and every halt of the
+   * origin covers it. `closed` aborts when the origin closes.
    */
   async start({ name, kind, capabilities }: fleet.StartCall, register: Register, closed: AbortSignal): Promise<null> {
+    // `room` has the options of the origin's actor, in which `me` is the origin's address.
     const { handlers, room, haltScopes } = this.#settings;
     const pickCapabilities = <T>(all: Iterable<readonly [string, T]>): Record<string, T> =>
       Object.fromEntries([...all].filter(([capability]) => capabilities.includes(capability)));

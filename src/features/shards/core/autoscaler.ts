@@ -1,8 +1,10 @@
 /**
- * Autoscaling for a fleet of shards (long-lived worker processes). It adds "helpers": extra shards that take over capabilities of
- * an existing shard, their `origin`. Every shard has an autoscaler, but only the one on the leader, which holds the leader lease,
- * acts. Its inputs are broadcasts that every shard receives, such as each peer's last heartbeat (`view`), so any shard can take
- * over at any time. It starts nothing itself, but sends orders that carry the lease's fencing token:
+ * Autoscaling for a group of shards. It adds "helpers": extra shards that take over capabilities of an existing shard, their
+ * `origin`.
+ *
+ * Every shard has an autoscaler, but only the leader's acts. The leader is the shard that holds the leader lease. The inputs are
+ * broadcasts that every shard receives, such as each peer's last heartbeat (`view`), so any shard can take over at any time. The
+ * autoscaler starts nothing itself, but sends orders that carry the lease's fencing token:
  *
  *   a shard is overloaded for two seconds                  ──▶ it starts a `replica` helper for its busiest capability
  *   a request is critical and all capable shards are busy  ──▶ one of them starts an emergency (`swat`) helper
@@ -36,7 +38,7 @@ export class Autoscaler {
   readonly #rules: GrowthRules;
   #token = 0;
   #isLeader = false;
-  /** When each shard became overloaded (this map) or idle (the next one), by address. */
+  /** When each overloaded shard became overloaded, by address. `#idleSince` is the same for idle helpers. */
   readonly #overloadedSince = new Map<string, Millis>();
   readonly #idleSince = new Map<string, Millis>();
   /** The helpers requested during the cooldown, by name. They may not have started yet. */
@@ -51,8 +53,8 @@ export class Autoscaler {
   }
 
   /**
-   * Records that this shard gained or lost the leader lease with the fencing token `token`. A message about an older lease is
-   * ignored.
+   * Records that this shard gained (`leads`) or lost the leader lease with the fencing token `token`. Messages may be late, so
+   * one about an older lease is ignored, and so is a gain of a lease that is already known.
    */
   lead({ token, leads }: fleet.Led): void {
     if (token < this.#token || (token === this.#token && leads)) return;
@@ -61,12 +63,12 @@ export class Autoscaler {
     for (const each of [this.#overloadedSince, this.#idleSince, this.#requested, this.#critical]) each.clear();
   }
 
-  /** Observes a shard's broadcast that it needs a capability (`need_type`), and remembers the request if it is critical. */
+  /** Observes a shard's broadcast that it needs the capability `need_type`, and remembers the request if it is critical. */
   observeNeed({ need_type, urgency }: fleet.Needed, now: Millis): void {
     if (this.#isLeader && urgency === 'critical') this.#critical.set(need_type, now);
   }
 
-  /** Whether a critical request awaits a decision. The caller must then keep calling `beat` at the full rate. */
+  /** Whether a critical request awaits a decision. While one does, the caller must not slow down its calls of `beat`. */
   get isPending(): boolean {
     return this.#critical.size > 0;
   }
@@ -82,6 +84,7 @@ export class Autoscaler {
     for (const [name, { at }] of this.#requested) if (now - at >= coolMs) this.#requested.delete(name);
     for (const [capability, at] of this.#critical) {
       const capable = all.filter(({ view }) => canDo(view, capability));
+      // Every capable shard has work, and none of them is already an emergency helper.
       const isBusy = capable.length > 0 && capable.every(({ view }) => view.load > 0 && view.kind !== 'swat');
       // A helper was requested recently. Remember the critical request until the cooldown ends, because it is not broadcast
       // again.
@@ -94,6 +97,7 @@ export class Autoscaler {
           `${capability} is critical, and every shard that handles it is busy`,
           turn,
         );
+      // Forget the request once it was acted on, or if the shards did not all become busy in time.
       if (isBusy || now - at >= fullMs) this.#critical.delete(capability);
     }
     for (const [address, since] of this.#overloadedSince) {
@@ -136,6 +140,7 @@ export class Autoscaler {
     const name = names.find((each) => !usedNames.has(each));
     if (name === undefined) return turn.out.measure('skein_fleet_ungrown_total', 1);
     this.#requested.set(name, { at: turn.now, origin });
+    // The origin starts the helper. If the origin is gone, the peer does.
     const recipient = this.#roster.get(origin) === undefined ? address : origin;
     this.#sendOrder(recipient, { start: { name, kind, capabilities: [...capabilities] }, reason }, turn);
   }
@@ -150,7 +155,7 @@ export class Autoscaler {
   }
 }
 
-/** A helper is identified by its `origin` and not its kind, because a program may label its own shard a replica. */
+/** Whether the shard is a helper. Its `kind` cannot tell, because a program may label its own shard a `replica`. */
 function isHelper({ origin }: fleet.ShardView): boolean {
   return origin !== undefined;
 }

@@ -1,10 +1,10 @@
 /**
- * The worker side of a shard, a long-lived process that performs requests for other shards and for itself. A "duty" is one
- * accepted request, stored from its arrival until its outcome is sent. It carries the requester's fencing token (`fence`); only
- * the requester decides which shard gets the work.
+ * The worker side of a shard: it performs requests from other shards and from itself. A "duty" is one accepted request, stored
+ * from its arrival until its outcome is sent. Only the requester decides which shard gets the work, and the duty carries the
+ * requester's fencing token (`fence`).
  *
- * The program's handler runs as an at-most-once activity, so the host never repeats it. After a crash, this class decides whether
- * to run it again.
+ * The user's handler runs as an at-most-once activity, so the host never repeats it. After a crash, this class decides whether to
+ * run it again.
  *
  *   REQUEST ──▶ queued ──▶ running ──▶ OUTCOME
  *   crash ──▶ runs again, up to three runs in all
@@ -16,7 +16,7 @@ import type { Outcome, StoredRecord } from '../../../core/ports/index.ts';
 import { accessDenial, type AccessRules } from './access.ts';
 import type { Turn } from './turn.ts';
 
-const CRASHES_MAX = 3; // a request that was running at every crash may be their cause
+const CRASHES_MAX = 3; // a request fails after this many host crashes during its handler, since it may be their cause
 const DETAIL_CHARS_MAX = 4000;
 
 /** An accepted request. `from` is the requester's address, and `until` is the deadline. */
@@ -25,7 +25,7 @@ interface Duty {
   readonly fence: number;
   readonly capability: string;
   readonly urgency: fleet.Urgency;
-  /** The id of what the request works on, if any. Handlers for the same entity run one at a time. */
+  /** The id of the entity that the request works on, if any. Handlers for the same entity run one at a time. */
   readonly entity: string | null;
   readonly input: string;
   readonly until: Millis;
@@ -48,7 +48,7 @@ export interface DutiesOptions {
   readonly capabilities: () => readonly string[];
   /** The maximum number of concurrent handlers. */
   readonly atOnce: number;
-  /** The shard's mode, or null until the program has set it. */
+  /** The shard's mode (`active`, `standby` or `halted`), or null until the actor has been told. */
   readonly mode: () => fleet.Mode | null;
   readonly access: AccessRules | null;
   /**
@@ -89,7 +89,10 @@ export class Duties {
     for (const { key, value } of records) this.#duties.set(key, value as unknown as Duty);
   }
 
-  /** The requests that this shard has accepted. Its heartbeat lists them, which renews their leases at the requesters. */
+  /**
+   * The requests that this shard has accepted. Its heartbeat lists them, which tells each requester that the work is still in
+   * progress and renews its lease.
+   */
   get holds(): fleet.ShardView['holds'] {
     return [...this.#duties].map(([id, { fence }]) => ({ id, fence }));
   }
@@ -133,6 +136,7 @@ export class Duties {
     const { urgency = 'medium' } = data;
     const existing = this.#duties.get(id);
     const denial = this.#checkAccess(data, existing?.capability ?? capability, from, turn);
+    // `final` tells the requester not to try another shard.
     if (denial !== null) return this.#answer(id, { from, fence }, { status: 'refused', detail: denial, final: true }, turn);
     if (existing !== undefined) {
       // The requester gave up on this shard and then chose it again. The work in progress continues under the new fencing token.
@@ -156,8 +160,8 @@ export class Duties {
   }
 
   /**
-   * Handles the end of a handler's activity. Here `fence` is the activity's token (`Duty.runs`). The status `unknown` means that
-   * the host crashed while the handler ran.
+   * Handles the end of a handler's activity. Here `fence` is the activity's token (`Duty.runs`), not the requester's. The status
+   * `unknown` means that the host crashed while the handler ran.
    */
   outcome(id: string, fence: number, outcome: Outcome, turn: Turn): void {
     const duty = this.#duties.get(id);
@@ -206,8 +210,8 @@ export class Duties {
   }
 
   /**
-   * If this shard is overloaded, hands back some queued requests for which other shards have capacity. It picks the newest, which
-   * would wait longest.
+   * If this shard is overloaded, hands back queued requests for which other shards have capacity. It picks the newest, which
+   * would wait longest, and at most `atOnce` of them.
    */
   shedLoad(hasCapacity: (capability: string) => boolean, turn: Turn): void {
     if (this.loadPermille <= 1000) return;
@@ -234,9 +238,8 @@ export class Duties {
   }
 
   /**
-   * Returns why the request is denied, or null. `data.via` lists earlier requesters that handed the request over, and each of
-   * them needs access too. If the capability has an access requirement, the decision goes to the ledger whether it allows or
-   * denies.
+   * Returns why the request is denied, or null. A request may have been passed on, and then each earlier requester (`data.via`)
+   * needs access too. If the capability has an access requirement, the decision goes to the ledger whether it allows or denies.
    */
   #checkAccess(data: fleet.Requested, capability: string, from: string, { out }: Turn): string | null {
     const { me, origin, access, nameOf } = this.#options;

@@ -99,9 +99,10 @@ export function sandboxVisibility(
   );
   const listed = [...(sandbox.readable ?? []), ...read, ...pathsFromEnv];
   const grantedPaths = new Set([...roots, ...realPaths([...listed, ...sandbox.writable])]);
-  // A secret is granted if it is listed itself (`grantedPaths`), or lies inside one of these directories: those that the user made
-  // readable, and writable ones such as an agent's own state directory. A writable directory that contains the repository or the
-  // home directory does not count. Skein's state directories are exposed only if they are listed themselves.
+  // A secret stays visible if it is listed itself (`grantedPaths`), or lies inside one of these directories:
+  // - those that the user made readable,
+  // - writable ones, such as an agent's own settings folder, unless they contain the repository or the home directory.
+  // Skein's state directories are visible only if they are listed themselves.
   const grantedDirectories = [
     ...realPaths(read),
     ...realPaths(sandbox.writable).filter((path) => !roots.some((root) => within(root, path))),
@@ -123,11 +124,11 @@ export function sandboxVisibility(
   };
 }
 
-const PATHS_MAX = 16; // each path is a mount, and a longer list is probably data rather than programs
+const PATHS_MAX = 16; // the most paths taken from a command; each is a mount, and a longer list is probably data
 
 /**
- * Returns the parent directories of the absolute paths in an `sh -c` command. For a path directly in / or /tmp, returns the path
- * itself.
+ * Returns the directories that an `sh -c` command needs to read: the parents of the absolute paths in it. For a path directly in
+ * / or /tmp, returns the path itself.
  */
 function pathsInShellCommand(argv: readonly string[]): string[] {
   const line = /(?:^|\/)sh$/.test(argv[0] ?? '') && argv[1] === '-c' ? (argv[2] ?? '') : '';

@@ -1,8 +1,7 @@
 /**
  * Rejects an agent's change if it adds a secret to a file's content, text or binary, or to a path. The secrets are the values of
- * environment variables that a `Masker` knows; it can find them in data and replace them. Skein keeps nothing from which the
- * secret could be recovered: the change's ref is moved to an empty commit, and its patch is stored masked and without binary
- * data.
+ * certain environment variables, which a `Masker` can find in data. Skein keeps nothing from which the secret could be recovered:
+ * the change's ref is moved to an empty commit, and its patch is stored masked and without binary data.
  */
 import { createHash } from 'node:crypto';
 import { lstat, readFile } from 'node:fs/promises';
@@ -40,12 +39,13 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
     let secretFiles: work.Violation[];
     try {
       taken = await take(payload, { ...io, blobs: bufferedBlobs(pendingBlobs, io.blobs) });
+      // `take` has already rejected whole files as secret, such as a copy of the user's `.env`.
       secretFiles = taken?.violations.filter(({ rule }) => rule === 'secret') ?? [];
       violations = taken === null ? [] : [...secretFiles, ...(await addedSecrets(io, gitOptions, payload, taken.commit, masker))];
       isClean = violations.length === 0;
     } finally {
-      // Delete the change's ref, and with it the reflog, unless the scan found nothing. That includes a cancellation before the
-      // scan.
+      // Unless the scan completed and found nothing, delete the change's ref and with it the reflog. This also covers an error or
+      // a cancellation before the scan.
       if (!isClean) await gitOk({ exec: direct }, ['update-ref', '-d', ref], gitOptions);
     }
     if (taken === null) return null;
@@ -59,7 +59,7 @@ export function withSecretRejection(take: Take, masker: Masker): Take {
       buildCommit({ tree, parent: payload.base, message, author: 'agent', time }),
     );
     await keepRef(io, repository, ref, commit);
-    // If screening flagged a whole file as secret, the masker does not know its contents, so the patch cannot be kept.
+    // The masker does not know the contents of such a secret file, so the patch cannot be kept.
     const safePatch =
       secretFiles.length > 0 ? '# The patch was not kept: it adds a file with secrets.\n' : withoutBinaryData(patch);
     // The screening findings (`review`) are dropped, because they quote lines of the change.
@@ -105,7 +105,7 @@ async function addedSecrets(
   masker: Masker,
 ): Promise<work.Violation[]> {
   const changed = await changedFiles(io, gitOptions, base, commit);
-  // The paths whose workspace file has more secrets than their blob, which shows that a git filter applies to them.
+  // The paths to which a git filter evidently applies, because the workspace file has more secrets than its blob.
   const filtered = new Set<string>();
   /**
    * Returns the plaintext of a filtered file in the base commit, by running git's smudge filter. Returns nothing for a Git LFS
@@ -115,7 +115,7 @@ async function addedSecrets(
     if (!filtered.has(path) || stored.toString('latin1', 0, LFS_POINTER.length) === LFS_POINTER) return Buffer.alloc(0);
     return (await git(io, ['cat-file', '--filters', `${base}:${path}`], { cwd: repository, asUser: true })).bytes;
   };
-  // Returns, for each changed file on one side of the change, the variable name of every occurrence of a secret.
+  // Searches the changed files on one side of the change. For each file, returns one variable name per occurrence of a secret.
   const findSecrets = async (side: 'before' | 'after'): Promise<string[][]> => {
     const contents = await readBlobs(
       io,

@@ -71,8 +71,8 @@ if hidden is not None:
 `;
 
 /**
- * Writes the hook into a new directory in `temp`, to be put first on PYTHONPATH. The directory must be new, because earlier
- * programs may have tampered with anything in `temp`.
+ * Writes the hook into a new directory in `temp` and returns that directory, which the caller puts first on PYTHONPATH. The
+ * directory must be new, because earlier programs may have tampered with anything in `temp`.
  */
 export async function editableHook(clone: string, source: string, temp: string): Promise<string> {
   const directory = await mkdtemp(join(temp, 'python-'));
@@ -89,7 +89,7 @@ export function installHookCommand(directory: string, sites: readonly string[]):
   return sites.map((site) => `/bin/cp ${singleQuoted(join(directory, PTH_NAME))} ${singleQuoted(site)} 2>/dev/null; `).join('');
 }
 
-/** Adds the hook to `copy`, the real path of a checkout's private copy of a virtual environment. */
+/** Adds the hook to a checkout's private copy of a virtual environment. `copy` is the real path of that copy. */
 export async function hookIntoCopy(copy: string, clone: string, source: string): Promise<void> {
   for (const site of await editableSites(copy, source)) {
     // An earlier program may have left a symbolic link here, which must not be followed.

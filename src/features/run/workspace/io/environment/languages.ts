@@ -22,8 +22,9 @@ const LIST_SITE_PACKAGES = 'import site; print(*site.getsitepackages(), site.get
 type Env = Readonly<Record<string, string | undefined>>;
 
 export interface LanguageEnv {
-  /** Directories to prepend to PATH. `extra` has the environment variables to add. */
+  /** Directories to prepend to PATH. */
   readonly bins: readonly string[];
+  /** Environment variables to add. */
   readonly extra: Readonly<Record<string, string>>;
   /** The site-packages directories that contain an editable install of the user's working tree. See languages-editable.ts. */
   readonly editableSites: readonly string[];
@@ -54,7 +55,8 @@ export async function languageEnv(
     ...(await redirectedPythonPath(clone, source, env)),
   ]);
   if (paths.size > 0) extra.PYTHONPATH = [...paths].join(delimiter);
-  // rustup would try to download the components that rust-toolchain.toml lists, although the tests may need none of them.
+  // Build offline into a private directory. Also keep rustup from downloading the components that rust-toolchain.toml lists, of
+  // which the tests may need none.
   if (existsSync(join(clone, directory, 'Cargo.toml')))
     Object.assign(extra, {
       CARGO_TARGET_DIR: join(temp, 'target'),
@@ -87,8 +89,8 @@ async function virtualEnv(source: string, directory: string): Promise<string | n
 
 /**
  * Finds the directories that contain the repository's own Python packages, for PYTHONPATH. PYTHONPATH takes precedence over
- * installed packages, so tests import the clone's code rather than an editable install of the user's tree or a release of the
- * same package.
+ * installed packages. So tests import the clone's code, and not an editable install of the user's tree or a released version of
+ * the same package.
  */
 async function repositoryPythonPaths(
   clone: string,
@@ -102,6 +104,7 @@ async function repositoryPythonPaths(
     if (namesIn(join(clone, level)).some((name) => PROJECT.test(name))) projectDirectories.push(level);
   // Not a Python project.
   if (venv === null && projectDirectories.length === 0 && !hasPythonTests(clone)) return { paths: [], editableSites: [] };
+  // The project's top directory is the nearest one with a Python manifest.
   const [top = ''] = projectDirectories;
   const sites = await sitePackages(venv, env);
   const found = new Set(await editablePaths(sites, await realpath(source)));
@@ -120,8 +123,8 @@ async function repositoryPythonPaths(
     }
     // Look for top-level modules too: `python -m pytest` finds them, but plain `pytest` does not.
     const names: string[] = await readdir(join(clone, at)).catch(() => []);
-    // Avoid adding a directory that is itself a package (it has `__init__.py`), because its modules could shadow the standard
-    // library.
+    // A directory with `__init__.py` is itself a package, and on PYTHONPATH its modules could shadow the standard library. It is
+    // added only if it is `src` and contains packages.
     const isImportRoot = names.includes('__init__.py')
       ? base === 'src' && packages.length > 0
       : packages.length > 0 || names.some((name) => MODULE.test(name));
@@ -144,7 +147,7 @@ async function redirectedPythonPath(clone: string, source: string, env: Env): Pr
     if (path === null) continue;
     const inside = relative(await realpath(source), path);
     const isOutside = isAbsolute(inside) || /^\.\.(?:\/|$)/.test(inside);
-    // Packages installed into a git-ignored directory are used in place.
+    // A directory of installed packages that the clone lacks, because git ignores it, is used in place.
     const isInstalled = (await readdir(path).catch(() => [])).some((name) => name.endsWith('.dist-info'));
     const isTracked = existsSync(join(clone, inside));
     paths.push(isOutside || (isInstalled && !isTracked) ? path : join(clone, inside));
@@ -193,8 +196,8 @@ async function editablePaths(sites: readonly string[], source: string): Promise<
   const found = new Set<string>();
   for (const packages of sites)
     for (const name of await readdir(packages).catch(() => [])) {
-      // An editable install is either a file with one path per line, or a Python module that has the package paths as quoted
-      // strings.
+      // An editable install is either a file with one path per line, or a "finder": a Python module that has the package paths as
+      // quoted strings.
       const finder = /editable.*\.py$/.test(name);
       if (!finder && !/\.(?:pth|egg-link)$/.test(name)) continue;
       const text = await readFile(join(packages, name), 'utf8').catch(() => '');

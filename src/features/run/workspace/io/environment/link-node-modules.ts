@@ -51,7 +51,10 @@ const STORES = new Set(['.pnpm', '.bun', '.store']);
  * would ignore every file of the clone.
  */
 const LOCATION_SENSITIVE = /(?:^|[/+])eslint-config(?:-|@|$)/;
-/** A generous limit: a package that depends on a sibling is nearly always a plugin of a few kilobytes. */
+/**
+ * The largest package that is copied. It is generous, since a package that depends on a sibling is nearly always a plugin of a
+ * few kilobytes.
+ */
 const COPY_BYTES_MAX = 32 * 1024 * 1024;
 /** Files in `.bin` up to this size are treated as pnpm or bun launcher scripts, whose absolute paths must be rewritten. */
 const LAUNCHER_BYTES_MAX = 64 * 1024;
@@ -59,12 +62,11 @@ const LAUNCHER_BYTES_MAX = 64 * 1024;
 /**
  * Links the packages installed in `source` into `clone`.
  *
- * `links` is a cache directory on the same disk, shared between clones. Each symbolic link is created once and then hard-linked
- * from there, because creating an inode can cost fifty times as much on a busy disk. Symbolic links are immutable, so sharing
- * them is safe.
- *
- * `packages` lists the directories to handle, by default all with a package.json. With `copies`, the links point to the clone's
- * private copies of the packages instead of `source`.
+ * - `links` is a cache of symbolic links, on the same disk and shared between clones. Each symbolic link is created once and then
+ * hard-linked from there, because creating an inode can cost fifty times as much on a busy disk. Symbolic links are immutable, so
+ * sharing them is safe.
+ * - `packages` lists the directories to handle. Default: all with a package.json.
+ * - With `copies`, the links point to the clone's private copies of the packages instead of `source`.
  */
 export async function linkNodeModules(
   clone: string,
@@ -129,6 +131,7 @@ class NodeModulesLinker {
   async linkEntry(from: string, to: string, entry: Dirent, toCopy: ReadonlySet<string>): Promise<void> {
     const sourcePath = join(from, entry.name);
     const destination = join(to, entry.name);
+    // Directories that tools write caches to start empty.
     if (TOOL_CACHES.has(entry.name)) await mkdir(destination);
     else if (entry.isSymbolicLink()) await this.recreateLink(sourcePath, destination);
     else if (entry.name === '.bin') await this.linkBinaries(sourcePath, destination);
@@ -158,8 +161,8 @@ class NodeModulesLinker {
     const resolvedTarget = resolve(dirname(sourcePath), target);
     if (within(resolvedTarget, this.source)) {
       const inClone = join(this.clone, relative(this.source, resolvedTarget));
-      // This covers links into a store (`node_modules/x -> .pnpm/...`) and links to siblings. Both get the same relative target
-      // in the clone.
+      // The target is in a store (`node_modules/x -> .pnpm/...`) or is a sibling. Either way, point to the same place in the
+      // clone.
       await this.createSymlink(inClone, destination, relative(dirname(destination), inClone));
       return;
     }
@@ -186,7 +189,8 @@ class NodeModulesLinker {
     try {
       await link(linkCache, destination); // on Linux this hard-links the symbolic link itself, not its target
     } catch {
-      // The link is not cached yet, has reached the limit of 65,000 hard links, or is on another disk.
+      // Hard-linking failed: the symbolic link is not cached yet, has reached the limit of 65,000 hard links, or is on another
+      // disk.
       await symlink(text, destination);
       await link(destination, linkCache).catch(() => undefined);
     }
@@ -411,8 +415,9 @@ async function list(directory: string): Promise<Dirent[]> {
 }
 
 /**
- * Lists the directories outside the repository that links in its root `node_modules` point to, such as a linked package, a store
- * or a parent's `node_modules`. A sandboxed program needs access to them. Each path is truncated after its last `node_modules`.
+ * Lists the directories outside the repository to which its root `node_modules` links, such as a linked package, a store or a
+ * parent's `node_modules`. A sandboxed program needs access to them. A target inside a `node_modules` is replaced by that
+ * `node_modules`.
  */
 export async function externalLinkTargets(repository: string): Promise<string[]> {
   const top = await realpath(repository);

@@ -9,7 +9,10 @@ import { dirname, join, resolve } from 'node:path';
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import { removeTree } from '../repository/remove-tree.ts';
 
-/** Maps each directory, relative to the root, to a hash of the metadata of its files and their copies after the last pass. */
+/**
+ * Maps each directory, relative to the root, to its "signature": a hash of the metadata of its files and of their copies. If the
+ * signature is the same in the next pass, neither side has changed.
+ */
 export type Signatures = Readonly<Record<string, string>>;
 
 export interface MirrorRules {
@@ -86,6 +89,7 @@ export async function mirror(from: string, to: string, known: Signatures, rules:
         if (index % ENTRIES_PER_TURN === ENTRIES_PER_TURN - 1) await setImmediate();
       }
       signatures[key] = signature();
+      // Launchers are rewritten on every pass, so they need no pause for their ctime.
       hasCopied ||= adapt === null;
     }
     entriesSinceYield += entries.length + 1;
@@ -128,6 +132,7 @@ async function copyFile(
   const mode = fs.constants.COPYFILE_EXCL | fs.constants.COPYFILE_FICLONE;
   try {
     const bytes = adapt !== null && original.size <= LAUNCHER_BYTES_MAX ? fs.readFileSync(from) : null;
+    // Adapt only text files: valid UTF-8 without NUL bytes.
     if (bytes !== null && Buffer.from(bytes.toString()).equals(bytes) && !bytes.includes(0))
       fs.writeFileSync(to, adapt!(bytes.toString()), { flag: 'wx', mode: original.mode });
     else if (original.size > BLOCKING_BYTES_MAX) await fs.promises.copyFile(from, to, mode);

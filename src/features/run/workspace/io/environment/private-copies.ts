@@ -3,14 +3,14 @@
  * a program's writes. Where it cannot, each checkout gets copies of the packages.
  *
  * The copies for one checkout form a "set", a directory in `<prepared>/copies` named by a hash of the checkout's path. When that
- * checkout is deleted, the next checkout takes over the set and recopies only what differs. So there are only as many sets as
- * concurrent checkouts.
+ * checkout is deleted, the next checkout takes over the set, and the imported `mirror` recopies only what differs. So there are
+ * only as many sets as concurrent checkouts.
  *
  * A set contains:
  *
  *   owner        the checkout's path
  *   state.json   for each copy, hashes of file metadata ("signatures") by which `mirror` finds what changed
- *   ready        the copies that the checkout uses
+ *   ready        a list of the copies that the checkout uses
  *   tree/        copies of directories in the repository, at their relative paths
  *   outside/     copies of other directories, at their absolute paths
  */
@@ -43,8 +43,8 @@ export interface Checkout {
 const copiesByCheckout = new Map<string, PrivateCopies>();
 
 /**
- * Whether the sandbox mode lacks overlays, so that programs would either modify the user's dependencies or be unable to write to
- * them.
+ * Whether private copies are needed, because the sandbox has no overlay mounts. Without either, programs would modify the user's
+ * dependencies or be unable to write to them.
  */
 export async function needsCopies(mode: Sandbox['mode']): Promise<boolean> {
   return mode !== 'full' || !(await hasLayers());
@@ -77,7 +77,10 @@ export class PrivateCopies {
   readonly #ready = new Set<string>();
   #queue: Promise<unknown> = Promise.resolve();
 
-  /** With `isResumed`, the copies that the `ready` file lists stay as they are. Otherwise each copy is updated on first use. */
+  /**
+   * `isResumed` means that the checkout was already in use, so the copies that the `ready` file lists stay as they are. Otherwise
+   * each copy is updated on first use.
+   */
   constructor(checkout: Checkout, isResumed: boolean) {
     this.#checkout = checkout;
     mkdirSync(checkout.prepared, { recursive: true });
@@ -94,9 +97,9 @@ export class PrivateCopies {
   }
 
   /**
-   * Copies the directory `path` into the set, and returns the path of the copy. Outside directories that its symbolic links point
-   * to are copied too. `top` is the repository, or an installation with the same layout. Links to the repository's own files are
-   * redirected into the checkout.
+   * Copies the directory `path` into the set, and returns the path of the copy. `top` is the root that `path` belongs to: the
+   * repository, or an installation with the same layout. Symbolic links to the repository's own files are redirected into the
+   * checkout. If a link points to an outside directory, that directory is copied too.
    * @throws ActivityError when the copy cannot be written.
    */
   directory(path: string, top: string = this.#checkout.repository): Promise<string> {
@@ -120,7 +123,10 @@ export class PrivateCopies {
     });
   }
 
-  /** Removes each `node_modules` that only earlier checkouts used, because Node would still resolve packages from it. */
+  /**
+   * Removes each copied `node_modules` that this checkout does not use. It is left from an earlier checkout, and Node would still
+   * resolve packages from it.
+   */
   async dropUnusedModules(): Promise<void> {
     for (const path of Object.keys(this.#state ?? {})) {
       const overlaps = [...this.#ready].some((used) => within(used, path) || within(path, used));
@@ -162,15 +168,17 @@ export class PrivateCopies {
   }
 
   /**
-   * Builds the rules for mirroring one directory to `to`: where its symbolic links point, which entries are skipped, and how
-   * paths in launcher scripts are rewritten. `path` is the directory as requested and `from` is its real path. `modules` is the
-   * root under which the repository's `node_modules` directories are copied.
+   * Builds the rules for mirroring one directory: where its symbolic links point, which entries are skipped, and how paths in
+   * launcher scripts are rewritten. In `job`:
+   * - `path` is the directory as requested, `from` is its real path, and `to` is its copy.
+   * - `linked` collects the outside directories that links point to.
+   * - `modules` is the root under which the repository's `node_modules` directories are copied.
    */
   #rules(job: { path: string; from: string; to: string; top: string; linked: Set<string>; modules: string }): MirrorRules {
     const { path, from, to, top, linked, modules } = job;
     const { clone, repository } = this.#checkout;
     const isVirtualEnv = existsSync(join(from, 'pyvenv.cfg'));
-    // After `python -m venv .`, the environment is the repository itself, so only its own parts are copied.
+    // After `python -m venv .`, the virtual environment is the repository itself. Only the `VIRTUAL_ENV_PARTS` are copied then.
     const enclosesRepository = this.#encloses(from);
     // Maps a link target inside the repository to its counterpart for this checkout. Returns null for any other target.
     const inRepository = (target: string): string | null => {
@@ -199,6 +207,7 @@ export class PrivateCopies {
         if (redirected !== null) return redirected;
         // Point a dangling link into the set, since writing through it would otherwise create its target among the user's files.
         if (real === null) return join(this.#set, 'outside', target);
+        // Null makes `mirror` copy the linked file in place of the link.
         return found!.isFile() && !real.includes('/node_modules/') ? null : this.#externalCopyPath(real, linked);
       },
       skips: (inner) =>
@@ -230,7 +239,7 @@ export class PrivateCopies {
     const directory = at < 0 ? real : real.slice(0, at + '/node_modules'.length);
     if (this.#encloses(directory) || entryAt(directory)?.isDirectory() !== true) return real;
     linked.add(directory);
-    // A package in another workspace resolves its own dependencies from parent directories.
+    // A linked package may resolve its own dependencies from a `node_modules` in a parent directory, so copy those too.
     for (let above = dirname(directory); !this.#encloses(above); above = dirname(above))
       if (existsSync(join(above, 'node_modules/'))) linked.add(join(above, 'node_modules'));
     return join(this.#set, 'outside', real);
@@ -263,11 +272,12 @@ async function acquireSet(set: string, clone: string): Promise<Record<string, Si
   const others = namesIn(pool).map((name) => ({ name, usedAt: entryAt(join(pool, name, 'owner'))?.mtimeMs ?? 0 }));
   for (const { name, usedAt } of others.toSorted((a, b) => b.usedAt - a.usedAt)) {
     const [other, owner] = [join(pool, name), readText(join(pool, name, 'owner'))];
-    // A set is named by the hash of its owner. If the two do not match, another process has just renamed the set to take it over,
-    // and the directory's ctime shows when.
+    // A set is named by the hash of its owner. A mismatch means that another process has renamed the set to take it over, and has
+    // not written `owner` yet. The directory's ctime shows when that happened.
     const isOwned = setName(owner) === name;
     if (other === set || (isOwned && existsSync(owner))) continue;
     const ageMs = Date.now() - (isOwned ? usedAt : (entryAt(other)?.ctimeMs ?? Date.now()));
+    // Take over the set if there is none yet. Otherwise mark it for removal if it is old, or else leave it.
     const to = isOwned && !existsSync(set) ? set : ageMs > UNUSED_MS_MAX ? join(pool, `removed-${setName(name)}`) : null;
     try {
       if (to !== null) renameSync(other, to);

@@ -11,7 +11,10 @@ import { type Entry, isNamed } from './index-file.ts';
 
 export interface BaseSnapshot {
   readonly entries: readonly Entry[];
-  /** The base's own `.gitignore` rules in order of precedence, without those that `excludeRules` adds. */
+  /**
+   * The rules of the base's `.gitignore` files, rewritten to apply from the root, with deeper files last. The rules of
+   * `excludeRules` are not included.
+   */
   readonly rules: readonly string[];
   readonly hasAttributes: boolean;
   /** Whether one of the base's `.gitattributes` files assigns a git filter, such as Git LFS. */

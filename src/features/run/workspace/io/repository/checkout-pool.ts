@@ -15,15 +15,18 @@ import { scrub } from './scrub.ts';
 /** The state of a checkout immediately after git created it. */
 export interface PristineCheckout {
   readonly index: Buffer;
-  /** The settings that affect file contents on checkout: attributes and line endings. */
+  /** A key of the settings that affect file contents on checkout: git attributes and line endings. */
   readonly conversion: string;
   /** The mode of its directories, as `lstat` reports it. */
   readonly folderMode: number;
 }
 
 /**
- * The checkouts of one run, all under `root`. `lent` has those in use, by path, and `spare` has those that await reuse.
- * `released` counts the releases, to name the spares. Directories are moved to `trash` to be deleted in the background.
+ * The checkouts of one run, all under `root`.
+ * - `lent`: those in use, by path.
+ * - `spare`: those that await reuse.
+ * - `released`: a counter from which spare checkouts get their directory names.
+ * - `trash`: where directories are moved to be deleted in the background.
  */
 interface Pool {
   readonly root: string;
@@ -53,8 +56,8 @@ export async function openCheckoutPool(places: Places, run: string): Promise<() 
 }
 
 /**
- * Moves a spare checkout to `tree`, which must not exist. `scrub` then deletes everything but its unmodified files. Returns null,
- * leaving nothing at `tree`, if there is no usable spare.
+ * Moves a spare checkout to `tree`, which must not exist, and deletes everything in it but its unmodified files (`scrub`).
+ * Returns null, leaving nothing at `tree`, if there is no usable spare.
  */
 export async function takeSpare(tree: string, { objectFormat }: Repository): Promise<PristineCheckout | null> {
   const pool = findPool(canonical(tree));

@@ -72,9 +72,11 @@ async function readHistory(io: GitIo, repository: Repository): Promise<History> 
  * it, or their copy lacks the commit. Nothing is fetched.
  */
 async function checkOutSubmodules(io: GitIo, parent: Repository, into: string, index: Buffer): Promise<void> {
+  // `index` holds the raw bytes of git's index, which has the paths as plain text, so this avoids parsing it.
   if (!index.includes('.gitmodules')) return;
   for (const { mode, path, sha } of parseIndex(index, parent.objectFormat) ?? []) {
     const top = join(parent.top, path);
+    // `GITLINK` is git's file mode for a submodule.
     if (mode !== GITLINK || !existsSync(join(top, '.git'))) continue;
     const module = await findRepository(io, top);
     if ('error' in module || module.top !== top) continue;
@@ -105,8 +107,8 @@ export async function checkOut(io: GitIo, repository: Repository, request: Check
 }
 
 /**
- * Like `checkOut`, but reuses a checkout that the run has finished with, if its pool has one. Return the result to the pool with
- * `releaseCheckout` in checkout-pool.ts.
+ * Like `checkOut`, but reuses a "spare": a checkout that the run has finished with. Afterwards the caller should hand the
+ * checkout back with `releaseCheckout` in checkout-pool.ts.
  */
 export async function checkOutPooled(io: GitIo, repository: Repository, request: CheckoutRequest): Promise<CheckedOut> {
   const conversions = await readConversions(io, repository);
@@ -119,7 +121,8 @@ export async function checkOutPooled(io: GitIo, repository: Repository, request:
     await removeTree(request.into);
     checkedOut = await writeCheckout(io, repository, conversions, request, null);
   }
-  // Both reuse and converted files rely on timestamps to detect modified files later.
+  // Modified files are later detected by their timestamps, both when a pooled checkout is reused and when files were converted.
+  // In those cases, wait for the clock to advance.
   if (registerCheckout(request.into, checkedOut.index, conversion) || checkedOut.converts) await setTimeout(CLOCK_TICK_MS);
   return checkedOut;
 }
@@ -132,7 +135,8 @@ function conversionKey({ objectFormat }: Repository, { settings, attributes }: C
 }
 
 /**
- * Writes the git directory and the files. `present` is the index of the files already in the directory, or null if it is empty.
+ * Writes the git directory and the files. `present` is the git index that describes the files already in the directory, or null
+ * if the directory is empty.
  */
 async function writeCheckout(
   io: GitIo,

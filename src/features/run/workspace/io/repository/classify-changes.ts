@@ -15,12 +15,14 @@ const FILE_BYTES_MAX = 100 * 1024 * 1024; // the largest file that GitHub accept
 const TOTAL_BYTES_MAX = 1024 * 1024 * 1024;
 
 export interface Workspace {
+  /** The path of the workspace's directory. */
   readonly tree: string;
   /**
    * Output of `git ls-files -t -m -d -o`: `C path` for a changed file, `R path` for a removed file, and `? path` for an untracked
    * one.
    */
   readonly listing: readonly string[];
+  /** The index entries of the base commit. */
   readonly base: readonly Entry[];
   /** Index entries that the agent staged or an earlier attempt added. */
   readonly staged: readonly Entry[];

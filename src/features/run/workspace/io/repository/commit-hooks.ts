@@ -1,7 +1,7 @@
 /**
  * Runs the repository's commit hooks on the commits that `skein land` is about to add. The hooks run as the user, in a private
- * checkout with the commit staged, so a rejection leaves the user's working tree untouched. If the commits change a hook, its
- * configuration or a script that it calls, the user's version of that file is used.
+ * checkout with the commit staged, so a rejection leaves the user's working tree untouched. The commits cannot alter their own
+ * hooks: if they change a hook, its configuration or a script that it calls, the user's version of that file is used.
  */
 import {
   accessSync,
@@ -38,8 +38,9 @@ export interface HookedCommit {
 
 export type HookOutcome =
   /**
-   * `messages` are the commit messages as the hooks left them. `kept` lists the changed hook files for which the user's version
-   * was used. On failure, `what` completes the sentence "the hook ... the commit", and `lines` has the details.
+   * On success, `messages` are the commit messages as the hooks left them, and `kept` lists the changed hook files for which the
+   * user's version was used.
+   * On failure, `what` is a verb phrase for the error message, such as "refused", and `lines` has the details.
    */
   | { readonly ok: true; readonly messages: readonly string[]; readonly kept: readonly string[] }
   | {
@@ -181,7 +182,7 @@ async function hookCheckout(
 
 /**
  * Returns a function that tells whether a path is part of the hooks: a file in the hooks folder, a hook manager's configuration,
- * or a script that any such file refers to.
+ * or a script that one of those refers to, directly or not.
  */
 async function hookFiles(io: GitIo, { top }: Repository, hooks: Hooks, from: string): Promise<(path: string) => boolean> {
   const folder = `${relative(top, hooks.directory)}/`;

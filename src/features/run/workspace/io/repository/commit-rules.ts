@@ -17,8 +17,8 @@ export interface CommitRules {
   readonly scratch: string;
   readonly prepare?: (tree: string) => Promise<unknown>;
   /**
-   * Rewrites the message of a commit whose tree differs from its tree in the run. `later` is the number of commits that follow
-   * it.
+   * Returns a new message for a commit that was rebased, so that its tree differs from the one on the run's branch. `later` is
+   * the number of commits that follow it in the plan.
    */
   readonly rebased?: (message: string, later: number) => string;
 }

@@ -1,6 +1,6 @@
 /**
- * Reads and writes git commit objects. Each task refers to about ten commits, and commits are immutable, so the recently used
- * ones are cached in memory.
+ * Reads and writes git commit objects. Each task needs about ten commits, and commits are immutable, so the recently used ones
+ * are cached in memory.
  */
 import { gitFailure, git, GIT_EMAIL, GIT_NAME, type GitIo, type GitOptions } from './git.ts';
 import { type LooseObject, looseObject, writeObject } from './loose-object.ts';
@@ -90,6 +90,7 @@ function encode(commit: CommitText): { readonly text: string; readonly object: L
     `committer ${commit.committerLine}`,
   ];
   const text = `${header.join('\n')}\n\n${commit.message.replaceAll('\0', '')}`;
+  // The tree id is passed only because its length tells whether the repository uses SHA-1 or SHA-256.
   return { text, object: looseObject('commit', Buffer.from(text), commit.tree) };
 }
 

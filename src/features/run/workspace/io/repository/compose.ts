@@ -25,7 +25,7 @@ export async function mergeTrees(
     readCommit(io, change, options),
   ]);
   if (ours.tree === from.tree) return { ok: true, tree: theirs.tree };
-  // Try the shortcut for two sides whose changes do not overlap.
+  // If the two sides changed different files, merge in memory without starting git.
   const disjoint = await mergeDisjoint(io, options, from.tree, ours.tree, theirs.tree);
   if (disjoint !== null) return { ok: true, tree: disjoint };
   // Git would derive the merge base from the real history, which may not give `base`, and git before 2.40 has no option to set
@@ -67,7 +67,8 @@ export async function commitTree(
 ): Promise<work.ComposeResult> {
   const repository = await repositoryAt(io, payload.repository);
   const onto = await readCommit(io, payload.onto, await runtimeGit(io, places, payload));
-  // `onto` already contains the same change, so do not create an empty commit.
+  // `onto` already contains the change. Report that as a failure without conflicts, instead of creating an empty commit. A merge
+  // commit may be empty.
   if (tree === onto.tree && payload.merge === undefined) return { ok: false, conflicts: [] };
   const commit = await writeCommit(
     repository.objects,

@@ -73,8 +73,7 @@ export async function readConversions(io: GitIo, repository: Repository): Promis
 export const mentionsFilter = (attributes: string): boolean => attributes.includes('filter=');
 
 /**
- * Maps each path that has a filter to the filter's name, according to the `.gitattributes` files in the git index that `options`
- * selects.
+ * Maps each path that has a filter to the filter's name. The `.gitattributes` files are read from the git index, not from disk.
  */
 export async function filtersByPath(
   io: GitIo,
@@ -107,6 +106,7 @@ export function withFilters(
     const commands = filterCommands(repository, driver).map(([part, command]) => `filter.${name}.${part}=${command}`);
     return [...commands, `filter.${name}.required=${required}`];
   });
+  // Use the user's LFS store. The dummy URL keeps Git LFS from downloading.
   const lfs = [`lfs.storage=${conversions.lfsStore}`, 'lfs.url=file:///dev/null', 'lfs.fetchinclude=', 'lfs.fetchexclude='];
   return { ...options, config: [...(options.config ?? []), ...config, ...lfs], userEnvironment: true };
 }
@@ -128,7 +128,7 @@ export function attributeLine(path: string, filter: string | undefined): string 
   return `${quoteGitValue(`/${path.replaceAll(/[\\*?[\]]/g, '\\$&')}`)} ${filter === undefined ? '!filter' : `filter=${filter}`}\n`;
 }
 
-/** Whether the file is, or begins like, a Git LFS pointer whose content is not in the local store. */
+/** Whether the file is a Git LFS pointer whose content is not in the local store. A malformed pointer counts too. */
 export function lacksLfsContent(conversions: Conversions, filter: string, file: string): boolean {
   if (!isLfs(conversions.drivers.get(filter) ?? {})) return false;
   const start = readFileStart(file);
@@ -163,8 +163,8 @@ function filterCommands(repository: Repository, driver: Driver): readonly (reado
   return (['clean', 'smudge', 'process'] as const).flatMap((part) => {
     const command = driver[part];
     if (command === undefined) return [];
-    // Git LFS must run in the checkout, because it takes the length of its input from the file of that name in the current
-    // directory.
+    // Git LFS gets no prefix and stays in the checkout, because it reads the size of its input from the file in the current
+    // directory. `--skip` is removed, since it would leave pointers in place of the content.
     if (isLfs(driver)) return [[part, command.replace(/ --skip\b/, '')] as const];
     return [[part, `${part === 'process' ? enter : enter.replaceAll('%', '%%')}${command}`] as const];
   });

@@ -28,8 +28,8 @@ export interface GitOptions {
   /** Extra `-c` settings. */
   readonly config?: readonly string[];
   /**
-   * Also read the user's global config, with its trusted directories, ignore rules and filters. Only for operations that the user
-   * invokes.
+   * Also read the user's global git config, with its trusted directories, ignore rules and filters. Only for operations that the
+   * user invokes.
    */
   readonly asUser?: boolean;
   /** Pass the user's environment, which their filters may need for keys. Implied by `asUser`. */
@@ -128,6 +128,7 @@ export async function git(io: GitIo, args: readonly string[], options: GitOption
     timeoutMs: TIMEOUT_MS,
     keepBytes: max,
     outputBytesMax: max,
+    // Marks git as one of Skein's own helper commands, which do not count towards the run's resource limits.
     plumbing: true,
     ...(io.signal === undefined ? {} : { signal: io.signal }),
     ...(options.stdin === undefined ? {} : { stdin: options.stdin }),
@@ -241,8 +242,8 @@ export function objectDirectories(objects: string): readonly string[] {
 }
 
 /**
- * Creates a git directory without `git init`, which would copy the user's templates, including hooks, and cost a process. The
- * result has no remotes or hooks. It reads the user's objects as alternates and writes to its own object directory.
+ * Creates a git directory by writing its files. `git init` would cost a process, and would copy the user's templates, including
+ * hooks. The result has no remotes or hooks. It reads the user's objects as alternates and writes to its own object directory.
  */
 export function makeGitDirectory(
   path: string,
@@ -266,8 +267,8 @@ export function makeGitDirectory(
 }
 
 /**
- * Creates Skein's own git directory for a run, if it does not exist. Merges, diffs and the collection of changes use it, so that
- * the user's attributes and configuration, or an agent's, cannot affect their results.
+ * Creates Skein's own git directory for a run, if it does not exist. Git runs there to merge, diff and collect changes, so that
+ * neither the user's nor an agent's attributes and configuration can affect the results.
  */
 export function runtimeDirectory(path: string, repository: Repository): string {
   if (existsSync(join(path, 'HEAD'))) return path;

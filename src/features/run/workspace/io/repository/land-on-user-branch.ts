@@ -72,8 +72,10 @@ async function readWorkingTreeState(io: GitIo, top: string): Promise<WorkingTree
 
 /**
  * Plans landing the run, or only the given `tasks`, on the checked-out branch. It goes through the tasks' commits (`landings`),
- * oldest first, and skips those that the branch already has. A commit whose parent is the current tip (`onto`) is used as it is,
- * and any other is cherry-picked by `Transplant`. `rebase` optionally replaces the plain three-way merge of that cherry-pick.
+ * oldest first, while `onto` tracks the tip that the branch would have so far:
+ * - A commit that the branch already has is skipped.
+ * - A commit whose parent is `onto` is used as it is.
+ * - Any other commit is cherry-picked by `Transplant`, with `rebase` if given, or with a plain three-way merge.
  */
 export async function planLand(
   io: GitIo,
@@ -114,7 +116,7 @@ export async function planLand(
   const conflicts = new Map<string, Blocked>();
   const isSelected = (task: string): boolean => tasks?.includes(task) ?? true;
   const leftOut = landings.filter((landing) => !isSelected(landing.task) && !isOnBranch(landing));
-  // Null if the user's branch shares no history with the run.
+  // The user's HEAD, or null if it shares no history with the run.
   const upstream = (await mergeBase(io, gitOptions, tip, head)) === null ? null : head;
   const transplant = new Transplant(io, gitOptions, { tip, upstream, leftOut, rebase });
   for (const landing of landings) {
@@ -130,7 +132,8 @@ export async function planLand(
       conflicts.set(landing.task, picked);
       continue;
     }
-    // A merge commit that adds nothing is dropped, so count the commits that it had merged as not landed.
+    // If a merge commit adds nothing, it is dropped. The commits that it had merged then count as `foreign`, since they are not
+    // landed.
     if (merged !== undefined && picked.commit === onto)
       foreign += Number(await gitOk(io, ['rev-list', '--count', merged, `^${onto}`, `^${parent}`], gitOptions));
     if (picked.commit === onto) continue; // the branch already has this change from another commit

@@ -72,8 +72,8 @@ interface FinalCommit {
 }
 
 /**
- * Builds the commits to land, without writing them: the checked trees with their final messages. Throws if the history of
- * `payload.commit` since `payload.expected` contains any commit that is not in `payload.chain`.
+ * Builds the commits to land, without writing them. They have the checked trees and the final messages, so their ids may differ
+ * from those in `payload.chain`. Throws if the chain is not exactly what lies between `payload.expected` and `payload.commit`.
  */
 async function buildFinalCommits(io: GitIo, repository: Repository, payload: work.LandPayload): Promise<readonly FinalCommit[]> {
   const { branch, commit, expected, chain } = payload;
@@ -81,8 +81,11 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
   const checkedCommits = await Promise.all(chain.map((one) => readCommit(io, one.commit, gitOptions)));
   const chainParent = checkedCommits[0]?.parents[0];
   const readTreeId = async (sha: string): Promise<string> => (await readCommit(io, sha, gitOptions)).tree;
-  // The chain must end at `commit`, and each commit must be the child of the previous one. A merge commit must name its second
-  // parent in a `Skein-Merge` trailer. The chain must start from `expected`, or from a commit with the same tree.
+  // The chain is valid if all of these hold:
+  // - It ends at `commit`.
+  // - Each merge commit names its second parent in a `Skein-Merge` trailer.
+  // - Each commit is the child of the previous one.
+  // - It starts from `expected`, or from a commit with the same tree.
   const isValidChain =
     chainParent !== undefined &&
     chain.at(-1)!.commit === commit &&
@@ -107,8 +110,10 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
 
 /**
  * Builds the result when the branch is at `found` instead of `payload.expected`. An earlier try whose outcome was lost may have
- * landed all or part of the chain, possibly with different messages, so commits are recognised by their trailers as well as by
- * id. A failure result also lists the tasks that had landed before and that the branch no longer contains (`removed`).
+ * landed all or part of the chain. Its messages may have differed, so commits are recognised by their trailers as well as by id.
+ *
+ * If the whole chain has landed, the result is a success. Otherwise it is a failure, whose `removed` lists the tasks that had
+ * landed earlier but are no longer on the branch.
  */
 async function resolveMovedBranch(
   io: GitIo,
@@ -150,14 +155,15 @@ export async function recoverLandings(io: GitIo, top: string, run: string): Prom
   return (await readLog(io, repository, ['--first-parent', tip, ...(base === null ? [] : [`^${base}`])])).flatMap(parseLanding);
 }
 
-/** Limits how many of the newest commits are read, for example when the base is unknown. No run has more tasks than this. */
+/** The most commits that are read from a log, which matters if the base is unknown. No run has more tasks than this. */
 const LANDINGS_MAX = 10_000;
 
 /** Identifies a landing independently of its commit id, so that it is also recognised in rewritten commits. */
 const landingKey = (one: Landing): string => `${one.run} ${one.task} ${one.fence}`;
 
 /**
- * Returns the keys of all landings named in a commit message. A squashed commit has several, in messages indented by four spaces.
+ * Returns the `landingKey` of each landing that a commit message names. A squashed commit names several, because it quotes the
+ * original messages, indented by four spaces.
  */
 export function parseLandingKeys(message: string): readonly string[] {
   let run = '';

@@ -27,8 +27,8 @@ export async function inspectMove(io: GitIo, top: string, from: string, to: stri
     before,
     after,
   }));
-  // Track removed files by inode rather than name. On a case-insensitive disk, a rename that changes only the case is not an
-  // obstacle.
+  // The inodes of the files that the move deletes. Names would not do: on a case-insensitive disk, a rename that changes only the
+  // case would find the old file in its way.
   const removed = new Set(
     changes.flatMap(({ path, after }) => {
       const file = after === ABSENT ? tryLstat(join(top, path)) : undefined;

@@ -1,6 +1,7 @@
 /**
- * Inspects the repository in which a run starts, and creates what the run needs there: the self-ignoring `.skein/` directory, a
- * run number and a branch. Inspection uses the user's git configuration, including their trusted directories and ignore rules.
+ * Inspects the repository in which a run starts, and creates what the run needs there: the `.skein/` directory (which git
+ * ignores), a run number and a branch. Inspection uses the user's git configuration, including their trusted directories and
+ * ignore rules.
  */
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -91,8 +92,8 @@ export async function openRepository(
   const start = base === undefined ? 'HEAD' : await resolveCommit(io, top, base.commit);
   if (start === null) return repositoryError(`${top} has no commit ${base!.commit}`, 'fetch it first');
   const [head, status, config, shallow] = await Promise.all([
-    // `--branches` detects a branch named `skein`. The pattern is `skei[n]` because git would expand a plain `skein` to
-    // `skein/*`.
+    // `--branches` also prints a branch named `skein`, which would block the names `skein/<run>`. The pattern is `skei[n]`
+    // because git would expand a plain `skein` to `skein/*`.
     git(io, ['rev-parse', `${start}^{commit}`, `${start}^{tree}`, '--branches=skei[n]'], asUser),
     base !== undefined
       ? { out: `# branch.head ${base.branch}` }
@@ -121,6 +122,7 @@ export async function openRepository(
   const changes = lines.filter((line) => !line.startsWith('#')).map(parseStatusPath);
   const listing = await git(io, ['ls-tree', '-r', '-z', sha], { cwd: top, gitDir });
   const entries = listing.out.split('\0');
+  // 160000 is git's file mode for a submodule.
   const submodules = entries.filter((entry) => entry.startsWith('160000 ')).map((entry) => entry.slice(entry.indexOf('\t') + 1));
   const filters = await filterNotes(io, found, entries);
   const sparse = /^core\.sparsecheckout true$/im.test(config.out);
@@ -161,9 +163,9 @@ export async function resolveCommit(io: GitIo, top: string, revision: string): P
 }
 
 /**
- * Returns notes on how git filters make the agents' workspaces differ from the user's tree, and whether Git LFS is used. It
- * compares the filters that `.gitattributes` files name with those that the user has configured (`drivers`). `entries` are lines
- * of `ls-tree` output.
+ * Returns notes on how git filters make the agents' workspaces differ from the user's tree, and whether Git LFS is used. A filter
+ * that a `.gitattributes` file names may be missing from the user's configuration (`drivers`). `entries` are lines of `ls-tree`
+ * output.
  */
 async function filterNotes(
   io: GitIo,
@@ -218,8 +220,8 @@ function noRepository(error: string, cwd: string): NoRepository {
 }
 
 /**
- * Allocates the next run number and creates its directory. The number is claimed by creating a ref with compare-and-swap, so
- * concurrent runs get different numbers, even in different working trees of one repository. The ref also points to the base
+ * Allocates the next run number and creates its directory. The number is reserved by creating a ref with compare-and-swap, so
+ * concurrent runs get different numbers, even in different working trees of one repository. That ref also records the run's base
  * commit.
  */
 export async function allocateRun(io: GitIo, top: string, base: string): Promise<string> {

@@ -41,7 +41,8 @@ function readTrimmed(path: string): string {
 const commonDirOptions = (repository: Repository): GitOptions => ({ cwd: repository.commonDir, gitDir: repository.commonDir });
 
 export async function readRef(io: GitIo, repository: Repository, ref: string): Promise<string | null> {
-  // A loose ref takes precedence over a packed one, and Skein's refs stay loose until the user packs them.
+  // Try the ref's own file first, which saves a git process. Such a "loose" ref takes precedence over a packed one, and Skein's
+  // refs stay loose until the user packs them.
   const loose = OWN_REF.test(ref) ? readTrimmed(join(repository.commonDir, ref)) : '';
   if (/^[0-9a-f]{40,64}$/.test(loose)) return loose;
   const result = await git(io, ['rev-parse', '--verify', '--quiet', `${ref}^{commit}`], commonDirOptions(repository));
@@ -49,9 +50,9 @@ export async function readRef(io: GitIo, repository: Repository, ref: string): P
 }
 
 /**
- * Sets a ref whose only purpose is to protect a commit from garbage collection. It writes the loose ref directly, as git would
- * (lock, flush, rename), which saves two processes per task. It falls back to git if the repository has no plain refs or the
- * write fails.
+ * Sets a ref whose only purpose is to protect a commit from garbage collection. It writes the ref's file directly, as git would
+ * (lock, flush, rename), which saves two processes per task. It falls back to git if the write fails, or if refs are not ordinary
+ * files in this repository (`plainRefs`).
  */
 export async function keepRef(io: GitIo, repository: Repository, ref: string, to: string): Promise<void> {
   assert(ref.startsWith('refs/skein/'), `${ref} does not just keep a commit`);
@@ -136,7 +137,8 @@ async function retryWhileLocked(
 export async function workingTreesOnBranch(io: GitIo, repository: Repository, ref: string): Promise<readonly string[]> {
   const linked = join(repository.commonDir, 'worktrees');
   const folders = [repository.commonDir, ...(existsSync(linked) ? readdirSync(linked).map((name) => join(linked, name)) : [])];
-  // Start git only if a HEAD file names the branch or is inconclusive. With the reftable format, HEAD points to `.invalid`.
+  // Read the HEAD files first, and start git only if one of them names the branch or is inconclusive. It is inconclusive if it is
+  // unreadable, or points to `.invalid`, as it always does with the reftable format.
   const pointsElsewhere = (head: string): boolean => head !== '' && head !== `ref: ${ref}` && !head.endsWith('/.invalid');
   if (folders.every((folder) => pointsElsewhere(readTrimmed(join(folder, 'HEAD'))))) return [];
   const result = await git(io, ['worktree', 'list', '--porcelain', '-z'], commonDirOptions(repository));

@@ -35,7 +35,8 @@ export interface Staging {
   /** Git options whose index contains the base and whose working tree is the workspace. */
   readonly onDisk: GitOptions;
   /**
-   * Returns `onDisk` with a git directory that is private to this attempt and has a copy of the user's `info/attributes` file.
+   * Returns a variant of `onDisk` for commands that convert files. Its git directory is private to this attempt, and has a copy
+   * of the user's `info/attributes` file.
    */
   readonly converting: () => GitOptions;
 }
@@ -76,6 +77,7 @@ async function writeDirectly(
   for (const path of written) {
     const file = tryLstat(join(onDisk.workTree!, path));
     if (file?.isFile() !== true || file.size > DIRECT_BYTES_MAX) return null;
+    // `baseTree` is passed only because its length tells whether the repository uses SHA-1 or SHA-256.
     const blob = looseObject('blob', readFileSync(join(onDisk.workTree!, path)), baseTree);
     blobs.push(blob);
     edits.set(path, { mode: (file.mode & 0o100n) === 0n ? '100644' : '100755', sha: blob.sha });
@@ -88,7 +90,8 @@ const isAttributes = (path: string): boolean => isNamed(path, '.gitattributes');
 
 /**
  * Stages the changes with `git update-index`, and returns the violations. If filters may be involved, it looks up each path's
- * filter before and after staging the `.gitattributes` edits. The filter from the base wins, and removing it is a violation.
+ * filter twice: before and after staging the agent's `.gitattributes` edits. A filter that the base assigns is always the one
+ * applied, and an edit that removes it is a violation.
  */
 async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges): Promise<readonly work.Violation[]> {
   const { conversions, base, onDisk } = staging;
@@ -98,7 +101,7 @@ async function updateIndex(io: GitIo, staging: Staging, found: ClassifiedChanges
     if (paths.length === 0) return;
     const command = ['update-index', ...args, '-z', '--stdin'];
     const done = await git(io, command, { ...options, stdin: `${paths.join('\0')}\0` });
-    // Only a command that runs the user's filters has `userEnvironment` set.
+    // `userEnvironment` is set only for a command that runs the user's filters, so blame the failure on a filter.
     if (done.code !== 0 && options.userEnvironment === true)
       return addViolation(`a git filter failed: ${filterFailure(done.err)}`);
     if (done.code !== 0) throw gitFailure(command, options, done);

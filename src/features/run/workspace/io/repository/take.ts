@@ -77,8 +77,8 @@ export function fileChanges(output: string): readonly work.FileChange[] {
 }
 
 /**
- * Creates the `work.take` activity, which commits the workspace's changes and stores their patch as a blob. It returns null if
- * the attempt's directory is gone, or belongs to a later attempt, which has a higher fencing token (`fence`).
+ * Creates the `work.take` activity, which commits the workspace's changes and stores their patch as a blob. The activity returns
+ * null if the attempt's directory is gone, or now belongs to a later attempt.
  */
 export function takeActivity(options: { readonly places: Places }): ActivityFunction<work.TakePayload, work.TakeResult | null> {
   return async (payload, io) => {
@@ -152,9 +152,9 @@ export async function collectTree(io: GitIo, places: Places, collection: Collect
 }
 
 /**
- * Returns the test of whether a changed path belongs in the commit. It excludes derived files (those that a command generates)
- * outside the task's claims. An agent may run the generator to test its work, but such files are regenerated before the change
- * lands.
+ * Returns a predicate for the changed paths that belong in the commit. It rejects only derived files (those that a command
+ * generates) outside the task's claims. An agent may run the generator to test its work, but such files are regenerated anyway
+ * before the change lands.
  */
 function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) => boolean {
   if (derived.length === 0 || spec.claims.length === 0) return () => true;
@@ -162,15 +162,15 @@ function takenPaths({ derived = [], spec }: work.TakePayload): (path: string) =>
   return (path) => isClaimed(path) || !isDerived(path);
 }
 
-/** An invalid glob matches nothing. */
+/** Returns a predicate for the paths that match one of the globs. An invalid glob matches nothing. */
 export function matchesAny(patterns: readonly string[]): (path: string) => boolean {
   const globs = patterns.map((pattern) => compileGlob(pattern)).filter((glob) => glob.ok);
   return (path) => globs.some((glob) => glob.matches(path));
 }
 
 /**
- * Creates the index file `options.index` with the content of the base commit. It copies the index that was saved at checkout
- * (`retainedLines`) if that exists.
+ * Creates the index file `options.index` with the content of the base commit. If possible it copies `savedIndex`, which was saved
+ * at checkout and lets git skip unmodified files by their timestamps.
  */
 async function startIndex(io: GitIo, options: GitOptions, savedIndex: string, base: string): Promise<void> {
   const index = options.index!;
@@ -199,7 +199,8 @@ async function stageWorkspace(
   const entries = parseIndex(baseIndex, repository.objectFormat) ?? [];
   const [base, conversions] = await Promise.all([readBaseSnapshot(io, indexOptions, entries), readConversions(io, repository)]);
   const onDisk = { ...indexOptions, cwd: tree, workTree: tree, config: [...indexOptions.config!, ...conversions.settings] };
-  // Lists untracked files, each prefixed with `?`, and whatever `flags` adds. `rules` are ignore rules to apply.
+  // Lists untracked files, each prefixed with `?`. `flags` are further options of `git ls-files`, and `rules` are ignore rules to
+  // apply.
   const listFiles = async (flags: readonly string[], rules: readonly string[]): Promise<readonly string[]> => {
     const file = join(attemptDir, 'take.rules');
     writeFileSync(file, [excludeRules(repository), ...rules].join('\n'));
@@ -226,6 +227,7 @@ async function stageWorkspace(
       tree,
       listing,
       base: entries,
+      // What an earlier attempt's change added, and what the agent staged.
       staged: [earlierIndexPath(attemptDir), join(tree, '.git', 'index')].flatMap((index) =>
         readStagedEntries(index, baseIndex, repository),
       ),

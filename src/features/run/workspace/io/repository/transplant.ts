@@ -2,9 +2,9 @@
  * Copies ("transplants") selected commits of a run onto another branch, the target. The tasks that were not selected are "left
  * out".
  *
- * This code never invents the resolution of a conflict. It reuses one from the run: if the target branch was merged into the
- * run's branch, a conflicting file gets the run's version, with the changes of the left-out tasks reverted. Otherwise the
- * result is `Blocked`.
+ * This code never invents the resolution of a conflict, but it can reuse one from the run. If the target was merged into the
+ * run's branch, the conflict was already resolved there. A conflicting file then gets the run's version, with the changes of the
+ * left-out tasks reverted. Otherwise the result is `Blocked`.
  */
 import { buildCommit, readCommit, writeCommit } from './commits.ts';
 import { mergeTrees } from './compose.ts';
@@ -64,9 +64,10 @@ export class Transplant {
   }
 
   /**
-   * Cherry-picks `commit` onto `onto` and returns the new commit, or `onto` if the result is empty. A merge commit is skipped
-   * unless `onto` already contains its second parent. In that case, only the edits that the agent made outside the conflicting
-   * files are picked.
+   * Cherry-picks `commit` onto `onto` and returns the new commit, or `onto` if the result is empty.
+   *
+   * A merge commit is skipped if `onto` lacks its second parent. Otherwise only the edits that the agent made outside the
+   * conflicting files are picked.
    */
   async pick(commit: string, onto: string): Promise<TransplantResult> {
     const [io, options] = [this.#io, this.#options];
@@ -76,6 +77,8 @@ export class Transplant {
     let base = parent;
     if (merged !== undefined) {
       if (!(await contains(io, options, onto, merged))) return { ok: true, commit: onto };
+      // Isolate those edits. The base of the pick is git's automatic merge, with the conflicting files as the agent resolved
+      // them.
       const automaticMerge = await mergeCommits(io, options, parent, merged);
       const tree =
         (await this.#withFiles(automaticMerge.tree, automaticMerge.ok ? [] : automaticMerge.conflicts, commit)) ?? original.tree;
@@ -120,9 +123,10 @@ export class Transplant {
   }
 
   /**
-   * Resolves the conflicts of `merged` with the run's versions of the files, or returns why that is impossible. It merges
-   * `upstream` into the run's tip, reverts the left-out tasks in that tree (`source`), and takes from there the conflicting paths
-   * and those that were resolved earlier.
+   * Resolves the conflicts of `merged` with the run's versions of the files, or returns why that is impossible:
+   * 1. Merge `upstream` into the run's tip, which gives `source`.
+   * 2. Revert the left-out tasks in `source`.
+   * 3. Take the conflicting paths, and those that were resolved earlier, from `source`.
    */
   async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
     const [io, options] = [this.#io, this.#options];
@@ -158,8 +162,8 @@ export class Transplant {
       if (conflictsInPaths(reverted)) return { ...blocked, entangled: task };
       source = await this.#temporaryCommit(reverted.tree);
     }
-    // If the run has no merge commit, the conflict was never resolved. The target branch may have deliberately reverted an
-    // earlier task.
+    // Without a merge commit in the run, nobody resolved this conflict, so the run's version must not win. For example, the
+    // target may have deliberately reverted an earlier task.
     if ((await gitOk(io, ['rev-list', '--merges', '--first-parent', '-1', tip, `^${upstream}`], options)) === '') return blocked;
     const tree = await this.#withFiles(merged.tree, paths, source);
     for (const path of tree === null ? [] : paths) this.#resolvedPaths.add(path);

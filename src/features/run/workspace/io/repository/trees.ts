@@ -64,8 +64,8 @@ export async function editTree(
 }
 
 /**
- * Three-way merge of trees. Returns null unless the two sides changed different files and neither removed a folder that the other
- * changed.
+ * Three-way merge of trees, for sides that changed different files. Returns null if both changed the same file, or if one removed
+ * a folder that the other changed.
  */
 export async function mergeDisjoint(
   io: GitIo,
@@ -113,6 +113,7 @@ export async function listTreeFiles(io: GitIo, options: GitOptions, tree: string
     }
     return true;
   };
+  // Try the cache first, and otherwise load all subtrees with one git process.
   if (!visit(tree, '', treeCache)) visit(tree, '', await load(io, options, tree, true));
   return files;
 }
@@ -173,7 +174,8 @@ async function load(io: GitIo, options: GitOptions, root: string, deep: boolean)
   const byPath = new Map([['', new Map<string, TreeEntry>()]]);
   const trees = new Map([[root, byPath.get('')!]]);
   for (let at = 0, end = done.bytes.indexOf(0); end >= 0; at = end + 1, end = done.bytes.indexOf(0, at)) {
-    // Decode each field separately, because a slice of one long string would keep the whole string in memory.
+    // Each entry is `<mode> <type> <id>`, a tab (byte 9) and the path. Decode each field separately, because a slice of one long
+    // string would keep the whole string in memory.
     const tab = done.bytes.indexOf(9, at);
     const mode = done.bytes.toString('latin1', at, at + 6).replace(/^0/, '');
     const entry = { mode, sha: done.bytes.toString('latin1', tab - root.length, tab) };

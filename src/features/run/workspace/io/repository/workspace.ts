@@ -26,8 +26,8 @@ export interface WorkspaceOptions {
 }
 
 /**
- * Records the fencing token of the attempt that owns a directory. All attempts of a task use the same directory, and a later
- * attempt has a higher token.
+ * The file that records the fencing token of the attempt that owns a directory. All attempts of a task use the same directory,
+ * and a later attempt has a higher token.
  */
 const FENCE_FILE = 'fence';
 
@@ -65,8 +65,10 @@ const CLONE_CONFIG: readonly string[] = [
 ];
 
 /**
- * Creates the `work.workspace` activity. In its payload, `base` is the commit to check out, `from` is the commit of an earlier
- * attempt whose change is applied on top, and `follows` names another task whose directory is reused.
+ * Creates the `work.workspace` activity. In its payload:
+ * - `base` is the commit to check out.
+ * - `from` is the commit of an earlier attempt, whose change is applied on top.
+ * - `follows` is set for a follow-up, and names the task whose directory it reuses.
  */
 export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<work.WorkspacePayload, work.WorkspaceResult> {
   return (payload, io) => {
@@ -88,7 +90,8 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     writeFileSync(join(attemptDir, FENCE_FILE), String(payload.fence));
     const earlierTree = payload.from === null ? null : await earlierChange(payload, payload.from, io, options.places);
     const checkoutRequest = { into: tree, tree: earlierTree ?? payload.base, head: payload.base, config: CLONE_CONFIG };
-    // Reuses a spare checkout if there is one. `inTree` has the git options for the checkout, and `index` the bytes of its index.
+    // Reuse a checkout that the run has finished with, if there is one. `inTree` has the git options for the checkout, and
+    // `index` the bytes of its git index.
     const { inTree, index } = await checkOutPooled(io, repository, checkoutRequest);
     writeFileSync(join(tree, '.git', 'info', 'exclude'), excludeRules(repository));
     if (earlierTree !== null) {
@@ -102,6 +105,7 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
     );
     if (options.prepare !== undefined) {
       await options.prepare(payload, tree, io);
+      // Record what the installation created, so that it is not taken for the agent's work.
       const prepared = listUntracked(tree, parseIndex(index, repository.objectFormat)!);
       if (prepared.length > 0) writeFileSync(join(attemptDir, 'prepared'), prepared.join('\0'));
     }
@@ -127,8 +131,8 @@ export function workspaceActivity(options: WorkspaceOptions): ActivityFunction<w
 }
 
 /**
- * Creates the activity that removes a workspace, unless a later attempt already owns the directory. It also removes the directory
- * that earlier releases used for the attempt (`attemptDirectory`).
+ * Creates the activity that removes a workspace, unless a later attempt already owns the directory. Earlier releases had one
+ * directory per attempt (`attemptDirectory`), which is removed too.
  */
 export function discardActivity(options: { readonly places: Places }): ActivityFunction<work.DiscardPayload, null> {
   return async (payload) => {

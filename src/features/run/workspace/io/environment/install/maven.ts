@@ -1,6 +1,7 @@
 /**
  * Provides Maven dependencies for a checkout whose POMs differ from the user's. Maven uses exactly the versions in the POMs, so
- * they are downloaded, into a separate local repository, only if the user's local repository lacks them.
+ * the user's local repository (`~/.m2`) can be reused. Dependencies are downloaded only if it lacks them, and then into a
+ * separate local repository. An empty result means that the checkout needs nothing extra.
  */
 import { existsSync } from 'node:fs';
 import { cp, mkdir, mkdtemp, realpath, writeFile } from 'node:fs/promises';
@@ -24,8 +25,8 @@ const NOT_CACHED = /\[ERROR\].* in offline mode.*/;
 const NOT_RESOLVED = /\[ERROR\].*(?:could not be resolved|Could not (?:resolve|find|transfer)|Non-resolvable).*/;
 
 /**
- * The hashes of the sets of POMs whose dependencies are all in the user's local repository. They are cached because finding that
- * out takes a compilation.
+ * The keys (hashes of the POMs) for which the user's local repository has every dependency. Remembered, because finding that out
+ * takes a compilation.
  */
 const satisfied = new Set<string>();
 
@@ -47,6 +48,7 @@ export const provideMaven: Installer = async (request) => {
   if (known !== null) return resultFor(known);
 
   const directories = poms.map(parentDirectory);
+  // The outermost directories with a POM. Their builds cover the nested modules.
   const roots = directories.filter((one) => !directories.some((top) => top !== one && (top === '' || one.startsWith(`${top}/`))));
   const home = join(userHome(request), '.m2');
   // Build offline to see whether a dependency is missing. The checks report any other error themselves.
@@ -65,10 +67,11 @@ export const provideMaven: Installer = async (request) => {
 };
 
 /**
- * Resolves dependencies by building a copy of the checkout up to the start of its tests. Maven's test plugin, Surefire, picks its
- * test framework adapter only at that point, so `dependency:go-offline` would miss the adapter. The tests get a fake JVM that
- * exits at once. Maven plugins do run, so this step gets no registry credentials. Returns the first run whose output matches
- * `failure`, or null.
+ * Resolves dependencies by building a copy of the checkout up to the start of its tests. Returns the first build whose output
+ * matches `failure`, or null.
+ *
+ * `dependency:go-offline` would not do, because Maven's test plugin picks its adapter for the test framework only when the tests
+ * start. The tests get a fake JVM that exits at once. Maven plugins do run, so this step gets no registry credentials.
  */
 async function resolveDependencies(
   request: InstallContext,

@@ -37,6 +37,7 @@ export async function installNodeProject(
   const inputs = await collectInstallInputs(request, project, declared);
   // The installation is cached by everything that affects it. `stamp` is a hash of the state of the user's installed packages.
   const stamp = await dependencyStamp(join(request.repository, project.root), request.env).catch(() => '');
+  // `process.versions.modules` is Node's ABI version, on which native addons depend.
   const key = installationKey([project.manager, project.root, process.versions.modules, stamp, ...[...inputs].flat()]);
   return installOnce(request, key, async (top) => {
     const offline = await tryInstall(request, project, inputs, top, false);
@@ -54,7 +55,8 @@ async function collectInstallInputs(
   for (const [directory, manifest] of declared.manifests) {
     if (manifest === null) continue;
     inputs.set(join(directory, 'package.json'), JSON.stringify(manifest));
-    // A workspace package's executables are linked only if they exist, and pnpm reads their first line, so provide stubs.
+    // The package manager links a workspace package's executables only if they exist, and pnpm reads their first line. So provide
+    // stubs that have only the shebang.
     for (const bin of typeof manifest.bin === 'string' ? [manifest.bin] : Object.values(table(manifest.bin))) {
       const path = typeof bin === 'string' ? posix.join(directory, bin) : '..';
       const text = path.startsWith('..') ? null : await readCheckoutText(request.clone, path);
@@ -63,7 +65,8 @@ async function collectInstallInputs(
   }
   for (const [path, bytes] of declared.files) inputs.set(path, bytes);
   // Take these settings files from the user's working tree, not from the checkout. A change must not choose which registry
-  // receives the user's login, or add code that runs with access to that login.
+  // receives the user's login, or add code that runs with access to that login. If the checkout has no npm lock file, the user's
+  // is used too.
   const userFiles = [
     '.npmrc',
     '.yarnrc',
@@ -104,7 +107,7 @@ async function tryInstall(
   );
   const logins = network && (proposed === trusted || !/registr|pnpmfile|configDependencies|\$\{/i.test(proposed ?? ''));
   for (const [path, content] of inputs) await write(path, content, logins);
-  // Yarn does not remove old packages when no dependencies are left, so start from an empty directory in that case.
+  // Yarn does not remove old packages when no dependencies are left. In that case, skip the copy of the user's packages.
   const isEmpty = project.members.every(
     (member) => allDependencyNames(parseObject(String(inputs.get(join(member, 'package.json'))))).length === 0,
   );
@@ -120,13 +123,14 @@ async function tryInstall(
     return INVALID.test(result.output)
       ? dependencyProblem('broken', manifestPath, result.output)
       : downloadProblem(manifestPath, result, network);
+  // Strip the logins from the settings files before any install script runs.
   for (const [path, content] of inputs) if (logins && isSettings(path)) await write(path, content, false);
 
   const added = [...(await scanInstallation(top)).packages].filter(
     ([path, found]) => before.packages.get(path)?.version !== found.version,
   );
   // Package managers silently drop an optional dependency that they cannot fetch, such as the native binary for this platform. So
-  // after an offline installation, check that each new package has its binary.
+  // after an offline installation, check that each new package with such binaries has at least one of them.
   for (const [path, { name, binaries }] of network ? [] : added) {
     const found = binaries.map((binary) => resolvePackage(top, path, binary));
     if (found.length > 0 && found.every((each) => each === null))
@@ -182,8 +186,8 @@ async function packageManagerCommands(request: InstallContext, project: NodeProj
     npm_config_audit: 'false',
     npm_config_fund: 'false',
   };
-  // Downloads must not be written to the user's cache. So an online installation uses that cache only in the full sandbox, whose
-  // overlay mount discards the writes.
+  // Downloads must not be written to the user's cache. An offline installation downloads nothing, so it can always use that
+  // cache. An online one uses it only in the full sandbox, whose overlay mount discards the writes.
   const usesCache = !network || request.sandbox === 'full';
   if (project.manager === 'pnpm') {
     const modules = await readFile(join(request.repository, project.root, 'node_modules', '.modules.yaml'), 'utf8').catch(
@@ -263,13 +267,13 @@ interface InstalledPackage {
   readonly name: string;
   readonly version: unknown;
   readonly hasInstallScript: boolean;
-  /** Optional dependencies whose names contain this platform and architecture. */
+  /** The package's prebuilt binaries: its optional dependencies whose names contain this platform and architecture. */
   readonly binaries: readonly string[];
 }
 
 /**
- * Scans an installation. Returns its packages by path, and as `escaping` its symbolic links to outside directories. Such a link
- * would expose that directory's files to a checkout.
+ * Scans an installation. `packages` has its packages by path. `escaping` describes its symbolic links to outside directories,
+ * which would expose those directories to a checkout.
  */
 async function scanInstallation(top: string): Promise<{ packages: Map<string, InstalledPackage>; escaping: string[] }> {
   const packages = new Map<string, InstalledPackage>();

@@ -39,8 +39,8 @@ const LOCKS = [
 const SECTIONS = ['dependencies', 'devDependencies', 'optionalDependencies', 'peerDependencies'];
 const SETTINGS = ['peerDependenciesMeta', 'dependenciesMeta', 'overrides', 'resolutions', 'pnpm', 'workspaces', 'allowScripts'];
 /**
- * Fields that an installation needs, but that are not dependency settings. `scripts` is left out, because a script could read
- * files that are not part of the installation's cache key.
+ * Further package.json fields that an installation needs. `scripts` is left out, because a script could read files that are not
+ * part of the installation's cache key.
  */
 const IDENTITY = ['name', 'version', 'private', 'bin', 'packageManager'];
 
@@ -124,6 +124,7 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
       const local = typeof spec === 'string' ? /^(?:(file|link):|(?=\.{0,2}\/))(.*)$/.exec(spec) : null;
       if (local === null) continue;
       const path = posix.join(directory, local[2]!).replace(/\/$/, '').replace(/^\.$/, '');
+      // An absolute path means the same from any directory, so nothing has to be copied.
       if (/^[/~]/.test(local[2]!)) continue;
       if (/^\.\.(\/|$)/.test(path)) outside.push(local[0]);
       else if (!(await addFile(path)) && existsSync(join(top, path, 'package.json'))) {
@@ -141,7 +142,10 @@ export async function readDeclared(top: string, project: NodeProject): Promise<D
   return { manifests, files, outside };
 }
 
-/** Flattens the declarations into a set of comparable entries. A change to any of them requires a new installation. */
+/**
+ * Flattens the declarations into a set of strings, so that two trees can be compared. If the sets differ, a new installation is
+ * needed. If one is a subset of the other, dependencies were only removed.
+ */
 export function declarationEntries({ manifests, files }: DependencyDeclarations, project: NodeProject): Set<string> {
   const entries = new Set<string>();
   for (const [directory, manifest] of manifests) {
@@ -157,8 +161,8 @@ export function declarationEntries({ manifests, files }: DependencyDeclarations,
       continue;
     }
     const packages = project.manager === 'npm' ? parseObject(bytes.toString('utf8'))?.packages : undefined;
-    // An npm lock file gives one entry per package. Split any other lock file into blocks of lines, so that removing a dependency
-    // yields a subset of the entries.
+    // An npm lock file gives one entry per package. Any other lock file is split into blocks of lines, so that removing a
+    // dependency only removes entries.
     if (packages === undefined)
       for (const block of bytes
         .toString('latin1')

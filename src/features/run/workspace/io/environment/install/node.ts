@@ -1,10 +1,11 @@
 /**
  * Provides `node_modules` for each JavaScript project in a checkout. It links to the user's installed packages if they match the
- * checkout's manifests, and otherwise makes a new installation.
+ * checkout's manifests, and otherwise makes a new installation. A project's `members` are the directories of its packages.
  *
- * In a request, `clone` is the checkout, `repository` is the user's working tree, and `prepared` is Skein's cache directory.
- * `copies` is set if the sandbox cannot protect the user's packages from writes, so that private copies must be used. A project's
- * `members` are the directories of its packages.
+ * In a request:
+ * - `clone` is the checkout, and `repository` is the user's working tree.
+ * - `prepared` is Skein's cache directory.
+ * - `copies` is set if the sandbox cannot protect the user's packages from writes. It makes private copies of them.
  */
 import { existsSync } from 'node:fs';
 import { lstat, readdir, rm } from 'node:fs/promises';
@@ -48,9 +49,11 @@ export const provideNode: Installer = async (request) => {
     if (!vendored.includes(project))
       chosen.set(project, SETUP_INSTALLS.test(request.setup ?? '') ? {} : await chooseModulesSource(request, project));
 
+  // The package directories that are already provided for. All others are linked to the user's packages at the end.
   const handled = new Set(vendored.flatMap(({ members }) => members));
   for (const [project, { source }] of chosen) {
-    // An agent may run `npm install` in its workspace, which in some projects requires copies instead of links.
+    // In an agent's workspace the agent may run `npm install`. In some projects that is safe only with copies (see
+    // `wouldLockLinks`).
     const isCopied = request.isWorkspace === true && (await wouldLockLinks(request, project));
     if (source === undefined && !isCopied) continue;
     for (const member of project.members) handled.add(member);
@@ -90,6 +93,7 @@ async function chooseModulesSource(request: InstallContext, project: NodeProject
   // The user has not installed this project's dependencies, so the checks run without them too.
   if (!isInstalled && [...userDeclared.manifests.values()].some((manifest) => requiredDependencies(manifest).length > 0))
     return {};
+  // The project has no dependencies.
   if (!isInstalled && [...wanted.manifests.values()].every((manifest) => allDependencyNames(manifest).length === 0)) return {};
 
   const [entries, known] = [declarationEntries(wanted, project), declarationEntries(userDeclared, project)];
@@ -141,8 +145,8 @@ async function refreshStaleModules(
 }
 
 /**
- * Describes the first dependency that the user's `node_modules` lacks or has in another version than npm's lock file. Returns
- * null if there is none.
+ * Describes the first dependency that is missing from the user's `node_modules`, or whose version differs from npm's lock file.
+ * Returns null if there is none.
  */
 async function staleDependency(
   { repository }: InstallContext,
@@ -157,7 +161,8 @@ async function staleDependency(
         const path = resolvePackage(repository, member, name);
         if (path === null) return `${name} is missing`;
         const { version } = table(locked[`node_modules/${name}`]);
-        // The user linked this package deliberately, so its version is not compared.
+        // Compare versions only for the root package's locked dependencies. A symbolic link is the user's deliberate choice, and
+        // is skipped.
         if (typeof version !== 'string' || member !== project.root || (await lstat(path)).isSymbolicLink()) return null;
         const installed = parseObject(
           await readCheckoutText(repository, join(member, 'node_modules', name, 'package.json')),
@@ -185,7 +190,7 @@ async function vendoredAmong({ clone, files }: InstallContext, projects: readonl
 
 /**
  * Whether `npm install` would create a new lock file here that git does not ignore. That file would record the links to the
- * user's packages, so the packages must be copied instead of linked.
+ * user's packages and become part of the agent's change. The packages must then be copied instead of linked.
  */
 async function wouldLockLinks({ clone }: InstallContext, project: NodeProject): Promise<boolean> {
   if (project.manager !== 'npm' || project.lock !== null || existsSync(join(clone, project.root, 'node_modules'))) return false;

@@ -31,7 +31,8 @@ print("".join(map(state, sys.argv[1:])), sys.executable, sys.version, sep="\\n")
 
 /**
  * A group of requirements in the manifest `path`, such as the main dependencies or an extra. `before` has its requirements in the
- * user's tree, and `added` has those that the checkout adds. A group that is not required is optional.
+ * user's tree, and `added` has those that the checkout adds. `isRequired` is true only for the main dependencies, and not in a
+ * manifest for docs, examples or benchmarks. All other groups are optional.
  */
 interface Group {
   readonly path: string;
@@ -74,8 +75,9 @@ export const providePython: Installer = async (request) => {
   const probe = await runPackageManager(request, { argv: [python, '-c', CHECK_REQUIREMENTS_SCRIPT, ...queried], network: false });
   if (!probe.ok) return { problem: dependencyProblem('unsupported', manifestPath, probe.output) };
   const isUnmet = (requirement: string): boolean => probe.stdout[queried.indexOf(requirement)] === '0';
-  // An optional group is considered in use if the user's environment meets its previous requirements. A new optional group counts
-  // if the path of its manifest contains "test".
+  // Install an optional group only if it seems to be in use:
+  // - An existing group is in use if the user's environment meets its previous requirements.
+  // - A new group is in use if the path of its manifest contains "test".
   const isUsed = ({ path, isRequired, before }: Group): boolean =>
     isRequired || (before.length > 0 ? !before.some(isUnmet) : /test/.test(path));
   const missing = [...new Set(groups.filter(isUsed).flatMap(({ added }) => added.filter(isUnmet)))].toSorted();
@@ -119,6 +121,7 @@ async function install(
     const wheels = await runPackageManager(request, {
       ...tool,
       argv: [...argv, '--only-binary', ':all:', '--', ...requirements],
+      // `@` marks a requirement with a URL of its own, which gets no logins either.
       logins: network && !requirements.some((each) => each.includes('@')),
     });
     return wheels.ok || !network ? wheels : runPackageManager(request, { ...tool, argv: [...argv, '--', ...requirements] });

@@ -42,7 +42,7 @@ export interface DependencyProblem {
 export interface TreeDependencies {
   readonly notes: readonly string[];
   /**
-   * If set, the checkout has the user's installed versions instead of the declared versions, so its checks do not test the
+   * If set, the checkout has the user's installed versions instead of those that it declares. Its checks then do not test the
    * declared dependencies.
    */
   readonly problem: DependencyProblem | null;
@@ -61,8 +61,8 @@ export interface InstallContext extends DependencyRequest {
   /** The checkout's files, relative to its root, down to the depth at which projects are searched for. */
   readonly files: readonly string[];
   /**
-   * Set if the sandbox cannot protect the user's installed packages with an overlay mount. The checkout must then link to private
-   * copies of the packages, which this object makes.
+   * Makes private copies of the user's installed packages, for the checkout to link to. Set only if the sandbox cannot protect
+   * the originals with an overlay mount.
    */
   readonly copies?: PrivateCopies;
 }
@@ -73,6 +73,7 @@ const OUTPUT_MAX = 1_200;
 
 /**
  * Builds a problem with a suggested fix. `what` names the manifest or project, and `why` is the tool's output or an explanation.
+ * `online` is true if the failed attempt had network access.
  */
 export function dependencyProblem(kind: DependencyProblem['kind'], what: string, why: string, online = false): DependencyProblem {
   const subject = `the dependencies of ${what.slice(0, 300)}`;

@@ -1,4 +1,7 @@
-/** Runs a package manager in the sandbox, with the user's registry and proxy settings. */
+/**
+ * Runs a package manager in the sandbox, with the user's registry and proxy settings. "Logins" are the user's credentials for
+ * package registries.
+ */
 import { existsSync } from 'node:fs';
 import { mkdtemp, readFile, realpath, writeFile } from 'node:fs/promises';
 import { homedir, tmpdir } from 'node:os';
@@ -21,8 +24,8 @@ export interface PackageManagerCommand {
   readonly env?: Readonly<Record<string, string>>;
   readonly network: boolean;
   /**
-   * Exposes the user's credentials for package registries. Use it only for a step that downloads, and that runs no code from the
-   * change or its dependencies.
+   * Whether the program gets the logins. Set it only for a step that downloads and runs no code from the change or its
+   * dependencies.
    */
   readonly logins?: boolean;
 }
@@ -100,8 +103,8 @@ export async function runPackageManager(request: InstallContext, tool: PackageMa
 }
 
 /**
- * Classifies a failed download for the manifest `what`. It is `broken` only if the registry answered, because offline, a package
- * that does not exist is indistinguishable from a package that is not cached.
+ * Classifies a failed download for the manifest `what`. The manifest counts as `broken` only if the registry answered. Otherwise
+ * a package that does not exist cannot be told from one that is just not cached.
  */
 export function downloadProblem(what: string, result: PackageManagerResult, network: boolean): DependencyProblem {
   if (result.isMissing) return dependencyProblem('unsupported', what, result.output);

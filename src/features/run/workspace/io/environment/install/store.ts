@@ -1,7 +1,9 @@
 /**
- * A cache of dependency installations, keyed by the hash of their inputs. It is the directory `installed` in Skein's cache
- * directory (`prepared`). Each installation is built in its own directory and published by creating a symbolic link to it, so
- * concurrent or crashed installations need no lock. The directory is never moved, because tools record absolute paths. Only the
+ * A cache of dependency installations, keyed by the hash of their inputs. It lives in `<prepared>/installed`, where `prepared` is
+ * Skein's cache directory.
+ *
+ * Each installation is built in a directory of its own, and is then published as a symbolic link named by its key. Concurrent or
+ * crashed installations therefore need no lock. The directory is never moved, because tools record absolute paths. Only the
  * installer can write to it. Agents and checks see it through an overlay mount that discards their writes.
  */
 import { createHash } from 'node:crypto';
@@ -20,8 +22,8 @@ type Build = (directory: string) => Promise<DependencyProblem | null>;
 const DAY_MS = 24 * 3_600_000;
 const UNUSED_MS_MAX = 14 * DAY_MS;
 /**
- * An installation that was not used for over a day is kept only if it is among this many most recently used. Each may be as large
- * as the user's own installation.
+ * How many recently used installations are kept for up to `UNUSED_MS_MAX`. Any others are removed after a day without use, since
+ * each may be as large as the user's own installation.
  */
 const KEPT_MAX = 4;
 
@@ -44,7 +46,7 @@ const building = new Map<string, Promise<unknown>>();
 /** Builds the installation unless it exists. Failures are not cached. */
 export async function installOnce(request: InstallContext, key: string, build: Build): Promise<Installation> {
   const link = join(request.prepared, 'installed', key);
-  // Callers with the same key run one at a time rather than sharing a promise, because their network access may differ and any
+  // Callers with the same key run one at a time. They do not share one promise, because their network access may differ and any
   // caller may be cancelled.
   const turn = (building.get(link) ?? Promise.resolve()).then(async (): Promise<Installation> => {
     const directory = await findInstallation(request, key);
