@@ -73,7 +73,7 @@ export function nodeAttention(node: NodeHealth & { readonly name: string; readon
   const item = (kind: Attention['kind'], what: string, next = ''): Attention => ({ kind, subject: `node ${name}`, what, next });
   if (!answered) return [item('unresponsive', `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`)];
   return [
-    // Skip the problems that report a halt, such as `global is HALTED`, or an exhausted budget. Those get their own entries.
+    // Skip the problems that report a halt (such as `global is HALTED`) or an exhausted budget. Those get their own entries.
     ...problems.filter((problem) => !/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)).map((problem) => item('node', problem)),
     ...localHalts.map((halt) =>
       item(
@@ -132,8 +132,8 @@ export function flowAttention({ name, status }: FlowSnapshot): readonly Attentio
       const what = `the circuit breaker of ${agent} is open since ${new Date(breaker.since).toISOString()}, with ${pluralize(waiting, 'message')} waiting: ${breaker.error}`;
       found.push({ kind: 'breaker', subject, what, next: 'fix the cause; the first success closes it' });
     }
-    // Messages that await budget are stuck only if no running step has a reservation (`reserved`) that it will release. An
-    // exhausted budget was already reported above.
+    // Messages that wait for budget may proceed once a running step releases its reservation (`reserved`). So they are stuck only
+    // if there is none. An exhausted budget was already reported above.
     const isStuck = [budget, status.budget].every((one) => one?.exhausted !== true && one?.reserved === undefined);
     if (awaitingBudget > 0 && isStuck) {
       const what = `${pluralize(awaitingBudget, 'message')} of ${agent} would reserve more than the budget has left`;

@@ -12,8 +12,8 @@ export interface LetterQuery {
   /** The host or run to read. Null means every host and the newest run. */
   readonly host: string | null;
   /**
-   * True if `host` is a name that the user typed, which is resolved and must match something. Otherwise it is an exact ledger
-   * name or run number.
+   * True if `host` is a name that the user typed. It is then resolved, and must match something. If false, `host` is an exact
+   * ledger name or run number.
    */
   readonly isWord: boolean;
 }
@@ -21,7 +21,7 @@ export interface LetterQuery {
 export interface LetterStores {
   /** Names the deployment in errors. */
   readonly place: string;
-  /** In a state directory, the store that the query names, or else the newest run's. */
+  /** The store that a typed name selects, or the newest run's if no name was typed. Only a state directory has one. */
   readonly main: LetterStore | null;
   readonly hosts: readonly LetterStore[];
   readonly unreadable: readonly string[];
@@ -45,7 +45,7 @@ export interface LetterStore {
 export interface SettleOptions {
   readonly person?: string;
   /**
-   * The name of the handler's first step to repeat in a retry; the empty string repeats all steps. Default: continue at the
+   * For a retry, the name of the first handler step to repeat. The empty string repeats all steps. Default: continue at the
    * failed step.
    */
   readonly from?: string | undefined;
@@ -64,8 +64,8 @@ export interface LetterAddress {
 export interface SettledLetters {
   readonly settled: readonly (LetterAddress & { readonly done: DeadLetterDone })[];
   /**
-   * Letters that no longer existed. Another operator had already retried or dropped them, or they were removed when the message
-   * that had called them was retried.
+   * Letters that no longer existed. Either another operator had already retried or dropped them, or they were calls made by
+   * another message, and were removed when that message was retried.
    */
   readonly gone: readonly LetterAddress[];
   readonly failed: readonly (LetterAddress & { readonly error: string })[];

@@ -40,8 +40,8 @@ export interface DirectoryDeployment extends Storage {
 }
 
 /**
- * One fleet of a cluster. Halts, operators and policy are shared, so those of this deployment cover every fleet in the database.
- * It connects on first use.
+ * One fleet of a cluster. It connects on first use. All fleets in a database share their halts, operators and policy, so changing
+ * those here affects them all.
  */
 export interface PostgresDeployment extends Storage {
   readonly kind: 'postgres';
@@ -93,8 +93,8 @@ export interface HaltControl {
   /** The active halts, most severe first. Writes nothing. */
   active(): Promise<readonly HaltRow[]>;
   /**
-   * Lists the halts. In a cluster, `local` marks a halt that exists only in the node's state directory. Unless `keepsLocal` is
-   * set, such halts are first copied to the cluster, which gives them new ids.
+   * Lists the halts. In a cluster, a halt may exist only in the node's state directory, and is then marked `local`. Unless
+   * `keepsLocal` is set, such halts are first copied to the cluster, which gives them new ids.
    */
   list(keepsLocal?: boolean): Promise<readonly (HaltRow & { readonly local?: true })[]>;
   resume(ids: readonly string[], reason: string, signer: Signer): Promise<readonly ResumeReport[]>;

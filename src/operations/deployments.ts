@@ -1,6 +1,6 @@
 /**
- * Opens deployments (a state directory, or a fleet in PostgreSQL): one for the duration of a command, or all that a server
- * covers. The cluster code is loaded only when needed.
+ * Opens deployments. A deployment is a state directory, or a fleet in PostgreSQL. `withDeployment` opens one for the duration of
+ * a command, and `Deployments` holds all that a server covers. The cluster code is loaded only when needed.
  */
 import { existsSync } from 'node:fs';
 import { SkeinError } from '../core/kernel/index.ts';
@@ -17,9 +17,11 @@ const RESTART_MS = 2_000; // how long to wait for a stopped fleet, so that a rel
 const RECONNECT_MS = 5_000;
 
 /**
- * Opens the deployment that `target` belongs to, runs `use` on it, and closes it. `target.reach` says what the command needs:
- * only the state `directory`, a cluster's whole `database`, or one `fleet`. Without a cluster, the state directory is used. A
- * failure of the cluster becomes a `ProblemError`, which the CLI shows to the user.
+ * Opens the deployment that `target` belongs to, runs `use` on it, and closes it. A failure of the cluster becomes a
+ * `ProblemError`, which the CLI shows to the user.
+ *
+ * `target.reach` says what the command needs: only the state `directory`, a cluster's whole `database`, or one `fleet`. Without a
+ * cluster, the state directory is always used.
  */
 export async function withDeployment<T>(
   location: Location,
@@ -27,7 +29,7 @@ export async function withDeployment<T>(
   use: (deployment: Deployment) => T | Promise<T>,
 ): Promise<T> {
   const { reach, subject } = target;
-  // The nodes of one state directory share a database, so any of their fleets leads to it.
+  // To reach the database, use any fleet that has a node in this state directory, since they all share one.
   const fleet = (reach === 'database' ? fleetsWithNode(location)[0] : target.fleet) ?? null;
   const address = reach === 'directory' ? null : findCluster(location, fleet);
   if (address === null) {
@@ -67,7 +69,8 @@ export class Deployments {
   }
 
   /**
-   * The state directory as a deployment. `moved` names the fleets that were imported into the cluster and left old stores behind.
+   * The state directory as a deployment. `moved` names the fleets that now live in the cluster, whose old local stores must be
+   * ignored.
    */
   directory(moved: readonly string[] = []): DirectoryDeployment {
     return directoryDeployment(this.location, this.#home, { moved });

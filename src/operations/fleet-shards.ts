@@ -41,7 +41,8 @@ export async function readFleetShards(
         const { flows, unreadable: problems } = await deployment.flows();
         const isCluster = deployment.kind === 'postgres';
         if (isCluster) unreadable.push(...problems.map((detail) => ({ path: 'the cluster', detail })));
-        // A clustered fleet is read only from the cluster, not from a local store of the same name.
+        // Read a clustered fleet only from the cluster, and any other fleet only from the state directory. A clustered fleet may
+        // have left a local store of the same name.
         for (const { name } of flows)
           if (name === (only ?? name) && isCluster === clustered.includes(name))
             fleetShards.push(...(await readShardsInFleet(deployment, name)));
@@ -65,11 +66,15 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     const covering = ['global', ...withAncestors([`agent/${name}`, `agent/${fleet}:${name}`, ...scopes])];
     const halt = halts.find(({ scope }) => covering.includes(scope));
     const labels = Object.entries(shard.placement ?? {});
+    // Whether a live node has the labels that the shard requires. Undefined outside a cluster.
     const hasNode = overview.cluster?.nodes.some(
       (node) => node.state !== 'dead' && labels.every(([key, value]) => node.labels[key] === value),
     );
-    // Each rule overrides the previous ones: an open circuit breaker, an exhausted budget, the state of the whole fleet, and a
-    // halt of this shard. A shard that no live node can host is `stopped`.
+    // Later rules override earlier ones:
+    // 1. An open circuit breaker makes the shard `degraded`.
+    // 2. An exhausted budget makes it `over budget`.
+    // 3. If the whole fleet is not running, the shard has the fleet's state.
+    // 4. The shard is `stopped` if the fleet is, or if no live node can host it. Otherwise a halt of the shard gives the state.
     let state: FleetShardReading['state'] = breaker === undefined ? 'running' : 'degraded';
     if (budget?.exhausted === true || overview.status.budget?.exhausted === true) state = 'over budget';
     if (overview.state !== 'running' && overview.state !== 'partly halted') state = overview.state;

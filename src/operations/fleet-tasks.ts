@@ -91,8 +91,8 @@ export class FleetTaskReader {
   }
 
   /**
-   * The tickets by task key. They are the states of the agent that receives `Worked` messages, which only the fleet of
-   * `skein watch` has.
+   * Returns the tickets by task key. Each ticket is the stored state of one key of the agent that receives `Worked` messages.
+   * Only the fleet of `skein watch` has that agent.
    */
   async #tickets(stored: StoredFleet): Promise<Map<string, TicketSummary>> {
     const agent = stored.outline.agents.find(({ inputs }) => inputs?.includes(Worked.type));
@@ -112,9 +112,9 @@ export class FleetTaskReader {
 }
 
 /**
- * Builds the message by which a person replies to or approves a task. As a message to the fleet, it is subject to the fleet's
- * budget, policy and halts. It repeats the request fields of the task's last call (`call.terms`). If the task has a ticket, the
- * message is a `Work` input of `skein watch`, so that the ticket gets the new verdict too.
+ * Builds the message by which a person replies to or approves a task. It repeats the request fields of the task's last call
+ * (`call.terms`). It goes through the fleet, so that the fleet's budget, policy and halts apply. If the task has a ticket, the
+ * request is wrapped in a `Work` message of `skein watch`, so that the ticket gets the new verdict too.
  */
 export function buildContinuationMessage(
   { agent, work: { task }, stored: { call }, ticket }: FoundTask,

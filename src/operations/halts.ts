@@ -26,7 +26,8 @@ export function haltScope(target: string | undefined): string {
   if (target === undefined || target === 'all') return 'global';
   const scope = storedName(target)
     .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
-    // Keeps a colon, because a halt of an agent called <fleet> would cover agent/<fleet>/<name>.
+    // `agent:FLEET/NAME` becomes `agent/FLEET:NAME`. With a slash in place of the colon, a halt of an agent that is named like
+    // the fleet would cover it too.
     .replace(/^agent:([^/]+)\//, 'agent/$1:')
     .replace(/^host:/, 'host/');
   if (isHaltScope(scope)) return scope;
@@ -68,8 +69,8 @@ export async function thaw(
 }
 
 /**
- * Whether the id names a halt of the node's state directory rather than of its cluster. The two number their halts independently,
- * so this throws if both have a halt with the id.
+ * Whether the id names a halt that exists only in the node's state directory, as opposed to a halt of the cluster. The two number
+ * their halts independently, so this throws if both have a halt with the id.
  */
 export async function isLocalHalt(deployment: Deployment, id: string): Promise<boolean> {
   const rows = deployment.kind === 'directory' ? [] : (await deployment.halts.list(true)).filter((row) => row.id === id);
@@ -95,8 +96,8 @@ export async function activeHalts(
   };
   const shared = await read('the cluster', deployments.cluster());
   const local = (await read('the halt record', Promise.resolve(deployments.directory()))) ?? [];
-  // Leave out the node's copies of the cluster's halts, which have `there` set. Also leave out the `no-lease` row, which only
-  // says that a stopped node has no lease from the cluster.
+  // If the cluster was read, leave out two kinds of local row: the node's copies of the cluster's halts (`there` is set), and the
+  // `no-lease` row, which only says that a stopped node has no lease from the cluster.
   return shared === null ? local : [...shared, ...local.filter(({ halt }) => halt.there === undefined && halt.id !== 'no-lease')];
 }
 

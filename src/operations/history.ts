@@ -39,8 +39,8 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
   const request = { ledger: null, all: true, inBackground: true };
   for (const target of targets)
     try {
-      // Open new connections, because a shared connection remembers which of the cluster's regions it could reach when it was
-      // opened.
+      // Open new connections instead of using those of `deployments`. A connection remembers which of the cluster's regions it
+      // could reach when it was opened, which may be out of date.
       // oxlint-disable-next-line no-await-in-loop -- one at a time
       const { report } = await withDeployment(deployments.location, target, (deployment) => deployment.verify(request));
       const all = report as FleetLedgers & Partial<ClusterLedgers>;
@@ -104,8 +104,8 @@ export async function readTimeline(
 }
 
 /**
- * Builds a proof of a message's history from the ledgers. Without `fleet`, exactly one fleet must have the message. `id` may
- * instead name a shard's ledger, and the proof then covers the messages that the shard sent during `period`.
+ * Builds a proof of a message's history from the ledgers. If `fleet` is null, exactly one fleet must have the message. `id` may
+ * instead name a shard's ledger. The proof then covers the messages that the shard sent during `period`.
  */
 export async function proveHistory(
   deployment: Deployment,

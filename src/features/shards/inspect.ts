@@ -1,6 +1,6 @@
 /**
- * Lists and retires the shards (long-lived worker processes) of a state directory for `skein shards`. Running shards are queried
- * over their command sockets, and the others are read from their stores.
+ * Lists and retires the shards of a state directory for `skein shards`. Running shards are queried over their command sockets,
+ * and the others are read from their stores. Here a "fleet" is a group of shards, and its name is the realm of their hosts.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -42,7 +42,10 @@ export interface ShardReading {
 export interface ShardsReading {
   /** Sorted by fleet and name. Helpers, which autoscaling adds, are left out once they have stopped. */
   readonly shards: readonly ShardReading[];
-  /** The health of the components that each fleet (group of shards) reports on, read from the shard with the freshest copy. */
+  /**
+   * The health of the components that each fleet reports on (see `Shard.reportHealth`). It is read from the shard with the
+   * freshest copy.
+   */
   readonly health: readonly (HealthNode & { readonly fleet: string })[];
   readonly unreadable: readonly { readonly path: string; readonly detail: string }[];
 }
@@ -108,8 +111,8 @@ function countUpdates({ records }: StoreReading): number {
 }
 
 /**
- * Describes one shard from its store and, if it is running, from its live status. Returns null for a stopped helper, which is a
- * shard with an `origin`.
+ * Describes one shard from its store and, if it is running, from its live status. `owner` is the id of the process that has the
+ * store open, or null. Returns null for a stopped helper, which is a shard with an `origin`.
  */
 async function readShard(home: string, { realm, host, owner, records }: StoreReading): Promise<ShardReading | null> {
   const rows = (name: string): unknown[] => records.flatMap(({ table, value }) => (table === name ? [JSON.parse(value)] : []));

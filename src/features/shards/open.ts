@@ -41,14 +41,15 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
   const { leaseMs } = { ...FLEET_TIMING, ...room.timing };
   const callbacks = new Callbacks(name, options.onError);
   const helpers = new Helpers(options, settings, openShard);
-  // `values` stores large inputs and results. `outcomes` and `state` mirror the actor's committed requests and shared entities.
+  // `values` stores large inputs and results in files, which works only if no peer is on another machine. `outcomes` and `state`
+  // mirror the actor's committed requests and shared entities.
   const values = new Values(home, nats === undefined);
   const outcomes = new Outcomes();
   const state = new SharedState();
   if (onChange !== undefined) state.subscribe({}, (entity) => void callbacks.call('onChange', () => onChange(entity)));
   const closing = new AbortController();
   setMaxListeners(0, closing.signal);
-  // The abort controllers of the running handlers.
+  // The abort controllers of the running handlers, by request id.
   const running = new Map<string, AbortController>();
   const retired = Promise.withResolvers<void>();
   // Resolves once the shard is fully built. The host's callbacks are created before that, so they wait for this promise.
@@ -60,9 +61,12 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
     home,
     ...(nats === undefined ? {} : { nats }),
     scopes: haltScopes,
+    // One commit thread serves all shards of this process.
     sharedThread: true,
+    // Record digests of sent messages in the ledger, for `skein proof`.
     digestsSent: true,
     ...(options.retention === undefined ? {} : { retention: options.retention }),
+    // On a full disk, reject messages until there is space, instead of stopping.
     waitsForSpace: true,
     rooms: [() => new FleetActor(room)],
     rules: [{ kind: 'effect', name: `${fleet.FLEET_ACTOR}.*` }],
@@ -79,6 +83,7 @@ export async function openShard(options: ShardOptions): Promise<Shard> {
       outcomes.apply(writes, loaded);
       state.apply(writes, loaded);
       abortCancelled(writes, running);
+      // A reloaded actor has forgotten its mode, so send it again. A record in `ENDED_TABLE` means that it has retired.
       if (loaded) void opened.promise.then(({ activation }) => activation.announce());
       else if (writes.some(({ table, value }) => table === fleet.ENDED_TABLE && value !== null)) retired.resolve();
     },

@@ -16,7 +16,7 @@ import { type AccessRequirement, type FleetActorOptions, TRUST_MAX, TRUST_MIN } 
 import { capabilityOf } from './offer.ts';
 import type { EntityFilter, HealthOptions, NeedOptions, ShardOptions, ShareOptions, WorkHandler } from './types.ts';
 
-const LEASE_MS_MAX = 60_000; // a lease is also the time to live of a heartbeat
+const LEASE_MS_MAX = 60_000; // the longest allowed time to live of a heartbeat, which is set to the lease period
 
 /** Returns the rule for a string that can go into a message: 1 to `max` characters, without control characters. */
 function labelRule(max: number): OptionRule {
@@ -161,7 +161,7 @@ function collectRequirements(
   return requirements;
 }
 
-/** A deep copy without the properties that are `undefined`, which would override defaults. */
+/** Returns a deep copy without the properties that are `undefined`, which would override defaults. */
 function withoutUndefined<T extends object>(value: T): T {
   return JSON.parse(JSON.stringify(value)) as T;
 }

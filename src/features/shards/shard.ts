@@ -1,6 +1,6 @@
 /**
- * Implements `Shard`, the handle that `openShard` returns for a long-lived worker process: requests, shared entities, status and
- * shutdown. It validates arguments and passes them to the shard's actor.
+ * Implements `Shard`, the handle that `openShard` returns: requests, shared entities, status and shutdown. It validates arguments
+ * and passes them to the shard's actor.
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
@@ -76,8 +76,8 @@ export interface ShardParts {
 }
 
 /**
- * The actor's reply to a new request: its `id`, or the reason in `refused`. `message` is the id of the first message with this
- * idempotency key.
+ * The actor's reply to a new request: the request's `id`, or the reason in `refused`. For a repeated idempotency key, the host
+ * repeats the first reply. So `message` and `checksum` identify the message and the request that were answered first.
  */
 interface AskAnswer {
   readonly id?: string;
@@ -260,10 +260,10 @@ export class OpenShard implements Shard {
   }
 
   /**
-   * Submits a request to the actor. For an idempotency key that it already knows, the host repeats its first answer. If that
-   * answer was a refusal, or its request was halted or cancelled, the request must run again, so this retries with the key
-   * `after <id of the earlier message or request>`. Every caller derives the same keys, so callers with the same original key
-   * still share one request.
+   * Submits a request to the actor. For an idempotency key that it already knows, the host repeats its first answer. But the
+   * request must run again if that answer was a refusal, or if the earlier request was halted or cancelled (`isReleased`). This
+   * then resubmits it under a derived key: `after <id of the earlier message or request>`. Every caller derives the same keys, so
+   * callers with the same original key still share one request.
    */
   async #submitRequest(request: fleet.Asked, key: string | undefined): Promise<AskAnswer> {
     const id = randomBytes(16).toString('hex') as Id;
@@ -273,6 +273,7 @@ export class OpenShard implements Shard {
       idempotencyKey: toEnvelopeKey(key ?? id),
       ...(correlation !== undefined && isId(correlation) ? { correlation } : {}),
     };
+    // Let the actor learn of a new halt before it gets the request.
     this.#parts.activation.refresh();
     const answer = (await this.#sendToActor(fleet.AskIntent, request, envelopeFields).catch(ignoreClosed)) as
       | AskAnswer

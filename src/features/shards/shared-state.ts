@@ -1,6 +1,6 @@
 /**
- * A shard's committed copy of the entities that are replicated among all shards (long-lived worker processes): lookups,
- * subscriptions and the health graph. Callers get copies.
+ * A shard's committed copy of the entities, which are sets of named fields that are replicated among all shards. It serves
+ * lookups, subscriptions and the health graph. Callers get copies.
  */
 import { fleet } from '../../core/contracts/index.ts';
 import { isPlainObject, type Json, setField } from '../../core/kernel/index.ts';

@@ -1,4 +1,7 @@
-/** The public options and results of shards: long-lived processes that offer capabilities to each other and negotiate work. */
+/**
+ * The public options and results of shards: long-lived processes that offer capabilities to each other and negotiate work. Here a
+ * "fleet" is a group of shards that work together.
+ */
 import type { fleet } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import type { HostOptions } from '../../platform/open-host.ts';
@@ -76,7 +79,7 @@ export interface ShardOptions {
   readonly name: string;
   /** The name of the group of shards; several can share a state directory. Default: `fleet`. */
   readonly fleet?: string;
-  /** A label shown by `status`; it affects behaviour only inside `fleet()`. Default: `domain`. */
+  /** A label that `status` shows. It affects behaviour only for a shard inside `fleet()`. Default: `domain`. */
   readonly kind?: fleet.ShardKind;
   /** Labels of your own, such as `{ region: 'eu' }`. Requests can prefer them. */
   readonly scope?: fleet.Scope;
@@ -91,8 +94,8 @@ export interface ShardOptions {
   /** Heartbeat, lease, offer and drain times in milliseconds. */
   readonly timing?: Partial<FleetTiming>;
   /**
-   * The rules for autoscaling, which starts extra shards, called helpers, for busy ones. The fleet elects one shard as its
-   * leader, and that shard's rules apply. `helpersMax: 0` turns autoscaling off.
+   * The rules for autoscaling, which starts extra shards ("helpers") to relieve busy ones. The shards elect one leader, and its
+   * rules apply to all. `helpersMax: 0` turns autoscaling off.
    */
   readonly growth?: Partial<GrowthRules>;
   /** Called to start a helper shard somewhere else, with the helper's options. Default: `openShard(helper)` in this process. */
@@ -152,8 +155,8 @@ export interface NeedOptions {
 }
 
 /**
- * Why a request has no result. After `halted`, `cancelled`, `closed` and `overloaded`, a request with the same idempotency key is
- * tried again. Any other outcome is stored under the key, and a repeated request gets the same answer.
+ * Why a request has no result. Repeating a request with the same idempotency key tries it again after `halted`, `cancelled`,
+ * `closed` and `overloaded`. After any other outcome, it returns the stored answer.
  */
 export type NeedFailureCode = fleet.FailureCode | 'closed' | 'overloaded' | 'expired';
 
@@ -252,7 +255,10 @@ export interface Shard {
   status(): Promise<FleetView>;
   /** Stops gracefully: retires its helpers, lets running handlers finish, and hands its other work to other shards. */
   retire(reason?: string): Promise<void>;
-  /** Stops immediately. Its work is reassigned when its lease expires; its own requests resume when it is reopened. */
+  /**
+   * Stops immediately. The requests that it was working on are reassigned when their leases expire. The requests that it made
+   * resume when it is reopened.
+   */
   close(): Promise<void>;
   /** @internal Resolves once deleted data is gone from the files of its store. */
   scrub?(): Promise<void>;

@@ -1,8 +1,10 @@
 /**
- * The activity that runs a program's handler for one request to a shard (a long-lived worker process). Two leases can guard the
- * handler. If the shard has a "role", which only one shard may hold at a time, the handler runs only while the shard holds the
- * role's lease. If the request names an "entity", a record that is replicated among all shards, the handler also holds an
- * exclusive lease (a "claim") on that entity.
+ * The activity that runs the user's handler for one request to a shard. Two leases can guard the handler:
+ *
+ * - A shard may have a "role", which only one shard holds at a time. The handler then runs only while its shard holds the role's
+ * lease.
+ * - A request may name an "entity", a set of fields that is replicated among all shards. The handler then holds an exclusive
+ * lease on that entity, which this file calls a "claim".
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as after } from 'node:timers/promises';
@@ -39,8 +41,8 @@ export interface WorkContext {
 }
 
 /**
- * Called with each commit of the shard's actor, whose `DUTY_TABLE` holds the requests that the shard has accepted. Aborts the
- * handlers of cancelled requests with a `CancelledError`, before the host aborts them without a reason.
+ * Aborts the handlers of cancelled requests with a `CancelledError`, before the host aborts them without a reason. It is called
+ * with each commit of the shard's actor, whose `DUTY_TABLE` holds the accepted requests.
  */
 export function abortCancelled(writes: readonly RecordWrite[], running: WorkContext['running']): void {
   for (const { table, key, value } of writes) {
@@ -75,8 +77,8 @@ export async function runWork(call: fleet.WorkCall, aborted: AbortSignal, contex
 }
 
 /**
- * Whether an error must not be retried. It compares names, because this feature does not import the flows' `NonRetryableError`,
- * and a handler's module may have loaded another copy of this package.
+ * Whether an error must not be retried. It compares names instead of classes for two reasons: this feature cannot import the
+ * flows' `NonRetryableError`, and the user's code may have loaded another copy of this package.
  */
 function isNonRetryable(error: unknown): boolean {
   return error instanceof Error && ['GiveUp', 'NonRetryableError', 'MessageFailedError'].includes(error.name);
@@ -117,8 +119,8 @@ async function callHandler(
 
 /**
  * Runs `act` once this shard has received the updates that earlier holders of the claim made to the entity. Replication can be
- * slower than the handover of a claim, so each holder leaves the entity's version vector in the coordination store, under
- * `said/<entity>`, for the next one to wait for.
+ * slower than the handover of a claim. So each holder leaves the entity's version vector in the coordination store, under
+ * `said/<entity>`, and the next holder waits until it has those versions.
  */
 async function afterEarlierUpdates<T>(
   entity: string,

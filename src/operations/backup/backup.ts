@@ -1,6 +1,6 @@
 /**
  * `skein backup`: writes a state directory and Skein's git refs to one archive while hosts keep running. The existing state is
- * only read.
+ * only read. A "part" is one file of the archive.
  *
  * Each database is copied as a consistent snapshot, and the archive's manifest records the length of each ledger. The refs are
  * packed into a git bundle after the ledgers were copied. Private keys are included only if a passphrase is given to encrypt
@@ -131,18 +131,18 @@ class Backup {
   readonly #ledgers: BackupManifest['ledgers'][number][] = [];
   readonly #leftOut: BackupManifest['left'][number][] = [];
   /**
-   * For each run in progress, the branch tip that its copied store records. The real branch may have advanced by the time it is
-   * read.
+   * For each run in progress, the branch tip that its copied store records, by ref name. The manifest uses it because the real
+   * branch may have advanced since the store was copied.
    */
   readonly #tips = new Map<string, string>();
-  /** The result of `#sourceFor` for each store that was copied early, before its blobs. */
+  /** The stores that `#addBlobs` has already copied, each with the result of `#sourceFor`. */
   readonly #copiedEarly = new Map<string, string | Uint8Array | null>();
   /**
-   * The files with the keys of encrypted stores, as they were before any store was copied. A key file that has changed since may
-   * not decrypt the copy of its store.
+   * The key files of encrypted stores, read before any store was copied. If such a file changes meanwhile, it may not decrypt the
+   * copied store, so the backup starts again.
    */
   readonly #encryptionKeys = new Map<string, Buffer>();
-  /** The names of the ledgers that the copied witness has countersigned. */
+  /** The names of the ledgers that the copy of the witness's database lists. */
   #witnessedLedgers: readonly string[] = [];
   /** Whether two related parts were copied at inconsistent times. */
   #isInconsistent = false;
@@ -169,6 +169,7 @@ class Backup {
       this.#places,
       readdirSync(home).includes('runs') ? readdirSync(join(home, 'runs')).filter(isRun) : [],
     );
+    // Maps the path of each store to the name of its ledger.
     const names = new Map([...stores].map(([name, path]) => [path, name]));
     for (const { path, kind } of stateFiles)
       if (kind === 'file' && ENCRYPTION_KEY_FILE.test(path)) this.#encryptionKeys.set(path, readFileSync(join(home, path)));
@@ -223,8 +224,8 @@ class Backup {
   }
 
   /**
-   * Adds the blobs in `directory`. Their store comes later in the archive, but it is copied here first, so that every blob that
-   * the copy refers to exists when the directory is listed.
+   * Adds the blobs in `directory`. Their store comes later in the archive, but is staged here first. That way, every blob to
+   * which the staged store refers already exists when the directory is listed.
    */
   async #addBlobs(
     archive: ArchiveWriter,
@@ -312,7 +313,8 @@ class Backup {
       symlinkSync(join(this.#places.home, blobDirectory(path)), join(dirname(staged), 'blobs'));
     const { sound, entries, finding } = verifyNamedLedger(this.#staged, name, staged);
     this.#ledgers.push({ name, sound, entries, finding });
-    // The copy fails although the original passes, if the witness first saw this ledger after the witness was copied.
+    // If the witness first saw this ledger after the witness's database was copied, the copy fails although the original passes.
+    // The backup must then start again.
     if (!sound && !this.#witnessedLedgers.includes(name)) {
       const originalResult = verifyNamedLedger(this.#places, name, join(this.#places.home, path));
       this.#isInconsistent ||= originalResult.sound && originalResult.witnessed > 0;

@@ -4,8 +4,8 @@
  * Storing that plan is the commit point. It is stored in one git ref or, outside a git repository, in one file. If the process
  * dies after that, the next command completes the restore.
  *
- * Restored hosts continue under incarnation numbers that the original never reaches. They get new keys unless the original's keys
- * are restored too (design/decisions/130-restored-homes.md).
+ * The original may still be running elsewhere. So restored hosts continue under incarnation numbers that the original never
+ * reaches, and get new keys unless the original's keys are restored too (design/decisions/130-restored-homes.md).
  */
 import {
   appendFileSync,
@@ -97,8 +97,8 @@ export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' 
 /** The steps that remain after the commit point. */
 interface Plan {
   /**
-   * The root of the working tree that this plan is for. It is needed because all working trees of a repository see the ref with
-   * the plan.
+   * The root of the working tree that this plan is for. All working trees of a repository share its refs, so the others see the
+   * plan too and must ignore it.
    */
   readonly top: string;
   /**
@@ -106,6 +106,7 @@ interface Plan {
    * directory.
    */
   readonly id: string;
+  /** The git refs to set, with their commits. */
   readonly refs: Readonly<Record<string, string>>;
   /** Where to move the existing state, or null if it has nothing worth keeping. */
   readonly before: string | null;
@@ -220,6 +221,7 @@ async function finishLocked(site: BackupSite): Promise<void> {
   // The marker file moves with the directory, so its location shows whether the rename has happened.
   const markedDirectory = [staging, home].find((directory) => existsSync(join(directory, RESTORE_MARKER)));
   if (markedDirectory === undefined) return; // another process has finished it
+  // The plan is in a git ref, unless it was written to a file.
   const hasGit = site.hasGit && !existsSync(join(markedDirectory, PLAN));
   const planFileText = existsSync(join(markedDirectory, PLAN)) ? readFileSync(join(markedDirectory, PLAN), 'utf8') : null;
   const planText = hasGit ? await readRefText(io, top, RESTORING_REF) : planFileText;
@@ -302,7 +304,7 @@ async function planRefs({ top, home, hasGit }: BackupSite, { refs }: BackupManif
 function previousStatePath({ top, home }: BackupSite): string | null {
   const places = repositoryPlaces(top, process.env, home);
   if (!existsSync(places.home)) return null;
-  // Whether this is a private key that the restored state does not have.
+  // Whether this is a private key that the restored state does not have, and that would therefore be lost.
   const isUnrestoredKey = ({ path, kind }: StateFile): boolean => {
     const next = join(restoreStagingPath(home), path);
     return kind === 'secret' && !(existsSync(next) && readFileSync(next).equals(readFileSync(join(places.home, path))));
@@ -315,7 +317,10 @@ function previousStatePath({ top, home }: BackupSite): string | null {
   return `${home}.before-${new Date().toISOString().slice(0, 19).replaceAll(/\D/g, '')}`;
 }
 
-/** Excludes files that can be recreated (`soft`), private keys (`secret`) and the halt database. */
+/**
+ * Whether a file has data worth keeping. That excludes files that can be recreated (`soft`). Private keys (`secret`) and the halt
+ * database are judged separately.
+ */
 const isUserData = ({ path, kind }: StateFile): boolean => kind !== 'soft' && kind !== 'secret' && path !== 'halt.db';
 
 function hasNoActiveHalts(halts: Halts): boolean {
@@ -508,9 +513,9 @@ class Restore {
   }
 
   /**
-   * Keeps the backup's active halts in force. The halt record (`halt.db`) lists the keys that may sign orders. If it trusts only
-   * the original's operator key and that key was not restored, nobody could lift a halt. This then starts a new record under the
-   * local key and orders the same halts again. A record with several operators is kept, since their keys are still valid.
+   * Keeps the backup's active halts in force, and ensures that someone can lift them. The halt record (`halt.db`) lists the keys
+   * that may sign orders. It is kept if it lists the local key, or several signers of which one may resume. Otherwise it trusts
+   * only a key that was not restored. This then starts a new record under the local key, and orders the same halts again.
    */
   #keepHalts(): void {
     const { haltRecord, operatorSeed } = repositoryPlaces(this.#top, process.env, this.#stagingDirectory);
@@ -522,7 +527,7 @@ class Restore {
     const activeHalts = log.inForce(null).map(({ order, level }) => ({ ...order, level }));
     const isFollowing = log.followed !== null;
     before.close();
-    // A signer with the role `HALTS_ONLY` cannot resume, so it does not count as an operator.
+    // A signer with the role `HALTS_ONLY` cannot resume.
     if (signers.some(({ publicKey, role }) => publicKey === own.publicKey || (signers.length > 1 && role !== HALTS_ONLY))) return;
     rmSync(haltRecord);
     const register = new HaltRegister({ path: haltRecord, authority: own.alone });
@@ -533,7 +538,8 @@ class Restore {
     };
     for (const { scope, level, reason, by } of activeHalts)
       halt(scope, level, `${reason.slice(0, 200)} (${by}, before the restore)`);
-    // The original obeyed another machine's halts. The new record does not, so halt everything until an operator decides.
+    // The original obeyed the halts of another machine, and the new record does not. So halt everything until an operator
+    // decides.
     if (isFollowing) halt('global', 'HALTED', 'the original followed the halts of another machine: skein lease follow PLACE');
     register.close();
   }

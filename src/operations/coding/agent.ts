@@ -1,6 +1,7 @@
 /**
- * `codingAgent`: an agent of a fleet whose handler gives one coding task to a run, for each ordering key. `Workplace` is the
- * agent's git repository on this machine, and `CodingTask` implements the handler's steps.
+ * `codingAgent`: an agent of a fleet that carries out coding tasks. Each ordering key is one task, which the handler gives to a
+ * run. `Workplace` is the agent's git repository on this machine, and `CodingTask` implements the handler's steps. Here a
+ * "verdict" is the result of a call: the state of the task afterwards.
  */
 import { resolve } from 'node:path';
 import { checkArgument, checkOptions, is } from '../../core/kernel/index.ts';
@@ -17,8 +18,8 @@ export interface CodingAgent extends Agent {
   /** Call it with `ctx.call`. Its type is `coding.intent.<name>.v1`. */
   readonly contract: Contract<CodingRequest, CodingVerdict>;
   /**
-   * Returns, by task key, the current version of each task's run on this machine. A version differs from the `version` in the
-   * task's last verdict once the run has changed, for example through `skein reply`.
+   * Returns the current version of each task's run on this machine, by task key. If it differs from the `version` in the task's
+   * last result, the run has changed since, for example through `skein reply`.
    */
   versions(): Promise<ReadonlyMap<string, string>>;
 }
@@ -45,8 +46,9 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
         throw error;
       }));
 
-  // Alternates two steps until the task has a result. `deliver` returns either that result, which has a `state`, or the budget to
-  // reserve for `work`. `work` runs one session, and returns the time to continue if it has to wait for a budget's next window.
+  // Alternates two steps until the task has a result:
+  // - `deliver` returns that result, which has a `state`, or else the amount to reserve for `work`.
+  // - `work` runs one session of the run. If it has to wait for a budget's next window, it returns the time to continue.
   const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
     const { CodingTask } = await import('./task.ts');
     const task = new CodingTask(workplace, request, ctx);
@@ -72,10 +74,11 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   const baseAgent = agent(name, { offers: [contract], ...limits, scopes, placement: { ...placement, ...label } }, handle);
   const tryWorkplace = (): Promise<Workplace | null> => workplace().catch(() => null);
   return {
-    // `metered` makes budgets limit the steps that `reserve`, instead of pausing the whole agent.
+    // With `metered`, a budget limits only the steps that `reserve` an amount, instead of pausing the whole agent.
     ...metered(baseAgent),
     contract,
     nodeLabels: async () => ((await tryWorkplace()) === null ? {} : label),
+    /** Removes runs that were left on this node when their tasks started again elsewhere. */
     async tidyNode(node) {
       const place = await tryWorkplace();
       if (place !== null) await (await import('./lost-runs.ts')).removeLostRuns(place, contract, node);

@@ -35,8 +35,9 @@ export interface CodingRequest {
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
   /**
-   * @internal Sent by a node that removes a run of this task which another node has replaced. `cost` is the run's total cost and
-   * `counted` is the part that the fleet is known to have charged, both in millionths of a USD.
+   * @internal Reports the cost of a run that was left on a node when the task started again elsewhere. `conversation` and `id`
+   * are the unique ids of the task and the run. `cost` is the run's total cost, and `counted` is the part that the fleet is known
+   * to have charged, both in millionths of a USD.
    */
   readonly lostRun?: { readonly conversation: string; readonly id: string; readonly cost: number; readonly counted: number };
 }
@@ -48,7 +49,8 @@ export interface CodingVerdict {
   /** The number of the run in the repository of the machine that ran it. Empty once it is forgotten. */
   readonly run: string;
   /**
-   * The newest commit that has landed, whatever `state` is, or null if there is none. It has been pushed if `branch` was given.
+   * The newest commit that has landed, or null if there is none. It can be set in any `state`. It has been pushed if `branch` was
+   * given.
    */
   readonly commit: string | null;
   /**

@@ -39,6 +39,7 @@ export class Remote {
   /** Fetches the base branch and returns its newest commit. */
   async base(signal: AbortSignal): Promise<Tip> {
     const { base, remote } = this.#options;
+    // If no remote is configured and there is no `origin`, use the local repository, which git calls `.`.
     const isLocal = remote === undefined && !this.#isRemoteFound && !(await this.#exists());
     const ref = base === undefined ? 'HEAD' : `refs/heads/${base}`;
     if (!isLocal) await this.#check(base);
@@ -102,13 +103,14 @@ export class Remote {
     const values = lines.filter((line) => line.endsWith(`\t${ref}`)).map((line) => line.slice(0, line.indexOf('\t')));
     const commit = values.at(-1);
     if (commit === undefined) return null;
-    // An interrupted fetch can leave a commit without its trees.
+    // Check all objects, because an interrupted fetch can leave a commit without its trees.
     const isComplete = async (): Promise<boolean> =>
       (await this.#git(['rev-list', '--quiet', '--objects', commit, '--not', '--all'])).ok;
     if (!(await isComplete())) {
       await this.#runRemoteCommand([...FETCH, remote, ref], signal);
       if (!(await isComplete())) throw new Error(`${ref} of ${remote} was rewritten while it was fetched`);
     }
+    // For a symbolic ref such as HEAD, the first value names the branch that it points to.
     return { commit, branch: (values.length > 1 ? values[0]! : ref).replace(/^(?:ref: )?refs\/heads\//, '') };
   }
 

@@ -1,9 +1,10 @@
 /**
  * The state that a fleet stores for one task of a coding agent. The task is carried out by a run on one machine, and starts again
- * in a new run if that machine is lost. This state has everything that another node needs for that.
+ * in a new run if that machine is lost. This state has everything that another node needs for that. Here a "verdict" is the
+ * result of a call to the coding agent.
  *
- * A cost is "counted" once it has been charged to the fleet's budget. The state is committed together with each charge, so a
- * cost is counted once however often a step repeats. Costs are in millionths of a USD.
+ * A cost is "counted" once it has been charged to the fleet's budget. The state is committed together with each charge, so a cost
+ * is counted once however often a step repeats. Costs are in millionths of a USD.
  */
 import type { Spend } from '../../features/flow/index.ts';
 import { type RunView, spentBy } from '../../features/run/index.ts';
@@ -34,7 +35,10 @@ export interface TaskState {
   readonly noted: readonly string[];
   /** The ids of the most recent merges that were requested of the current run, so that none is requested twice. */
   readonly merges: readonly string[];
-  /** The id of the latest message that approved a change, and the value of the `step` counter of the run's task at that time. */
+  /**
+   * The latest approval: the id of the fleet message that gave it, and the run task's activity counter (`step`) at that time. If
+   * the counter has advanced when that message is retried, the approval was already used.
+   */
   readonly approval?: { readonly message: string; readonly step: number };
   /** The branch that the work was last pushed to, and the commit that was pushed. */
   readonly pushed?: { readonly branch: string; readonly commit: string };
@@ -43,15 +47,15 @@ export interface TaskState {
   /** Whether the current run started from work that was pushed earlier. */
   readonly isContinued?: boolean;
   /**
-   * Set if the current run exists only to merge other commits into work that landed in an earlier run. It is the commit of that
-   * work.
+   * Set if the task's work landed in an earlier run, and the current run exists only to merge other commits into it. The value is
+   * the commit of that work.
    */
   readonly mergesInto?: string | undefined;
   /** Whether the run has stopped because too little was left in a budget's window. */
   readonly awaitsBudget?: boolean;
   /**
-   * The latest call that started an agent or reached a new verdict. When a person replies to the task, the reply is sent with the
-   * same request fields (`terms`) and for the same end user.
+   * The latest call that started an agent or reached a new verdict. A person's later reply is sent with this call's request
+   * fields (`terms`) and for the same end user.
    */
   readonly call?: {
     readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'branch'>;
@@ -91,8 +95,8 @@ export function withCost(state: TaskState, runId: string, cost: number, view?: R
 }
 
 /**
- * The minimum cost of a run if its agent is interrupted now. A running attempt that has not reported a cost yet is charged its
- * agent's fixed price per attempt.
+ * The minimum cost of a run if its agent is interrupted now. `metered` is the usage that a running attempt has reported. An
+ * attempt that has not reported a cost yet is charged its agent's fixed price per attempt.
  */
 export function costSoFar(view: RunView): number {
   const unreported = view.tasks.filter(({ state, metered }) => state === 'working' && metered?.cost == null);

@@ -1,16 +1,18 @@
 /**
  * The durable steps of one call to a coding agent: an agent of a fleet that carries out a task by driving a run in a local
- * repository (the `Workplace`). The handler alternates `deliver` and `work` until there is a "verdict", which here means the
- * call's result.
+ * repository (the `Workplace`). The handler alternates `deliver` and `work` until the call has a result.
  *
  * Each step inspects the run and the git remote to see what is left to do, so it can be repeated after a failure at any point,
- * also on another node. A plain error is retried with backoff; a `NonRetryableError` is not. `orRetry` and `orFail` unwrap an
- * outcome, and throw the first and the second kind of error.
+ * also on another node. A plain error, as thrown by `orRetry`, is retried with backoff. A `NonRetryableError`, as thrown by
+ * `orFail`, is not.
  *
- * `#state` is what the fleet stores for the task (see `task-state.ts`). To "count" a cost is to charge it to the fleet's
- * budget: `Meter.checkpoint` commits the state, the charge and ledger notes together. Costs are in millionths of a USD, except
- * in fields named `usd` or `costUsd`. A run's "caller" file links the run to this task. A parameter named `pushed` is the
- * newest commit of the request's `branch` on the remote, or null.
+ * Terms in this file:
+ * - A "verdict" is the call's result.
+ * - `#state` is what the fleet stores for the task (see `task-state.ts`). Its `conversation` is the task's unique id.
+ * - To "count" a cost is to charge it to the fleet's budget. `Meter.checkpoint` commits the state, the charge and ledger notes
+ * together. Costs are in millionths of a USD, except in fields named `usd` or `costUsd`.
+ * - A run's "caller" file links the run to this task.
+ * - A parameter named `pushed` is the newest commit of the request's `branch` on the remote, or null.
  */
 import { randomUUID } from 'node:crypto';
 import { work } from '../../core/contracts/index.ts';
@@ -94,8 +96,8 @@ export class CodingTask {
   }
 
   /**
-   * Runs one session of the run, spending at most what the step has reserved. If the session ran out of money because a budget's
-   * current window had too little left, returns the time at which that window ends. Otherwise returns null.
+   * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If the session ran out of
+   * money because a budget's current window had too little left, returns the time at which that window ends.
    */
   work(): Promise<number | null> {
     return this.#step(async () => {
@@ -105,6 +107,8 @@ export class CodingTask {
       if (session === null) return null;
       const { costMax, costDayMax = null } = await this.#workplace.request();
       const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
+      // The run's cost limit is the task's limit minus what its other runs have cost. If a new run starts, that is all runs so
+      // far.
       const state = currentRun === null ? withNewRun(this.#state, '') : this.#state;
       const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
       this.#signal.throwIfAborted();
@@ -112,11 +116,11 @@ export class CodingTask {
       if (live === null) return null;
       const view = await this.#followSession(live);
       const { reason, detail } = view.run;
-      // A new run that exists only for a merge was stopped on purpose by `#start`.
+      // `mergesInto` means that the new run exists only for a merge, and `#start` has stopped it on purpose.
       if (currentRun === null && this.#state.mergesInto !== undefined) return null;
       if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
-      // Waiting for the next window helps only if this session got something done, or if the next window can grant more.
-      // `isWhole` means that the budget was entirely unused, so it cannot.
+      // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
+      // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
       const mayProgress = totalCost(this.#state) > before || (reason === 'budget' && reserved?.isWhole === false);
       const isOutOfBudget = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
       if (!isOutOfBudget || reserved?.renewsAt == null) return null;
@@ -157,7 +161,8 @@ export class CodingTask {
 
   /**
    * Counts the part of a lost run's cost that was not counted yet. A lost run is one that stayed on another node when the task
-   * started again elsewhere. This also works if the task was forgotten since, in which case `conversation` differs.
+   * started again elsewhere. If the task was forgotten since, `conversation` differs, and the cost is charged without changing
+   * the state.
    */
   async countLostRun(): Promise<CodingVerdict> {
     const { conversation, id, cost, counted } = this.#request.lostRun!;
@@ -191,8 +196,8 @@ export class CodingTask {
   }
 
   /**
-   * Returns the task's current run, or null if it is not on this machine. Removes runs that another node has replaced or that
-   * never started.
+   * Returns the task's current run, or null if it is not on this machine. Also removes the task's runs here that a later run has
+   * replaced or that never started.
    */
   async #findCurrentRun(): Promise<CurrentRun | null> {
     let currentRun: CurrentRun | null = null;
@@ -211,8 +216,8 @@ export class CodingTask {
    */
   async #readAndCount(run: string, id: string): Promise<RunView | null> {
     const read = await this.#runs.read(run);
-    // A crash can also leave a store without its tables. Such a run has no `calls` in its caller file, because it never started
-    // working.
+    // The run never started: it has no records (`refused`), or a crash left its store without tables. In the second case its
+    // caller file lists no `calls`.
     if (!read.ok && (read.problem.kind === 'refused' || readCaller(this.#workplace.places, run)?.calls === undefined))
       return null;
     const { view, state } = orFail(read);
@@ -240,8 +245,12 @@ export class CodingTask {
   }
 
   /**
-   * Returns the next session that the call needs, or null if there is none. Without a run on this machine, that is a new run.
-   * Otherwise the order is: continue an interrupted run, merge what others pushed, merge the base branch, and send the reply.
+   * Returns the next session that the call needs, or null if there is none. Without a run on this machine, `#restart` decides.
+   * Otherwise the first of these that applies:
+   * 1. Continue an interrupted run.
+   * 2. Merge what others pushed to the branch.
+   * 3. Merge the base branch, if the call asks for an `update`.
+   * 4. Send the reply.
    */
   async #nextSession(currentRun: CurrentRun | null, pushed: string | null): Promise<Session | null> {
     if (currentRun === null) return this.#restart(pushed);
@@ -258,9 +267,10 @@ export class CodingTask {
     const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
     const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
     const isStopped = isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view));
-    // The run exists only for a merge, which was not requested yet. Its task is already done, so do not resume it.
+    // True if the run exists only for a merge that was not requested yet. Its task landed in an earlier run, so do not resume it.
     const isDone = mergesInto !== undefined && view.tasks[0]!.attempts.length === 0 && view.tasks[0]!.merge === undefined;
     if (isStopped && !isDone) return hasUnsentReply ? send : resume;
+    // Returns a session that merges `commit`, or null if that merge was already requested or is not needed.
     const merge = async (name: string, commit: string): Promise<Session | null> =>
       merges.includes(name) || (await this.#workplace.remote.contains(view.run.tip, commit))
         ? null
@@ -290,15 +300,19 @@ export class CodingTask {
     // The work that landed earlier is not on the remote branch, so it has to be done again.
     const isWorkMissing =
       branch !== undefined && commit !== null && (pushed === null || !(await remote.contains(pushed, commit)));
+    // The held change is gone with its run, so an approval needs a new run too.
     const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
     const needsRun = this.#hasUnsentReply() || isWorkMissing || isApproved;
     if (verdict !== null && !needsRun) {
       const isBehind = async (): Promise<boolean> => !(await remote.contains(commit!, (await remote.base(this.#signal)).commit));
+      // Nobody else has pushed, and no requested update is due.
       const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isBehind()));
       if (isCurrent || verdict.state !== 'landed') return null;
     }
     if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
-    // If the landed work only needs other commits merged into it, the new run starts from its commit (`mergesInto`).
+    // If the landed work only needs other commits merged into it, the new run starts from its commit (`mergesInto`). Without a
+    // verdict, the lost run may itself have been such a merge run, whose `mergesInto` still holds if no conversation took place
+    // in it.
     const landed = verdict === null ? (recent.length === 0 ? this.#state.mergesInto : undefined) : commit!;
     const mergesInto = needsRun || pushed === null ? undefined : landed;
     const notes =
@@ -310,8 +324,8 @@ export class CodingTask {
   }
 
   /**
-   * Starts a new run with the state `fresh`. The run starts from `mergesInto`, or else from work that was pushed to the request's
-   * branch, or else from the base branch.
+   * Starts a new run with the state `fresh`. The run starts from the first of these that exists: `mergesInto`, unmerged work on
+   * the request's branch, and the base branch.
    */
   async #start(
     title: string,
@@ -362,8 +376,8 @@ export class CodingTask {
     if (approve === undefined || isInterrupted(view) || task?.attempts.at(-1)!.change!.startsWith(approve.change) !== true)
       return false;
     const [{ approval }, { id: message }] = [this.#state, this.#ctx.message];
-    // The task's `step` has advanced since this message approved it, so the same change is held again for new reasons. This
-    // approval does not cover those.
+    // `step` counts the activities of the run's task. If it has advanced since this same message approved the change, the change
+    // is held again for new reasons, which the approval does not cover.
     if (approval?.message === message && approval.step !== task.step) return false;
     await this.#save({ ...this.#state, approval: { message, step: task.step }, verdict: null, change: undefined });
     noteCall(this.#workplace.places, run, message);
@@ -395,7 +409,7 @@ export class CodingTask {
     await this.#recordProgress(view, view.run.spent);
     notifier?.update(view);
     const failures = (await notifier?.close()) ?? [];
-    // Record only the ids of memories, because a ledger cannot be erased.
+    // Record only the ids of memories and not their text, because a ledger cannot be erased.
     const { remembered = [], notes = [] } = view.memory ?? {};
     const lines = [...remembered.map(({ id, author }) => `remembered ${id} by ${author}`), ...notes, ...failures];
     for (const { state, via } of notifier?.sent ?? []) lines.push(`sent a ${state} notification by ${via}`);
@@ -422,11 +436,12 @@ export class CodingTask {
     const outcome = buildVerdict(view);
     let commit = landed > 0 || this.#state.isContinued === true ? tip : null;
     if (branch !== undefined && commit !== null && pushed !== null && !(await remote.contains(tip, pushed))) {
-      // Others have pushed commits that the run has not merged yet, so push nothing. The verdict says why the merge has not
-      // landed.
+      // Others have pushed commits that the run has not merged yet, so push nothing and report the commit that was last pushed.
+      // The verdict says why the merge has not landed.
       commit = this.#state.pushed?.commit ?? null;
       if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
     } else if (branch !== undefined && commit !== null) {
+      // A halt that covers the run also forbids the push.
       const problem = pushed === tip ? null : await new Halts(places).refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])]);
       if (problem !== null) throw new Error(formatProblem(problem));
       updateCaller(places, run, { branch });
@@ -445,6 +460,7 @@ export class CodingTask {
       version,
     };
     if (before?.version === version && before.commit === commit) return verdict;
+    // A new verdict is noted in the fleet's ledger, with the Merkle root of the run's ledger.
     const { root, sound } = orFail(await this.#runs.verify(run));
     const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
     const change = await readChange(this.#runs.repository, view);
@@ -472,8 +488,9 @@ export class CodingTask {
   }
 
   /**
-   * Unwraps the outcome of a request to a run. The problem kinds `policy` and `missing` cover temporary causes (a halt, a daily
-   * budget, a full disk or another process), and are retried. Any other refusal is final, and the run's cost is counted first.
+   * Unwraps the outcome of a request to a run. The problem kinds `policy` and `missing` have temporary causes (a halt, a daily
+   * budget, a full disk or another process), so they are retried. Any other refusal is final, and is thrown after the run's cost
+   * is counted.
    */
   async #unwrapOrRetry<T>(run: string, outcome: Outcome<T>): Promise<T> {
     if (outcome.ok || outcome.problem.kind === 'policy' || outcome.problem.kind === 'missing') return orRetry(outcome);
@@ -501,8 +518,8 @@ export class CodingTask {
 
   async #save(state: TaskState, notes: readonly Note[] = []): Promise<void> {
     if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.#state)) return;
-    // A checkpoint that failed may still have been stored. Chaining the checkpoints means that none runs after a failure, so the
-    // same cost is never counted twice.
+    // A checkpoint that failed may still have been stored, so a further one could count the same cost twice. They are therefore
+    // chained, and none runs after a failure.
     await (this.#saving = this.#saving.then(() => this.#meter.checkpoint(state, spendBetween(this.#state, state), notes)));
     this.#state = state;
   }

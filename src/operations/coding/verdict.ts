@@ -1,6 +1,6 @@
 /**
- * Interprets the records of the run that carries out a coding agent's task: whether the run has ended, the result for the caller
- * (its "verdict"), and its attempts as ledger notes. Costs are in millionths of a USD.
+ * Interprets the records of the run that carries out a coding agent's task. It tells whether the run has ended, builds the result
+ * for the caller (its "verdict"), and describes the attempts as ledger notes. Costs are in millionths of a USD.
  */
 import type { work } from '../../core/contracts/index.ts';
 import { completionText } from '../../core/protocol/completion.ts';
@@ -10,8 +10,8 @@ import type { CodingVerdict } from './contract.ts';
 /** The task states in which the run has nothing more to do by itself. */
 const SETTLED: ReadonlySet<work.TaskState> = new Set(['landed', 'held', 'needs-input', 'open', 'blocked', 'failed']);
 /**
- * The reasons for which a run stops before its work is done. `review` is one because a run that was opened only for an approval
- * starts no agent, even if the change then needs one.
+ * The stop reasons that interrupt a run, so that it can be resumed. With `review`, the run was opened only to apply an approval.
+ * It then starts no agent, even if the change turns out to need one.
  */
 const INTERRUPTIONS: ReadonlySet<work.RunRecord['reason']> = new Set(['killed', 'drained', 'review']);
 const CHECK_RESULTS: Readonly<Record<string, string>> = { green: 'passed', red: 'failed' };

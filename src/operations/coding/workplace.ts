@@ -23,13 +23,14 @@ export class Workplace {
   readonly #options: CodingAgentOptions;
   /**
    * Each run's caller, cached by run number. A number is reused after its run is dropped, so an entry is valid only while the
-   * run's store has the same `version`.
+   * run's store is unchanged, which `version` shows.
    */
   #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
   /** For each task, a promise that resolves when its latest step has ended. */
   readonly #lastSteps = new Map<string, Promise<unknown>>();
   /**
-   * For each running fleet (`AgentRuntime`), a controller that aborts when it closes, and the steps that its closing waits for.
+   * For each running fleet (`AgentRuntime`): a controller that aborts when the fleet closes, and the steps that must end before
+   * it has closed.
    */
   readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
@@ -47,6 +48,7 @@ export class Workplace {
   async request(): Promise<RunRequest & { readonly costMax: number }> {
     const { agent, maxCostUsd, request: overrides } = this.#options;
     const { repository } = this.runs;
+    // A stand-in for a command line that has only `--agent`.
     const flags: Overrides = {
       words: [],
       text: () => null,
@@ -63,8 +65,8 @@ export class Workplace {
   }
 
   /**
-   * Runs the steps of a task one at a time. An aborted step may still be stopping its run, so the next step waits for it, and so
-   * does closing the fleet.
+   * Runs the steps of a task one at a time. An aborted step may still be stopping its run, so both the next step and the closing
+   * of the fleet wait for it.
    */
   runExclusive<T>(task: string, runtime: AgentRuntime, step: (closed: AbortSignal) => Promise<T>): Promise<T> {
     if (!this.#runtimes.has(runtime)) {

@@ -13,9 +13,12 @@ import { chosenRun } from '../run-names.ts';
 import type { Directory } from './directory.ts';
 
 /**
- * Reads the dead letters that the query selects. If `isWord` is true, `host` is a name that the user typed, and its store is
- * returned as `main`. Otherwise `host` is an exact name. A null `host` selects every host and the newest run. The old stores of
- * fleets that have `moved` to a cluster are skipped.
+ * Reads the dead letters that the query selects:
+ * - If `isWord` is true, `host` is a name that the user typed, and its store is returned as `main`.
+ * - Otherwise `host` is an exact name.
+ * - A null `host` selects every host and the newest run.
+ *
+ * The old stores of fleets that have `moved` to a cluster are skipped.
  */
 export async function openLetters(directory: Directory, { host, isWord }: LetterQuery): Promise<LetterStores> {
   const { home, moved } = directory;
@@ -48,6 +51,7 @@ async function openMain(
   const [{ home }, runs] = [directory, await directory.runs()];
   const chosen =
     typedName?.startsWith('host/') === true ? ({ ok: true, value: typedName } as const) : await chosenRun(runs, typedName);
+  // A name that is not a run is taken for a host, if there are any.
   const isHost = !chosen.ok && listed.hosts.length + listed.unreadable.length > 0;
   if (isHost && typedName === null) return null;
   const name = isHost ? requireHost(listed.hosts, typedName!, home).label : unwrap(chosen);
@@ -56,7 +60,10 @@ async function openMain(
   return letterStore(home, name, hostStore(places, name) ?? places.store(name), letters);
 }
 
-/** The store of the run `named`, or else of the newest run. It avoids git, because a server calls this every second. */
+/**
+ * Returns the store of the run `named`, or else of the newest run, as a list of at most one. It avoids git, because a server
+ * calls this every second.
+ */
 function runStore(home: string, named: string | null): { readonly label: string; readonly store: string }[] {
   const runs = named !== null ? [named] : existsSync(join(home, 'runs')) ? readdirSync(join(home, 'runs')) : [];
   const [label] = runs.filter((run) => /^[1-9]\d{0,8}$/.test(run)).toSorted((a, b) => Number(b) - Number(a));

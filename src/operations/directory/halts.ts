@@ -16,6 +16,7 @@ const SUGGESTED_SCOPE = /^(?:mesh|run\/\d+|host\/flow\/(?![\da-f]{12}$)[^/]+|age
 
 export function directoryHalts(directory: Directory): HaltControl {
   const { home, runs } = directory;
+  // The repository's runs (`Fleet` is their earlier name), acting in the name of `person` if given.
   const runsFor = async (person: string | undefined): Promise<Fleet> =>
     person === undefined ? runs() : (await import('../repo/open.ts')).actingFor(await runs(), person);
   return {
@@ -52,8 +53,8 @@ async function withStoppedAgents(report: HaltReport, home: string): Promise<Halt
 }
 
 /**
- * A global halt covers only one state directory. If `SKEIN_HOME` or a nearer `.skein` was used instead of the enclosing
- * repository's `.skein`, and something is running in the latter, this adds it to the report as `unreached`.
+ * A global halt covers only one state directory. That may not be the enclosing repository's `.skein`, if `SKEIN_HOME` or a nearer
+ * `.skein` was used. If something is running in the repository's, this adds that directory to the report as `unreached`.
  */
 function withEnclosingRuns(report: HaltReport, { home, location }: Directory): HaltReport {
   if (!location.hasRuns || report.scope !== 'global') return report;
@@ -73,6 +74,7 @@ async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   const suggestedScopes = running.flatMap(({ scopes }) => scopes).filter((one) => SUGGESTED_SCOPE.test(one));
   const names = running
     .filter((one) => scope === 'global' || one.scopes.includes(scope))
+    // Show a process under its scope if it has a matching one, such as `run/3` for `run 3`.
     .map(({ who, scopes }) => (scopes.includes(who.replace(' ', '/')) ? who.replace(' ', '/') : participantName(who)));
   const report = existsSync(join(home, 'halt.db')) ? unwrap(await halts.operators(null)) : null;
   return {

@@ -17,8 +17,8 @@ import type { Directory } from './directory.ts';
 const NOT_A_RUN = /^(?:policy$|host\/|mesh\/)/;
 
 /**
- * Verifies one ledger: the named one, or else the newest run's. Verifies all ledgers if `all` is set, or if there are hosts but
- * no runs and no ledger is named. `against` is a saved checkpoint, and `keys` has trusted public keys.
+ * Verifies the named ledger, or else the newest run's. It verifies all ledgers if `all` is set, and also if none is named and the
+ * directory has hosts but no runs. `against` is a saved checkpoint, and `keys` has trusted public keys.
  */
 export async function verify(directory: Directory, request: VerifyRequest): Promise<Verification> {
   const { ledger, all = false, against = null, keys = null } = request;
@@ -40,9 +40,10 @@ export async function prove(directory: Directory, ledger: string | null, index: 
 }
 
 /**
- * Explains a halt, a task or a message. A halt id or a message id is looked up across all hosts. Any other `subject` is looked up
- * in the run `named`. If no run is named, it is tried as a task of the newest run, and then as an idempotency key across all
- * hosts.
+ * Explains a halt, a task or a message. `runs` are the repository's runs (`Fleet` is their earlier name).
+ * - A halt id is looked up across all hosts, and so is a message id if no run is `named`.
+ * - If a run is `named`, any other `subject` is looked up there.
+ * - Otherwise it is tried as a task of the newest run, and then as an idempotency key across all hosts.
  */
 export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
   const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);

@@ -1,31 +1,37 @@
 /**
- * The state that shards (long-lived worker processes) share: entities with named fields, replicated to every shard and stored
- * durably. Each field is a multi-value register. An update, called a "delta", carries its author's version number and the
- * versions that the author had seen (`seen`), so it replaces exactly the values that the author knew. Concurrent updates are both
- * kept, as a visible conflict, until a shard that has seen both writes again. No clocks are used. For example, shards a and b
- * each write a status field:
+ * The state that shards share: entities with named fields, replicated to every shard and stored durably. No clocks are used.
+ *
+ * An update is called a "delta". It carries its author's version number, and the versions of other shards that the author had
+ * seen (`seen`). So it replaces exactly the values that the author knew. Concurrent updates of a field are both kept, as a
+ * visible conflict, until a shard that has seen both writes again. For example, shards a and b each write a status field:
  *
  *   a writes "degraded"; b receives that, then writes "normal"      one value: "normal"
  *   a writes "degraded"; b writes "normal" before receiving it      two values: the same conflict on every shard
  *
- * In a stored field, `said` lists the current values with their author (`by`), and `past` is the version vector of all updates
- * that the field has received or knows to be superseded. An entity's `versions` has the latest version received from each shard.
+ * The stored form of an entity has:
  *
- * Based on dotted version vectors (Preguica et al., 2012).
+ *   versions         the latest version received from each shard
+ *   fields[x].said   the field's current values, each with its author (`by`) and version
+ *   fields[x].past   for each shard, the latest version that this field has received or knows to be superseded
+ *
+ * Each field is a multi-value register, based on dotted version vectors (Preguica et al., 2012).
  */
 import { fleet } from '../../../core/contracts/index.ts';
 import { canonicalJson, type Json, setField, sha256Hex } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import type { Turn } from './turn.ts';
 
-const ENTITIES_MAX = 1024; // for one group of shards; to stay below it, store related items as fields of one entity
+const ENTITIES_MAX = 1024; // per group of shards; to stay below it, store related items as fields of one entity
 const FIELDS_MAX = 64;
 export const ENTITY_CHARS_MAX = 131_072; // half of the record size limit; version vectors take up most of it
 
 export class Entities {
   readonly #ownAddress: string;
   readonly #records = new Map<string, fleet.EntityRecord>();
-  /** By shard: an order-independent checksum of its current values in this replica. */
+  /**
+   * For each author, an order-independent checksum of its current values in this replica. Shards compare these to detect missed
+   * deltas.
+   */
   readonly #digests = new Map<string, number>();
 
   constructor(me: string) {
@@ -46,7 +52,7 @@ export class Entities {
 
   /**
    * Applies a local change, and returns the deltas to broadcast. Without `changes`, the entity is deleted by setting every field
-   * to null. Returns an error message if a size limit would be exceeded.
+   * to null. If a size limit would be exceeded, returns an error message instead.
    */
   share({ entity_id: id, entity_type, changes }: fleet.Shared, turn: Turn): readonly fleet.Delta[] | string {
     const existing = this.#records.get(id);
@@ -54,9 +60,9 @@ export class Entities {
     const { [this.#ownAddress]: ownVersion = 0, ...peerVersions } = versions;
     const operation = changes === undefined ? 'delete' : existing === undefined ? 'create' : 'update';
     const fieldChanges = changes ?? Object.fromEntries(Object.keys(fields).map((name) => [name, null]));
-    // A field's version vector can be ahead of the entity's, because a delta also reports versions that only its author has
-    // received. Each such field gets a delta of its own. If it shared one, that delta's `seen` would claim those versions for the
-    // other fields too, and would overwrite values that have not arrived here yet.
+    // A field's `past` can be ahead of the entity's `versions`: a peer's delta for that field may have superseded updates that
+    // never arrived here. Each such field gets a delta of its own. A delta has one `seen` for all its fields, so a shared delta
+    // would also supersede those unseen updates in the other fields.
     const separateFields = Object.keys(fieldChanges).filter((name) =>
       Object.entries(fieldVersions(fields, name)).some(([by, v]) => v > (versions[by] ?? 0)),
     );
@@ -96,6 +102,7 @@ export class Entities {
   }
 
   #setRecord(id: string, record: fleet.EntityRecord): void {
+    // The checksum is a sum of hashes, so the old values can be subtracted and the new ones added.
     const addToDigests = (fields: fleet.EntityRecord['fields'], sign: 1 | -1): void => {
       for (const [name, { said: values }] of Object.entries(fields))
         for (const { by, version } of values) {
@@ -139,10 +146,11 @@ function mergeDelta(
   const fields: Record<string, fleet.Field> = { ...before.fields };
   for (const [name, value] of Object.entries(changes)) {
     const past = fieldVersions(fields, name);
+    // The delta replaces what its author had seen, including the author's own earlier versions.
     const replaced = mergeVersions(seen, { [from]: version - 1 });
     const surviving = (fields[name]?.said ?? []).filter((each) => each.version > (replaced[each.by] ?? 0));
-    // The delta is a duplicate or already superseded if the field's version vector covers it. It then only removes the values
-    // that it replaced.
+    // If `past` already covers the delta, it is a duplicate or was superseded. Its value is then not added, but the values that
+    // it replaced are still removed.
     const isNew = (past[from] ?? 0) < version;
     const values = isNew ? [...surviving, { by: from, version, seen, value: value as Json }] : surviving;
     values.sort((a, b) => (a.by < b.by ? -1 : 1));

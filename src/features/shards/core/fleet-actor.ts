@@ -1,8 +1,9 @@
 /**
- * The actor of one shard: a long-lived process that offers capabilities to a group of peers (its "fleet") and requests work from
- * them. There is no central node; every shard runs this same actor. It owns the shard's lifecycle and heartbeats, and routes
- * other input to its parts:
- *   `Needs`        this shard's own requests
+ * The actor of one shard, which offers capabilities to its peers and requests work from them. In this folder, a "fleet" is such a
+ * group of shards. There is no central node; every shard runs this same actor. It owns the shard's lifecycle and heartbeats, and
+ * routes other input to its parts:
+ *
+ *   `Needs`        the requests that this shard makes
  *   `Duties`       the requests that it performs
  *   `Roster`       the known peers, each with its last heartbeat (`view`)
  *   `Entities`     the replicated shared state, whose updates are called "deltas"
@@ -12,8 +13,8 @@
  *
  *   starting ──first heartbeat──▶ active ⇄ overloaded ──retire──▶ retiring ──all work handed back──▶ ended
  *
- * Its mode is separate, and is set by the program that opened the shard: active, halted, or standby while another shard holds
- * its `role`. After the actor has loaded its records, it sends nothing until the mode is set.
+ * Its mode is separate, and arrives as a message from the process that opened the shard. The mode is active, halted, or standby
+ * while another shard holds its `role`. After the actor has loaded its records, it sends nothing until the mode is set.
  *
  * The `beat` timer drives all periodic work. It fires every `beatMs` (the "full rate"), and less often while the shard is idle.
  */
@@ -32,7 +33,8 @@ import { requestChecksum } from './request-checksum.ts';
 import { canDo, Roster } from './roster.ts';
 import { FLEET_TIMING, type FleetTiming, type Turn } from './turn.ts';
 
-const TRACKED_DELTAS_MAX = 32; // how many deltas per peer can still be revoked; older undelivered ones become dead letters
+// How many of the latest deltas per peer are remembered in `#sentDeltas`; older undelivered ones become dead letters.
+const TRACKED_DELTAS_MAX = 32;
 const OVERLOADED_ABOVE = 1000; // load in thousandths; above it, requests queue
 const SPARE_BELOW = 500; // a peer at or below this load has spare capacity; low enough to take work from several shards at once
 /** The timeout for starting a helper. */
@@ -110,7 +112,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   readonly #staleSince = new Map<string, Millis>();
   /**
    * For each peer, the idempotency keys of the last deltas sent to it. If the peer disappears, these messages are revoked
-   * (removed from the outbox), because a peer that returns gets the whole state again.
+   * (removed from the outbox). They are no longer needed, because a peer that returns asks for what it has missed.
    */
   readonly #sentDeltas = new Map<string, readonly string[]>();
   /** Remembers the highest fencing token of an autoscaling leader, so that orders from a former leader are rejected. */
@@ -119,7 +121,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   readonly #startingHelpers = new Set<string>();
   readonly #pace: HeartbeatPace;
   #mode: fleet.Mode | null = null;
-  /** True while the `beat` timer is set for the next idle heartbeat, which is later than `beatMs`. */
+  /** True while the `beat` timer runs at the slower idle rate. */
   #isIdleRate = false;
   /** When the actor was loaded. Heartbeats carry it, so that peers notice a restart. */
   #loadedAt: Millis = 0;
@@ -169,7 +171,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     const turn: Turn = { now: ctx.now, ctx, out };
     if (input.kind === 'message') this.#onMessage(input.envelope, turn);
     else this.#timerOrOutcome(input, turn);
-    // Any input other than an idle peer's heartbeat may create work for the next beat, so return to the normal interval.
+    // Leave the idle rate, because this input may have created work for the next beat. The beat itself does not count, nor does a
+    // heartbeat after which everything is still idle.
     const isHeartbeat = input.kind === 'message' && input.envelope.type === fleet.ShardState.type;
     const isBeat = input.kind === 'timer' && input.key === 'beat';
     if (!this.#isIdleRate || isBeat || (isHeartbeat && !this.#needsFullRate)) return;
@@ -197,8 +200,11 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Whether anything must be checked every `beatMs`: missing deltas, an awaited reply from a peer, a pending autoscaling
-   * decision, or a shard that beats at the full rate. A heartbeat's `quiet_ms` is the extra delay until its sender's next one.
+   * Whether the `beat` timer must fire every `beatMs`. That is so if:
+   * - a peer's deltas are missing here,
+   * - a reply from a peer is awaited,
+   * - an autoscaling decision is pending, or
+   * - some shard sends heartbeats at the full rate. A heartbeat's `quiet_ms` is the extra delay until its sender's next one.
    */
   get #needsFullRate(): boolean {
     if (this.#staleSince.size > 0 || this.#roster.expected.length > 0 || this.#autoscaler.isPending) return true;
@@ -213,8 +219,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Returns the capabilities to offer. If an active `replica` helper of this shard has only some of them, those are left to the
-   * helper.
+   * Returns the capabilities to offer. A `replica` helper that was started for only some of this shard's capabilities is a
+   * specialist. While it is active, this shard leaves those capabilities to it.
    */
   #capabilities(): readonly string[] {
     const { me, capabilities } = this.#options;
@@ -227,7 +233,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     return capabilities.filter((each) => !delegated.has(each));
   }
 
-  /** Dispatches a message by type. A `source` that starts with `host:` is a shard's host, and any other is an operator. */
+  /** Dispatches a message by type. A `source` that starts with `host:` is a shard, and any other is an operator. */
   #onMessage({ id, type, data, source }: Envelope, turn: Turn): void {
     const from = source.endsWith(`/${fleet.FLEET_ACTOR}`) ? source.slice(0, -fleet.FLEET_ACTOR.length - 1) : source;
     const isFromSelf = from === this.#options.me;
@@ -252,7 +258,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         return this.#endWhenDone(turn);
       case fleet.HandoffIntent.type: {
         const handoff = data as fleet.Handed;
-        // Either a worker hands back one of this shard's requests, or a retiring shard hands over a request of its own.
+        // A handoff has two meanings. If the request is this shard's own, its worker is returning it. Otherwise a retiring shard
+        // is passing on a request that it made, and this shard becomes the requester.
         if (!this.#needs.returned(handoff.task_id, handoff.fence, from, turn)) this.#needs.adopt(handoff, from, turn);
         return;
       }
@@ -261,8 +268,10 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         return;
       case fleet.ShareIntent.type:
         return this.#share(data as fleet.Shared, turn);
+      // An order from the autoscaling leader.
       case fleet.SteerIntent.type:
         return this.#onLeaderOrder(data as fleet.Steered, turn);
+      // This shard has gained or lost the leader lease.
       case fleet.LeadIntent.type:
         return this.#autoscaler.lead(data as fleet.Led);
       case fleet.ModeIntent.type:
@@ -274,6 +283,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
         if (fence !== undefined) return this.#duties.cancel(request_id, fence, from, turn);
         return isFromSelf || !source.startsWith('host:') ? this.#needs.cancel(request_id, turn) : undefined;
       }
+      // The program makes a new request.
       case fleet.AskIntent.type: {
         const answer =
           this.#retiresAt === null
@@ -289,6 +299,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   #setMode(mode: fleet.Mode, turn: Turn): void {
     if (mode === this.#mode) return;
     const { role } = this.#options;
+    // Record mode changes in the ledger, except for the ordinary start of a shard without a role.
     if (this.#mode !== null || mode !== 'active' || role !== undefined)
       turn.out.audit({ kind: 'decision', body: { fleet: 'mode', mode, ...(role === undefined ? {} : { role }) } });
     this.#mode = mode;
@@ -297,9 +308,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Records a peer's heartbeat, and renews the leases of the requests that the peer is working on (`holds`). It resends this
-   * shard's deltas if the peer has `missed` some, and replies with a heartbeat if the peer is new, has restarted or sent a
-   * `ping`.
+   * Records a peer's heartbeat, and renews the leases of the requests that the peer is working on (`holds`). If the peer has
+   * `missed` deltas, resends them. If the peer is new, has restarted or sent a `ping`, replies with a heartbeat.
    */
   #onHeartbeat(from: string, view: fleet.ShardView, turn: Turn): void {
     const before = this.#roster.get(from)?.view;
@@ -313,9 +323,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Detects missing deltas. A peer's heartbeat has the checksum (`words`) of the shared values that the peer wrote, and this
-   * compares it with the checksum of the local copy. Asks the peer to resend its deltas if none has arrived here, or if the
-   * mismatch lasts for a lease period.
+   * Detects missing deltas. `words` in a peer's heartbeat is a checksum of the shared values that the peer wrote. If the local
+   * copy has another checksum, this asks the peer to resend its deltas: at once if none has arrived here, and otherwise after the
+   * mismatch has lasted for a lease period.
    */
   #checkStateDigest(from: string, { words, status }: fleet.ShardView, turn: Turn): void {
     if (words === this.#entities.digest(from) || status === 'ended') return void this.#staleSince.delete(from);
@@ -396,10 +406,13 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   #isHeartbeatDue(now: Millis): boolean {
     const { me, origin } = this.#options;
     const isBusy = this.#duties.size > 0 || this.#retiresAt !== null;
-    // Keep the full heartbeat rate in two cases. A helper needs it because the leader measures its idle time. A peer without
-    // `quiet_ms` needs it because that peer runs Skein's first release, which treats any silence as a failure.
+    // Keep the full heartbeat rate in two cases:
+    // - This shard is a helper, whose idle time the leader measures.
+    // - A peer's heartbeat lacks `quiet_ms`. That peer runs Skein's first release, which treats any silence as a failure.
     const needsSteadyRate = origin !== undefined || this.#roster.some(({ quiet_ms }) => quiet_ms === undefined);
     const state = `${this.#mode} ${isBusy} ${this.#entities.digest(me)} ${this.#capabilities().join()}`;
+    // A change of `state` is announced at once. The second argument is the fleet's size if this shard is idle, and 0 for the full
+    // rate.
     return this.#pace.take(state, isBusy || needsSteadyRate ? 0 : this.#roster.size, now);
   }
 
@@ -434,7 +447,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
       this.#sentDeltas.delete(address);
       this.#staleSince.delete(address);
     }
-    // Require a fresh heartbeat from the peers whose deltas are missing here. A retiring shard with open requests requires one
+    // Require a prompt heartbeat from the peers whose deltas are missing here. A retiring shard with open requests requires one
     // from every peer, because it must pick a live one to take them over.
     const seeksSuccessor = this.#retiresAt !== null && this.#needs.size > 0;
     for (const address of seeksSuccessor ? this.#roster.all().map((peer) => peer.address) : this.#staleSince.keys())
@@ -455,8 +468,9 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   /**
-   * Ends a retiring shard once it has no work and no open requests. After `drainMs`, it hands unfinished work back to the
-   * requesters. After another `drainMs`, it hands its own open requests to the active peer that it heard from last.
+   * Ends a retiring shard once it has no work and no open requests. It waits `drainMs` for running handlers, and then hands
+   * unfinished work back to the requesters. It waits another `drainMs` for its own open requests, and then hands them to the
+   * active peer that it heard from last.
    */
   #endWhenDone(turn: Turn): void {
     if (this.#retiresAt === null || this.#ended) return;

@@ -1,8 +1,8 @@
 /**
- * The requester side of a shard, a long-lived process that asks its peers to perform work. A "need" is one such request, and its
- * `need_type` is the capability that it needs. In each "round", this class broadcasts a call for offers and then assigns the
- * request to one shard at a time, the "holder". Each assignment is a lease with a new fencing token (`fence`), and an outcome is
- * accepted only with the latest token.
+ * The requester side of a shard, which asks its peers to perform work. A "need" is one such request, and its `need_type` is the
+ * required capability. In each "round", this class broadcasts a call for offers and then assigns the request to one shard at a
+ * time, the "holder". Each assignment is a lease, which the holder's heartbeats renew. It has a new fencing token (`fence`), and
+ * an outcome is accepted only with the latest token.
  *
  *   NEED ──▶ offers ──▶ REQUEST to the best shard under fence n ──▶ done
  *   rejected, failed or silent ──▶ the next best shard, under fence n + 1
@@ -54,7 +54,7 @@ export interface NeedRecord {
 interface OpenNeed {
   record: NeedRecord;
   lease: LeaseRecord;
-  /** This round's offers, as each shard's load in thousandths by address. Null until the round's call has been sent. */
+  /** This round's offers: each offering shard's load in thousandths, by address. Null while no round is in progress. */
   offers: Map<string, number> | null;
   /** The shards that were already tried in this round. */
   readonly spent: Set<string>;
@@ -72,7 +72,7 @@ export interface NeedsOptions {
   readonly roster: Roster;
   /** This shard's own offer for a capability: its load in thousandths, or null if it makes none. */
   readonly ownOffer: (capability: string) => number | null;
-  /** The shard's mode, or null until the program has set it. */
+  /** The shard's mode (`active`, `standby` or `halted`), or null until the actor has been told. */
   readonly mode: () => fleet.Mode | null;
 }
 
@@ -127,12 +127,13 @@ export class Needs {
   }
 
   /**
-   * Takes over an open request of the retiring shard `from`, which is added to `via`, the list of earlier requesters. The
-   * request's fencing tokens continue above the last one that the retiring shard issued.
+   * Takes over an open request of the retiring shard `from`. That shard is added to `via`, the list of earlier requesters, which
+   * must all pass the worker's access check. The request's fencing tokens continue above the last one that the retiring shard
+   * issued.
    */
   adopt({ task_id: id, task, fence }: fleet.Handed, from: string, turn: Turn): void {
     if (!fleet.AskIntent.check(task) || this.#open.has(id)) return;
-    // This shard may have had the same request before, and handed it over when it retired.
+    // The request may be returning: this shard may have handed it over when it retired earlier, and recorded it as ended.
     this.#endedIds = this.#endedIds.filter((each) => each !== id);
     const tried = [{ shard: this.#options.roster.shardName(from), why: 'retired and handed over its open requests' }];
     const { now } = turn;
@@ -151,6 +152,7 @@ export class Needs {
     const { holder, fence } = open.record;
     this.#cancelled.add(id);
     this.#end(id, open, { status: 'failed', code: 'cancelled', detail: 'the request was cancelled' }, turn);
+    // `revokes` also removes the assignment from the outbox, if it is still undelivered.
     if (holder !== null) turn.out.send({ ...cancellation(id, fence, holder), revokes: `${id}/${fence}` });
   }
 
@@ -212,8 +214,11 @@ export class Needs {
   }
 
   /**
-   * Handles a worker's answer. A `final` failure ends the request, and a `final` refusal means that the worker denied access.
-   * After any refusal or other failure, the next shard is tried.
+   * Handles a worker's answer:
+   * - `done` ends the request.
+   * - A `final` failure ends it too, because the handler has rejected the request.
+   * - A `final` refusal means that the worker denied access, so that shard is not asked again. The next one is tried.
+   * - After any other refusal or failure, the next shard is tried.
    */
   outcome({ request_id, fence, status, result = 'null', detail = '', final }: fleet.WorkOutcome, from: string, turn: Turn): void {
     const open = this.#open.get(request_id);
@@ -227,8 +232,8 @@ export class Needs {
   }
 
   /**
-   * Handles a request that its holder returned because it is retiring or overloaded. That is no failure, so the rounds start
-   * again. Returns false if the request is not open here.
+   * Handles a request that its holder returned because it is retiring, paused or overloaded. That is no failure, so the count of
+   * rounds is reset. Returns false if the request is not open here.
    */
   returned(id: string, fence: number, from: string, turn: Turn): boolean {
     const open = this.#open.get(id);
@@ -330,7 +335,7 @@ export class Needs {
     return candidates.length > 0 && candidates.every(({ paused }) => paused !== undefined);
   }
 
-  /** Parks a request until `wake` is called, or fails it if its deadline has passed. */
+  /** Parks a request until `wake` is called or its deadline comes. Fails it if the deadline has already passed. */
   #park(id: string, open: OpenNeed, turn: Turn): void {
     const { me, mode, roster } = this.#options;
     const { until, asked: request } = open.record;
@@ -383,7 +388,8 @@ export class Needs {
 
   /**
    * Returns the address of the shard with the best offer. Shards are ranked by how well their labels match the request's `scope`,
-   * then by low load and high reputation (both in thousandths), then by a deterministic tie-break that differs per request.
+   * then by low cost, then by a deterministic tie-break that differs per request. The cost is the shard's load plus its lack of
+   * reputation, both in thousandths.
    */
   #bestOffer(id: string, { offers, spent, denied, record }: OpenNeed, now: Millis): string | null {
     const { roster } = this.#options;
@@ -391,6 +397,7 @@ export class Needs {
     const offering = [...offers!.keys()].filter(
       (address) => !spent.has(address) && !denied.has(address) && roster.get(address) !== undefined,
     );
+    // `unknown` is the score of a shard without a history.
     const { of: scores, unknown } = roster.scores(now);
     const bids = offering.flatMap((address) => {
       const { view } = roster.get(address)!;

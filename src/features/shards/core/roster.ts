@@ -1,7 +1,7 @@
 /**
- * One shard's view of its peers (long-lived worker processes): each peer's last heartbeat, and its reputation from the requests
- * that this shard assigned to it. A peer that is silent for a lease period counts as gone, measured on the local clock only.
- * Nothing is stored; heartbeats rebuild the view after a restart.
+ * One shard's view of its peers: each peer's last heartbeat, and its reputation from the requests that this shard assigned to it.
+ * A peer that is silent for a lease period counts as gone, measured on the local clock only. An idle peer sends heartbeats less
+ * often and gets more time, unless a reply from it is expected. Nothing is stored; heartbeats rebuild the view after a restart.
  */
 import type { fleet, memory } from '../../../core/contracts/index.ts';
 import { type Millis, sha256Hex } from '../../../core/kernel/index.ts';
@@ -16,16 +16,16 @@ export interface Peer {
   /** The peer's address: `host:<realm>/<host>`. */
   readonly address: string;
   /**
-   * The peer's last heartbeat, which arrived at `heardAt`. Its `quiet_ms` is above 0 if the peer is idle and sends heartbeats
-   * less often.
+   * The peer's last heartbeat, which arrived at `heardAt`. Its `quiet_ms` is the extra delay until the next one, which is above 0
+   * if the peer is idle.
    */
   readonly view: fleet.ShardView;
   readonly heardAt: Millis;
 }
 
 /**
- * The reputation model, in thousandths. Reputation starts at two thirds. Past results decay by a tenth each hour (`bucket`), so
- * that a repaired shard gets work again.
+ * The reputation model, in thousandths. Reputation starts at two thirds, rises with each success (`boost`) and falls with each
+ * failure (`penalty`). Past results decay by a tenth each hour (`bucket`), so that a repaired shard gets work again.
  */
 const RULES: Extract<memory.TrustRules, { model: 'reputation' }> = {
   model: 'reputation',
@@ -40,7 +40,10 @@ export class Roster {
   readonly #peers = new Map<string, Peer>();
   /** Names by address. Those of departed shards are kept for error messages. */
   readonly #names = new Map<string, string>();
-  /** Idle shards from which a message is expected, and since when. Their heartbeats are too rare to reveal a failure in time. */
+  /**
+   * The idle shards from which a message is expected, each with the time since when. Their heartbeats alone are too rare to
+   * reveal a failure in time.
+   */
   readonly #expected = new Map<string, Millis>();
   readonly #reputation = new Reputation();
   readonly #me: string;
@@ -113,8 +116,8 @@ export class Roster {
   }
 
   /**
-   * Records whether a shard completed an assignment. `Reputation` was made for rating statements, so the assignment is stored as
-   * a `claim` by that shard, which `holds` if the work succeeded.
+   * Records whether a shard completed an assignment. `Reputation` was made for rating the statements of agents. So the assignment
+   * is stored as a statement (`claim`) by that shard, which is true (`holds`) if the work succeeded.
    */
   recordOutcome(assignment: string, address: string, succeeded: boolean, now: Millis): void {
     this.#reputation.set(assignment, {
@@ -134,9 +137,11 @@ export class Roster {
 }
 
 /**
- * Sorts shards' bids for a request, best first. `scope` has the labels that the request prefers, such as a region. Bids are
- * ranked by whether they match its first eight labels, in order, then by lower cost. A hash of the request id and the address
- * breaks ties.
+ * Sorts shards' bids for a request, best first. `scope` has the labels that the request prefers, such as a region. The ranking is
+ * by:
+ * 1. whether the bid matches each of the first eight labels, in order,
+ * 2. lower cost,
+ * 3. a hash of the request id and the address, which spreads ties evenly.
  */
 export function rankBids<B extends { readonly address: string; readonly scope: fleet.Scope; readonly cost: number }>(
   request: string,

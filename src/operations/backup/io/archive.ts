@@ -42,8 +42,13 @@ function buildHeader(path: string, bytes: number): Buffer | null {
   if (nameBytes.length > 100 && (splitAt < 1 || splitAt > 155)) return null;
   const header = Buffer.alloc(BLOCK);
   nameBytes.copy(header, 0, splitAt + 1);
-  // The fields by offset: mode, owner and group at 100, size at 124, modification time, checksum and type from 136, format marker
-  // at 257, and name prefix at 345. The checksum at 148 is computed while its own field holds spaces.
+  // The fields by offset:
+  //   100  mode, owner and group
+  //   124  size
+  //   136  modification time, checksum (148) and type
+  //   257  format marker
+  //   345  name prefix
+  // The checksum is computed while its own field holds spaces.
   header.write('0000600\x000000000\x000000000\x00', 100, 'latin1');
   if (bytes < OCTAL_MAX) header.write(bytes.toString(8).padStart(11, '0'), 124, 'latin1');
   else {
@@ -233,7 +238,8 @@ export class Archive {
   }
 
   /**
-   * Extracts a part to a new file below `directory`, which is durable after `flushTree`. After an `ArchiveError`, discard the file.
+   * Extracts a part to a new file below `directory`. The file is durable only after `flushTree`. After an `ArchiveError`, the
+   * caller must discard it.
    */
   async extract(path: string, directory: string): Promise<void> {
     const target = join(directory, path);

@@ -16,6 +16,7 @@ import { join, relative } from 'node:path';
  */
 export type PartKind = 'store' | 'database' | 'file' | 'blob' | 'secret' | 'soft';
 
+/** The first pattern that matches a path gives its kind. */
 const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['store', /^(?:runs\/[1-9]\d{0,8}|hosts\/[0-9a-f]{12}|mesh\/\d{1,9})\/store\.db$/],
   ['database', /^(?:halt|register|money|witness\/seen|hosts\/[0-9a-f]{12}\/backlog)\.db$/],
