@@ -74,7 +74,7 @@ async function planHalt(home: string, scope: string): Promise<HaltPlan> {
   const suggestedScopes = running.flatMap(({ scopes }) => scopes).filter((one) => SUGGESTED_SCOPE.test(one));
   const names = running
     .filter((one) => scope === 'global' || one.scopes.includes(scope))
-    // Show a process under its scope if it has a matching one, such as `run/3` for `run 3`.
+    // If a process's name, with a slash for its space, is one of its scopes, show that scope as its name.
     .map(({ who, scopes }) => (scopes.includes(who.replace(' ', '/')) ? who.replace(' ', '/') : participantName(who)));
   const report = existsSync(join(home, 'halt.db')) ? unwrap(await halts.operators(null)) : null;
   return {

@@ -94,6 +94,7 @@ async function prune(storeDirectory: string): Promise<void> {
     if (isWanted && (await realpath(join(storeDirectory, name)).catch(() => null)) !== null) used.add(target);
     else await rm(join(storeDirectory, name), { force: true });
   }
+  // Remove the directories that no remaining link points to. A recent one may still be under construction.
   for (const { name, ageMs, target } of entries)
     if (target === null && !used.has(name) && ageMs > DAY_MS) removeAll(join(storeDirectory, name));
 }
