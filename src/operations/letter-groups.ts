@@ -116,6 +116,7 @@ export async function planLetters(letters: readonly SelectedLetter[]): Promise<L
 
 function findCause(place: string, { store, letter, message }: Omit<SelectedLetter, 'cause'>): Cause {
   const { agent, user, key, name, idempotencyKey } = message;
+  // These values differ from message to message. `errorPattern` masks them, so that similar errors fall into one group.
   const variableValues = [user, key, name, idempotencyKey];
   const parts = {
     place,

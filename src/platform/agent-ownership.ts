@@ -39,14 +39,15 @@ export class AgentOwnership {
     const epoch = found?.epoch ?? 0;
     if (found !== null && found.host !== address && left?.epoch !== epoch)
       throw new Error(`${agent} is owned by ${found.host} (epoch ${epoch}): call release() there and pass the result to adopt()`);
+    // First tell this host which messages the previous owner has handled, in batches. `since: null` means that more follow.
     const handled = left?.handled ?? [];
     for (let at = 0; at < handled.length; at += own.HANDLED_MAX) {
       const batch = { agent, since: null, handled: handled.slice(at, at + own.HANDLED_MAX) };
       // oxlint-disable-next-line no-await-in-loop -- all of it has to be known before the first message comes
       await this.#host.say(own.AdoptAgent, batch);
     }
-    // Accept the agent's messages before updating the directory. Otherwise a sender could read the new owner from the directory
-    // and be rejected by this host.
+    // Accept the agent's messages, from the new epoch on (`since`), before updating the directory. Otherwise a sender could read
+    // the new owner from the directory and be rejected by this host.
     await this.#host.say(own.AdoptAgent, { agent, since: epoch + 1, handled: [] });
     const conflict = await new Promise<string | null>((resolve, reject) =>
       this.#directory.place(agent, epoch, address, (error, placed) => {

@@ -41,8 +41,10 @@ export function deadLetterCommands(send: OpenHost['say']): HostCommands {
  * Retries or drops one dead letter. The ledger records `person` as the author, if given. `from` names the step from which a
  * retried handler runs again.
  *
- * The result is `dropped`, `handed-in` if a running host took the retry, or `noted` if the retry is marked in the store of a
- * stopped host.
+ * The result is one of:
+ * - `dropped`.
+ * - `handed-in`: a running host took the retry.
+ * - `noted`: the host is stopped, and the retry is marked in its store.
  */
 export async function retryOrDropLetter(
   location: { readonly run: string; readonly store: string },

@@ -26,8 +26,8 @@ function socketPath(store: string, directory: string = socketHome()): string {
 }
 
 /**
- * The file in which a running host records its socket directory. The default directory depends on environment variables, which
- * MCP clients, cron and ssh do not pass on.
+ * The file in which a running host records the directory of its socket. A client cannot always work that out itself: the default
+ * depends on environment variables, which MCP clients, cron and ssh do not pass on.
  */
 function socketPointerPath(store: string): string {
   return join(dirname(store), 'socket-directory');

@@ -46,8 +46,8 @@ export interface HostOptions {
   /** The functions that perform side effects for the actors. Without `exec`, programs run as children of this process. */
   readonly activities?: Partial<ActivitiesOptions>;
   /**
-   * The activities that this host allows, and the messages that it allows among those whose contract requires a policy decision.
-   * An active policy can forbid them or permit more. Everything else is denied.
+   * Rules that allow activities and messages. A message needs a rule only if its contract requires a policy decision. An active
+   * policy can forbid what the rules allow, or permit more. Everything else is denied.
    */
   readonly rules?: readonly HostRule[];
   /**
@@ -215,8 +215,8 @@ const RULES: OptionRules<HostOptions> = {
 };
 
 /**
- * Returns a checked copy, in which later changes to the caller's lists have no effect. An option that is null counts as absent,
- * except `policy`.
+ * Validates the options and returns a copy. Lists are copied too, so the caller's later changes have no effect. An option that is
+ * null counts as absent, except `policy`.
  *
  * @throws InvalidOptionError
  */

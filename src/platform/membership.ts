@@ -1,7 +1,9 @@
 /**
- * A host's membership of its realm (a group of hosts): its keys, the signed membership log, the bus to its peers, and the
- * certificates of the agents on whose behalf it sends messages. The peers either share its state directory or connect to the same
- * NATS server. An hourly check rotates keys and renews certificates before they expire.
+ * Joins a host to its realm. This module holds the host's keys, the signed membership log and the bus to its peers. The peers
+ * either share the host's state directory or connect to the same NATS server.
+ *
+ * It also holds certificates, each of which lets this host send messages on behalf of one agent. An hourly check rotates keys and
+ * renews certificates before they expire.
  */
 import { join } from 'node:path';
 import { catalogue } from '../core/contracts/index.ts';
@@ -146,7 +148,8 @@ export class Member {
   }
 
   /**
-   * Admits an agent to the realm, and announces a certificate, signed by the agent's key, that lets this host send its messages.
+   * Admits an agent to the realm, and announces a certificate that lets this host send the agent's messages. The agent's key
+   * signs the certificate.
    */
   async speakFor(agent: string, kinds: readonly ContractKind[] = DEFAULT_KINDS): Promise<void> {
     await this.members.admit(agent, this.#keys.signer(agent, this.#clock.now()));

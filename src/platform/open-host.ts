@@ -149,6 +149,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       `a host needs a name, and a realm of 1 to 64 letters, digits, _ or -; it got the name ${describeValue(name)} and the realm ${describeValue(realm)}`,
     );
   checkArgument('openHost', 'rooms', rooms, is.listOf(is.function));
+  // `guarded` wraps a user's callback, so that its errors become warnings instead of reaching the host.
   const owner = `host ${realm}/${name}`;
   const onCommitted = guarded(`onCommitted of ${owner}`, hostOptions.onCommitted);
   const onAlert = guarded(`onAlert of ${owner}`, hostOptions.onAlert);
@@ -186,9 +187,10 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const isJournaled = hostOptions.unjournaled !== true && keys === null;
     // A backend, such as a cluster's PostgreSQL database, replaces the host's local SQLite store and blobs.
     const { backend } = hostOptions;
+    // Host time starts no earlier than the last commit, so that it never goes back across a restart.
     const clock = embeddedClock({ floor: (await backend?.committedAt(realm, id)) ?? committedAt(path) });
-    // The witness signs the checkpoints of the hosts of a state directory. A host in a custom directory is included only if it
-    // has a label.
+    // The state directory's witness countersigns the checkpoints of its hosts. A host with a custom `directory` is included only
+    // if it has a label.
     const isWitnessed =
       hostOptions.home !== undefined && (hostOptions.directory === undefined || hostOptions.label !== undefined);
     const witness = !isWitnessed
@@ -201,6 +203,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         path,
         realm,
         host: id,
+        // Without a journal, deleted data is also overwritten in the file.
         ...(journaling ?? { erases: true }),
         ...witness,
         ...(hostOptions.sharedThread === true ? { sharedThread: true } : {}),
@@ -256,6 +259,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     const agentDirectory = member === null ? null : registerDirectory(member.register);
     halt.onRecord(() => void soon(() => automaticHalts.checkNewOrders()));
     const isEncryptedHost = keys !== null || (backend?.isEncrypted ?? isEncrypted(directory));
+    // An encrypted host writes nothing to the log of policy decisions, because the inputs of its decisions are secret.
     const gate = buildGate(hostOptions, new PolicyFiles(home, !isEncryptedHost), address, contracts, automaticHalts.observe);
     let reportStorageFailure: (error: Error) => void = () => {}; // replaced below, once the alerts exist
     const host: Host = new Host({
@@ -278,14 +282,15 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       gate: hostOptions.wrapGate?.(gate, home) ?? gate,
       halt: hostHalts.gate(halt),
       observe: automaticHalts.observe,
-      // `witnessed` lets the host detect tampering by comparing a dead letter with its ledger entry. Only a plain local store
-      // gets it: encryption already detects tampering, and encrypted entries cannot be read here.
+      // `witnessed` reads a dead letter's ledger entry, so that the host can detect a letter that was tampered with. Only an
+      // unencrypted local store gets it. Encryption already detects tampering, and encrypted entries cannot be read here.
       ...(keys === null && hostOptions.seal === undefined && backend === undefined
         ? { witnessed: (letter) => readDeadLetterEntry(path, letter) as Json }
         : {}),
       scopes,
-      // A message from another host is verified by the bus. A message from this process or from the `overlay` connections has no
-      // signature, and is only checked against the limits of the wire format, except for the total size.
+      // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`
+      // connections has no signature. It is only checked against the limits of the wire format, except the limit on total size.
+      // `again` is true for a retried dead letter.
       verify: (envelope, again) =>
         (sharedBus === undefined || calls.isLocal(envelope) || hostOptions.overlay?.carries(envelope) === true
           ? findEncodingProblem(envelope)
@@ -296,6 +301,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       ...(hostOptions.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: hostOptions.idempotencyKeysMax }),
       // The rate limit on messages from one sender.
       flood: FLOOD,
+      // A new store derives from this the secret with which it hashes idempotency keys.
       secret: randomBytes(16).toString('hex'),
       waitsForSpace: hostOptions.waitsForSpace ?? hostOptions.onFailed === undefined,
       seed: `${realm}/${id}`,
@@ -327,6 +333,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
         checkArgument(method, 'room', actor, anActor);
         call(resolve, reject);
       });
+    // Apply and acknowledge halts. A caller that supplies its own halt record does that itself.
     if (hostOptions.halts === undefined) {
       const activityScopes = [...actors.map((actor) => `room/${actor}`), ...(hostOptions.activityScopes ?? [])];
       const watched = { path: join(home, 'halt.db'), realm, name, scopes, activityScopes };
@@ -341,8 +348,10 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       metrics,
       contracts: contracts(),
       targetMsMin: backend === undefined ? 0 : REMOTE_COMMIT_MS,
+      // Whether the bus's transport is down.
       isAway: () => bus.isAway === true,
       clockAheadMs: () => Math.max(0, clock.now() - Date.now()),
+      /** Counts the processes that have not acknowledged a halt in time. */
       silent() {
         try {
           return countSilentHosts(halts, Date.now());
@@ -362,8 +371,9 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
     // records it in its ledger.
     const pruner = hostPruner(path, (entry) => host.audit(entry), backend === undefined ? hostOptions.retention : undefined);
     cleanups.push(() => pruner.close());
-    // Retention also applies to the log of policy decisions. A standalone host expires only its own decisions (`decider`). A
-    // cluster node expires the whole log, which includes the decisions of partitions that have moved to other nodes.
+    // Retention also applies to the log of policy decisions. A standalone host passes its id as `decider`, and so expires only
+    // its own decisions. A cluster node expires the whole log, which includes the decisions of partitions that have moved to
+    // other nodes.
     const decider = backend === undefined ? hostId(realm, name) : undefined;
     if (hostOptions.retention !== undefined)
       cleanups.push(
@@ -517,7 +527,8 @@ class LazyIndex {
   find(request: QueryRequest): Promise<QueryAnswer> {
     if (this.#index === null) {
       this.#index = new SqliteQuery();
-      // Commits that are durable but not yet reported will be applied again in order, which gives the same final state.
+      // The store may already have commits that the host has not reported yet. They will be applied again in order, which gives
+      // the same final state.
       this.#index.apply(this.#stored(), true);
     }
     const index: Query = this.#index;

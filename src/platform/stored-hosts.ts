@@ -51,7 +51,8 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
   const hosts = readdirSync(directory).flatMap((id): StoredHost[] => {
     const store = join(directory, id, 'store.db');
     const info = existsSync(store) ? attempt(() => readStoreStatus(store)) : null;
-    // Skip the stores that belong to no host: the policy ledger and the records of `skein a2a`.
+    // Skip the stores that belong to no host: the policy ledger (realm `policy`) and the records of `skein a2a` (realm `default`,
+    // without a label).
     if (info === null || isBareStore(info.realm, id)) return [];
     const { realm, opened, asOf } = info;
     const pid = opened?.alive === true ? opened.pid : null;
@@ -65,8 +66,8 @@ export function listHosts(home: string): { readonly hosts: readonly StoredHost[]
 }
 
 /**
- * Returns pairs of host id and label from the halt record, in which running hosts register. Labels usually come from the
- * witness's list of ledgers, but a host appears there only after its first checkpoint.
+ * Returns pairs of host id and label from the halt record, the shared log of halt orders in which running hosts register. Labels
+ * usually come from the witness's list of ledgers, but a host appears there only after its first checkpoint.
  */
 function labelsFromHaltRecord(home: string): readonly (readonly [string, string])[] {
   let register: HaltRegister | null = null;

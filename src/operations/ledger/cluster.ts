@@ -33,8 +33,9 @@ export interface Cluster extends CipherSource {
 }
 
 /**
- * Returns a "head" for each reachable partition: its name, its database and the length of its ledger. `name` selects one
- * partition, as `fleet/shop/3` or `shop/3`; null or the bare fleet name selects all. `keys` is needed to read an encrypted fleet.
+ * Finds the reachable partitions. Each result (a "head") has the partition's name, its database and the length of its ledger.
+ * `name` selects one partition, as `fleet/shop/3` or `shop/3`. Null or the bare fleet name selects all. `keys` is needed to read
+ * an encrypted fleet.
  */
 export async function findPartitions(
   cluster: Cluster,
@@ -53,6 +54,7 @@ export async function findPartitions(
   return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
 }
 
+/** Explains a message across all partitions. Each unreachable region adds a line that marks the explanation as incomplete. */
 export async function explainInCluster(cluster: Cluster, subject: string): Promise<Outcome<Explanation>> {
   const heads = await findPartitions(cluster, null, cluster);
   if (!heads.ok) return heads;
@@ -79,6 +81,7 @@ export async function pruneCluster(
   const pruned: PrunedHost[] = [];
   for (const [database, databaseHeads] of Map.groupBy(heads.value, (head) => head.database))
     pruned.push(...(await pruneDatabase(cluster, database, databaseHeads, { before, dryRun })));
+  // If the whole fleet was selected, report an error for each partition in an unreachable region.
   for (const region of host === null || host === cluster.fleet.name ? (await cluster.stores()).unreached : [])
     for (const name of unreachedLedgers([region])) pruned.push({ name, live: false, ...NOTHING_PRUNED, error: region.problem });
   const unreachedNodes = dryRun || pruned.length === 0 ? [] : await expireDecisions(cluster, before);
@@ -99,7 +102,8 @@ async function expireDecisions(cluster: Cluster, before: number): Promise<string
 
 /**
  * Prunes the partitions of one database, and then deletes its unused blobs. For each partition it finishes earlier prunings and
- * plans a new one. The node that holds the partition applies the plan, or this process does if no node holds it.
+ * plans a new one, whose `record` says what to delete. If a node holds the partition (`live`), that node applies the plan.
+ * Otherwise this process does.
  */
 async function pruneDatabase(
   cluster: Cluster,

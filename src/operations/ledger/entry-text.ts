@@ -1,7 +1,7 @@
 /**
  * Formats the body of a ledger entry as one line of text for `skein explain`. Bodies have no type tag, so each shape is
- * recognized by its fields: `letter` marks a dead letter, and `fence`, the attempt number, marks an entry about an attempt of a
- * run.
+ * recognized by its fields. An entry with `letter` is about a dead letter. An entry with `fence` is about an attempt at a task of
+ * a run, and `fence` is the attempt's number.
  */
 import { formatFlowDecision } from './flow-text.ts';
 
@@ -34,7 +34,7 @@ export function formatEntry(kind: string, body: Body | null): string {
   return formatFields(Object.entries(body).filter(([name, value]) => !HIDDEN_FIELDS.has(name) && !isObject(value)));
 }
 
-/** The wording for stored values of `done`, which records what an operator did with a dead letter. */
+/** The field `done` records what an operator did with a dead letter. This maps its less obvious values to readable text. */
 const LETTER_ACTIONS = new Map([
   ['noted', 'scheduled for a retry'],
   ['handed-in', 'retried'],
@@ -48,6 +48,9 @@ function formatLetterEntry(kind: string, key: string, { type, reason, detail, do
   return `dead letter ${key} ${action} by ${String(by)}${typeof from === 'string' && from !== '' ? `, from step "${from}"` : ''}`;
 }
 
+/**
+ * Formats an entry about an attempt, or returns null for an unknown shape. `held`, `approved` and `refused` are lists of reasons.
+ */
 function formatAttempt(kind: string, body: Body): string | null {
   if (kind === 'cost') return formatCost(body);
   if (kind === 'effect' && typeof body.landed === 'string') return `landed as ${body.landed}`;

@@ -1,8 +1,9 @@
 /**
- * Explains one message across all hosts of a state directory: what led to it, where it arrived, and what it led to. A `Trace`
- * (`message-trace.ts`) collects the records from each host's `History`, its journal and ledger. In a trace, `effects` has the ids
- * of the message and of all that it caused, and `causes` has the ids of the messages that led to it. This file orders and
- * verifies the resulting lines.
+ * Explains one message across all hosts of a state directory: what led to it, where it arrived, and what it led to.
+ *
+ * A `Trace` (`message-trace.ts`) collects what each host's `History` (its journal and ledger) says about the message.
+ * `trace.effects` has the ids of the message and of all messages that it caused. `trace.causes` has the ids of the messages that
+ * led to it. This file turns a trace into ordered lines, and verifies the ledger entries behind them.
  */
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
@@ -12,7 +13,10 @@ import { Trace, type TracedEntry } from './message-trace.ts';
 
 export const LINES_MAX = 500; // enough for a task with 100 attempts; further lines are left out and counted
 
-/** A line, the id of the message that it belongs to (`of`), and the host whose ledger has it, if any. */
+/**
+ * One line of the explanation. `of` is the id of its message. `host` names the ledger that it came from, and is null for a line
+ * from a journal.
+ */
 interface TraceLine {
   readonly line: ExplanationLine;
   readonly of: string;
@@ -44,6 +48,7 @@ export async function explainAcross(
   const problems: string[] = [];
   const prunings: { readonly name: string; readonly before: number }[] = [];
   for (const [name, history] of hosts) {
+    // Verify the entries that are shown from this host's ledger, and read up to what time its history was pruned.
     const indexes = shown.flatMap(({ host, line }) => (host === name ? [line.entry!] : []));
     // oxlint-disable-next-line no-await-in-loop -- one store at a time
     const [found, before] = await Promise.all([
@@ -75,8 +80,10 @@ export async function explainAcross(
     who,
     what,
   });
-  // Warn that pruning may have removed steps, if the trace begins before the pruned time or its first message is in no journal.
-  // The first message is the one whose id the others have as their `correlation`.
+  // Warn that pruning may have removed steps, in either of two cases:
+  // - The trace begins before the time up to which a host was pruned.
+  // - The trace has lines from a pruned host, and no journal has the first message of the chain (`hasStart` is false). The other
+  // messages carry that message's id as their `correlation`.
   const arrived = new Set(trace.messages.map(({ id }) => id));
   const hasStart = trace.messages.some(({ id, correlation }) => trace.effects.has(id) && arrived.has(correlation));
   const first = lines[0]!;
@@ -96,8 +103,8 @@ function excerpt(all: readonly TraceLine[], subject: string): readonly TraceLine
 }
 
 /**
- * Returns the lines of a trace sorted by time. Hosts' clocks may disagree, so a line's time is raised to the latest arrival in
- * its chain of causing messages. Of two lines with the same time, the one with the shorter chain comes first.
+ * Returns the lines of a trace sorted by time. Hosts' clocks may disagree, so a line is never sorted before the arrival of its
+ * own message or of any message that led to it. If two lines have the same time, the one with fewer causes (`depth`) comes first.
  */
 function orderCausally(trace: Trace): readonly TraceLine[] {
   const { effects, causes } = trace;
@@ -131,8 +138,8 @@ function inHostOrder(a: ExplanationLine, b: ExplanationLine): number {
 }
 
 /**
- * Returns an entry's line. For the end of an activity, it adds the outcome from the journal. The journal is not signed, so that
- * outcome is not shown if it differs from the hash in the ledger.
+ * Returns an entry's line. For the end of an activity, the ledger has only a hash of the outcome, so the outcome's text comes
+ * from the journal. The journal is not signed, so the text is shown only if it matches that hash.
  */
 function withOutcome({ line, outcome }: TracedEntry, trace: Trace): ExplanationLine {
   if (outcome === null) return line;

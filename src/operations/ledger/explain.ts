@@ -25,9 +25,11 @@ import type { Explanation, ExplanationLine, Outcome } from '../../platform/types
 const TASKS_MAX = 20; // the most task names listed after a mistyped one
 
 /**
- * Returns the lines that explain a task or a message, oldest first. It merges two sources: the journal's inputs that concern
- * `subject`, and the ledger's entries about it. It refuses if the ledger does not verify or the journal has gaps. `lives` are the
- * journal's incarnations, and a line's `entry` is its ledger index, or null if it has none.
+ * Returns the lines that explain the task or message `subject`, oldest first. It merges two sources: the journal's inputs that
+ * concern the subject, and the ledger's entries about it. It refuses if the ledger does not verify or the journal has gaps.
+ *
+ * `logs.lives` is the journal, grouped by incarnation of the run's host. A line's `entry` is its ledger index, or null if it has
+ * none.
  */
 export function explainRun(places: Places, run: string, subject: string): Outcome<Explanation> {
   const [finding] = verifyLedger(places.store(run)).findings;
@@ -46,6 +48,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
     if (input.input.kind === 'activity') activityResults.set(outcomeId(incarnation, commit, input.input.key), line);
     else inputLines.push(line);
   }
+  // The end of an activity is in both sources. Show it once: as the ledger's line, with the journal's text.
   const ledgerLines = logs.entries
     .flatMap((entry) => entryLines(entry, subject, relatedIds))
     .map((line) => {
@@ -83,6 +86,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   }
   const left = Math.max(0, lines.length - LINES_MAX);
   const shown = lines.slice(0, LINES_MAX);
+  // A landing is an entry of the kind `effect`. Without one, end with the task's current state.
   if (task !== undefined && shown.every(({ kind }) => kind !== 'effect')) shown.push({ ...last, ...outcomeLine(task) });
   return { ok: true, value: { subject, lines: shown, left } };
 }
@@ -156,7 +160,8 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
     task === subject ||
     (Array.isArray(tasks) && tasks.includes(subject)) ||
     (typeof key === 'string' && isKeyForTask(key, subject)) ||
-    // An entry with a related id counts unless it names another task, such as one that landed in the same batch.
+    // An entry with a related id counts, unless it names another task, such as one that landed in the same batch. An entry that
+    // the subject caused directly always counts.
     (relatedIds.has(header.id) && (typeof task !== 'string' || header.causation === subject)) ||
     header.causation === subject;
   if (!isAboutSubject) return [];

@@ -25,6 +25,8 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof approval === 'string' && typeof body['requested'] === 'string')
     return `${String(took)} for agent ${String(agent)} waits for approval ${approval}: ${body['requested']}`;
   if (typeof body['budget_exhausted'] === 'string') return `the budget of ${body['budget_exhausted']} is exhausted`;
+  // The next three shapes come from the fleet's mesh: the spending of an operation's members, a sector's signed report, and the
+  // start or end of a gather.
   if (typeof body['members_of'] === 'string')
     return `the members of ${body['members_of']} ${formatUsage(body['usage'])[0] ?? 'used nothing'}`;
   if ('sector_report' in body) return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
@@ -62,8 +64,8 @@ export function formatFlowDecision(body: Body): string | null {
 }
 
 /**
- * Formats the outcome of a handler's activity. Returns null if the caller's generic text is sufficient. A refusal with `ask` is
- * the policy's request for an approval.
+ * Formats the outcome of a handler's activity. Returns null if the caller's generic text is sufficient. A refusal that has the
+ * field `ask` means that the policy requires an approval.
  */
 export function formatFlowOutcome(outcome: Outcome): string | null {
   if (outcome.status === 'refused' && 'ask' in outcome) return 'held for approval';
@@ -83,6 +85,7 @@ export function formatFlowOutcome(outcome: Outcome): string | null {
  * needs no line. A wait, for example, already has a ledger entry.
  */
 export function formatHandlerRequest({ do: action, kind, name, value, error, spend }: Body): string | null {
+  // Both requests report spending. This `checkpoint` is a handler's commit while it still runs, not a ledger checkpoint.
   if (action === 'spend' || action === 'checkpoint') return formatUsage(spend)[0] ?? null;
   if (action === 'call') return `called ${String(name)}`;
   if (action === 'pause' && error !== undefined)
@@ -120,7 +123,8 @@ function formatCompletion(
 }
 
 /**
- * Formats the step results that were recorded in the ledger, such as the ids of recalled memories. Only some steps request that.
+ * Formats the step results that are in the ledger, such as the ids of recalled memories. Most steps do not put their result
+ * there.
  */
 function formatResults(results: unknown): readonly string[] {
   return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];

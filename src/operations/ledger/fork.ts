@@ -29,12 +29,15 @@ import { replayRunSession } from '../../features/run/history/replay.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { runHostIdentity } from '../../features/run/work-host.ts';
 
+/** The result of `findReplayMismatch` if the replay diverges in a session that an earlier version of Skein recorded. */
 const EARLIER_VERSION = Symbol('replay cannot confirm what an earlier version recorded');
 
 /**
- * Rebuilds and verifies a run's records as of a ledger entry. It takes the records at the start of the entry's session, and
- * applies every commit up to the one that wrote the entry. If the ledger has a hash of all records at that point, the hash
- * verifies them; otherwise the session is replayed.
+ * Rebuilds a run's records as of a ledger entry. It takes the records at the start of the entry's session, and applies every
+ * commit up to the one that wrote the entry.
+ *
+ * The result is then verified. If the ledger has a hash of all records at that point, the hash is enough. Otherwise the session
+ * is replayed.
  */
 export function stateAt(places: Places, repository: string, run: string, entry: number): Outcome<readonly StoredWrite[]> {
   const { witness } = places;
@@ -71,8 +74,8 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     { ...incarnationLog, commits: incarnationLog.commits.filter(({ sequence }) => sequence <= commit) },
   ];
   const mismatch = findReplayMismatch(repository, run, sessionsUpToEntry, entries);
-  // An earlier version decided by other rules, so replay proves nothing. Rebuild the records from what the ledger confirms
-  // instead.
+  // An earlier version of Skein decided by other rules, so the failed replay proves nothing. Rebuild the records from what the
+  // ledger confirms instead. That gives null if this run is itself a fork, whose ledger lacks the earlier history.
   if (mismatch === EARLIER_VERSION) {
     const view = viewFromRecords(state);
     const rebuilt = view === null ? [] : rebuildRunRecords(view, { entries: entries.slice(0, end), lives });
@@ -98,10 +101,12 @@ function recordsAfter({ records, commits }: JournaledIncarnation, last = Number.
 }
 
 /**
- * Verifies records by replaying the last session in `lives`. The ledger has no hash of the records of a session that is
- * unfinished or was killed. However, the records follow from the session's inputs, and the ledger has the outcomes of its
- * activities. Earlier sessions are verified in the same way, back to one that ended with a hash. Returns a description of the
- * mismatch, or null if there is none.
+ * Verifies the records of the last session in `lives` by replaying it. Returns a description of the mismatch, or null if there is
+ * none.
+ *
+ * Replay is needed because the ledger has no hash of the records of an unfinished or killed session. It works because the records
+ * follow from the session's inputs, and the ledger has the outcomes of its activities. Earlier sessions are verified in the same
+ * way, back to one that ended with a hash.
  */
 function findReplayMismatch(
   repository: string,
@@ -158,6 +163,8 @@ export async function writeFork(
   });
   const { realm, host } = runHostIdentity(repository, run);
   const options = { path: places.store(run), realm, host, journal: 'contracts' } as const;
+  // The last argument becomes the fork's first ledger entry. It names the origin, and has totals and hashes of the inherited
+  // records.
   await commitOnce(options, writes, {
     run,
     forked: from,
@@ -166,7 +173,7 @@ export async function writeFork(
   });
 }
 
-/** The fork gets its own refs to the changes of its origin, so that they survive when the origin is dropped. */
+/** Copies the git refs of the original run's changes to the fork, so that those commits survive when the original is dropped. */
 async function copyChangeRefs(repository: string, from: string, run: string): Promise<void> {
   const format = `--format=update refs/skein/${run}/%(refname:lstrip=3) %(objectname)`;
   const listed = await asUser(repository, ['git', 'for-each-ref', format, `refs/skein/${from}/`]);

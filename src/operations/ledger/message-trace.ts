@@ -32,7 +32,9 @@ export interface TracedMessage {
 export interface TracedEntry {
   readonly host: string;
   readonly cause: string | null;
-  /** The id of the message that the entry is about, if a flow (the engine that runs a fleet's agents) wrote the entry. */
+  /**
+   * The id of the message that the entry is about. Null unless a flow (the engine that runs a fleet's agents) wrote the entry.
+   */
   readonly message: string | null;
   /**
    * Set for the end of an activity. `step` is its key in `Trace.outcomes`, `key` is the activity's key, and `hash` is the
@@ -50,7 +52,10 @@ export class Trace {
   readonly entries: TracedEntry[] = [];
   /** What handlers reported while they ran, such as step results, with the id of the message that they were handling. */
   readonly steps: { readonly message: string; readonly line: ExplanationLine }[] = [];
-  /** The journaled outcome of each activity, as text and as a hash. */
+  /**
+   * The outcome of each activity in the journals, as text and as a hash. The key is made of the host, the commit and the
+   * activity's key.
+   */
   readonly outcomes: Map<string, { readonly text: string; readonly hash: string }> = new Map();
   /** The ids of the subject and of all messages that it caused. `causes` has the ids of the messages that led to it. */
   readonly effects: Set<string> = new Set();
@@ -73,7 +78,7 @@ export class Trace {
     for (const { id, idempotencyKey } of this.messages)
       if (idempotencyKey !== null && ownKeys.includes(idempotencyKey)) roots.add(id);
     await this.#lookUp([...roots]);
-    // A flow records the correlation id as the `cause` of a message's entries, so that id has to be followed too.
+    // A flow's ledger entries about a message have the message's correlation id as their `cause`. Follow that id too.
     for (const { cause, message } of this.entries)
       if (cause !== null && message !== null && roots.has(message)) this.effects.add(cause);
     for (const root of roots) this.effects.add(root);
@@ -100,6 +105,7 @@ export class Trace {
     for (const { cause, message } of this.entries) if (message !== null) link(cause, message);
     // Iterating a set also visits the items that are added meanwhile, so this finds indirect effects too.
     for (const id of this.effects) for (const next of links.get(id) ?? []) this.effects.add(next);
+    // Then walk backwards: the cause of each message found, the cause of that one, and so on.
     const causeById = new Map(this.messages.map(({ id, cause }) => [id, cause]));
     const chain = new Set(this.effects);
     for (const id of chain) {
@@ -141,6 +147,8 @@ export class Trace {
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
     const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
+    // A running handler sends requests to its flow, for example to store a step's result. A request's `key` is
+    // `<agent>/<message id>`.
     const requests = handlerRequests(input);
     for (const [i, request] of requests.entries()) {
       const [agent = '', message = ''] = String(request['key']).split('/');
@@ -161,6 +169,8 @@ export class Trace {
     const { time: at, incarnation, commit, kind, causation: cause } = header;
     const body = parseEntryBody(entry);
     const key = String(body['key']);
+    // A decision names its message. In the entries about a flow's activity, the message id follows the first slash of the
+    // activity's key.
     const messageId = kind === 'decision' ? body['message'] : body['room'] === 'flow' ? key.slice(key.indexOf('/') + 1) : null;
     this.entries.push({
       host,

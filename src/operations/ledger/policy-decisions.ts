@@ -1,4 +1,7 @@
-/** Finds policy decisions among ledger entries. Unlike `skein policy explain`, they include those of a fleet's own policy. */
+/**
+ * Finds policy decisions among ledger entries. Unlike `skein policy explain`, this also finds the decisions of a policy that a
+ * fleet defines in its own code.
+ */
 import { parseEntryBody, type ReadEntry } from './search.ts';
 
 export interface LedgerDecision {
@@ -20,9 +23,14 @@ const DENIAL =
 const HANDLER = 'flow.';
 
 /**
- * Returns the policy decision that an entry records, or null. Five shapes are recognized, in this order: an activity's outcome,
- * an approval request or its answer, a message that a flow gave up on because it was denied, a denied memory operation, and the
- * decision on an incoming message. In a flow's entries, `took` is the type of the handled message.
+ * Returns the policy decision that an entry records, or null. Five shapes are recognized, in this order:
+ * 1. The outcome of an activity.
+ * 2. An approval request, or its answer.
+ * 3. A message that a flow gave up on because it was denied.
+ * 4. A denied memory operation.
+ * 5. The decision on an incoming message.
+ *
+ * In a flow's entries, `took` is the type of the handled message.
  */
 export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
   const body = entry.kind === 'decision' || entry.kind === 'activity.outcome' ? parseEntryBody(entry) : null;
@@ -33,7 +41,8 @@ export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
   if (entry.kind === 'activity.outcome') {
     const [action, isRefused] = [text('name') ?? '', body['status'] === 'refused'];
     const agent = action.startsWith(HANDLER) ? action.slice(HANDLER.length) : null;
-    // Skip a flow's denials and approvals, which have their own entries, and refusals by a halt, which are not policy decisions.
+    // Skip approvals and the denials of a flow's handlers, because both have their own entries. Also skip refusals that did not
+    // come from the policy, such as those of a halt.
     if (reason === null || reason === 'approved' || (isRefused && (agent !== null || !DENIAL.test(reason)))) return null;
     return { ...base, verdict: isRefused ? 'denied' : 'allowed', action, agent, reason, id: text('approval') };
   }
@@ -47,6 +56,7 @@ export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
   }
   const detail = text('detail') ?? '';
   if (took !== null && body['gave_up'] === 'denied' && DENIAL.test(detail)) {
+    // `detail` begins with "<reason> by <rules>: ", where " by <rules>" is optional.
     const [, why = detail, rules] = /^(.*?)(?: by (.*?))?: \S+ on /s.exec(detail) ?? [];
     return { ...base, verdict: 'denied', action: took, reason: why, rules: rules?.split(', ') ?? [] };
   }
@@ -57,7 +67,7 @@ export function parsePolicyDecision(entry: ReadEntry): LedgerDecision | null {
   if (reason === null || text('verdict') === null || text('action') === null) return null;
   // `trim` means that the input was allowed after it was cut down to the policy's limits.
   const verdict = body['verdict'] === 'allow' || body['verdict'] === 'trim' ? 'allowed' : 'denied';
-  // The message was admitted only to be held, which has an entry of its own.
+  // The message was admitted only to be held for approval. The approval request has an entry of its own.
   if (verdict === 'allowed' && reason === 'needs-approval') return null;
   return { ...base, verdict, action: `message ${text('action')}`, reason, id: text('decision') };
 }

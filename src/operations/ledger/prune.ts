@@ -28,8 +28,9 @@ export interface PruneOptions {
 }
 
 /**
- * The result for one host. It inherits the numbers of deleted ledger entries and journal commits. `live` says whether the host
- * was running.
+ * The result for one host. `entries` and `commits` count the deleted ledger entries and journal commits. `keptOpen` and
+ * `keptDamaged` count old entries that were kept: those of open messages or dead letters, and those that fail verification.
+ * `live` says whether the host was running.
  */
 export interface PrunedHost extends Omit<PrunePlan, 'record' | 'bytes'> {
   readonly name: string;
@@ -76,6 +77,7 @@ export async function pruneHosts(options: PruneOptions): Promise<Outcome<readonl
   const pruned: PrunedHost[] = [];
   // oxlint-disable-next-line no-await-in-loop -- one at a time, to spare the disk of running hosts
   for (const [name, path] of stores) pruned.push(await pruneHost(name, path, places.witness, options));
+  // Also delete old entries from the log of policy decisions: those of the selected hosts, or all of them (`undefined`).
   if (!options.dryRun)
     for (const id of host === null ? [undefined] : stores.map(([, path]) => basename(dirname(path))))
       new PolicyFiles(home).expireDecisions(options.before, id);
@@ -96,8 +98,8 @@ function unknownHost(host: string, stores: readonly (readonly [string, string])[
 }
 
 /**
- * Plans the pruning of one host and applies the plan's `record`: through the host's process if it is running, otherwise directly.
- * Then it shrinks the store's file and deletes unused blobs.
+ * Prunes one host. The plan's `record` says what to delete, and is applied by the host's process if it is running, and otherwise
+ * directly. Then the store's file is shrunk and unused blobs are deleted.
  */
 async function pruneHost(name: string, path: string, witness: string, { before, dryRun }: PruneOptions): Promise<PrunedHost> {
   let report: PrunedHost = { name, live: false, ...NOTHING_PRUNED };
@@ -121,6 +123,7 @@ async function pruneHost(name: string, path: string, witness: string, { before, 
     const isLive = live || readStoreStatus(path)?.opened?.alive === true;
     // Keep the recent blobs of a running host, which may not have committed a reference to them yet.
     const blobsBefore = isLive ? Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN) : before;
+    // A dry run has deleted nothing, so `assume` makes the sweep treat the planned pruning as done.
     const swept = await onPruneThread<SweptBlobs>({ kind: 'blobs', path, before: blobsBefore, assume: dryRun ? record : null });
     return {
       ...report,

@@ -33,9 +33,11 @@ export interface SearchPage<T> {
 }
 
 /**
- * Goes through the entries of all ledgers, newest first, and returns up to `limit` results of `select` that are not null.
- * `position` is the `next` of the previous page. Each ledger has a reader with a `buffer` of entries, and `left` counts its
- * entries that are not searched yet.
+ * Goes through the entries of all ledgers, newest first, and calls `select` on each. Returns up to `limit` of its results,
+ * without the nulls. `position` is the `next` of the previous page.
+ *
+ * Each ledger has a reader: `buffer` holds the entries that were read ahead, and `left` counts the entries that are not searched
+ * yet.
  */
 export async function searchLedgers<T>(
   sources: readonly LedgerSource[],
@@ -82,7 +84,7 @@ export function readEntry(ledger: string, { index, header, body }: LedgerEntry):
   return decoded && { ledger, index, kind: decoded.kind, at: decoded.time, cause: decoded.causation, text };
 }
 
-/** Parses an entry's body. Returns null unless it is a JSON object, which the bodies of an encrypted store are not. */
+/** Parses an entry's body. Returns null unless it is a JSON object, so the result is null for an encrypted body. */
 export function parseEntryBody({ text }: ReadEntry): Readonly<Record<string, unknown>> | null {
   try {
     const value: unknown = JSON.parse(text ?? 'null');

@@ -1,11 +1,12 @@
 /**
- * `skein verify --all`: verifies every ledger of a state directory against the witness, a second key that countersigns ledger
- * checkpoints. Each ledger is recomputed from its file, and none that the witness has seen may be missing. A result is `sound` if
- * it passed, and a "finding" is a problem.
+ * `skein verify --all`: verifies every ledger of a state directory against the witness. Each ledger is recomputed from its file,
+ * and none that the witness has seen may be missing. A result is `sound` if it passed, and a "finding" is a problem.
  *
- * A "note" is a checkpoint as signed text, and its `origin` identifies its ledger. The witness keeps the latest note of each
- * ledger (`logs`). It also signs the "combined root" (`fleet`), a Merkle root over all those checkpoints. The combined root and
- * the notes form the combined checkpoint, which can be saved elsewhere to detect later tampering.
+ * - A note is a checkpoint as signed text. Its `origin` identifies its ledger. The witness keeps the latest note of each ledger
+ * in `logs`.
+ * - The combined root is a Merkle root over all those notes, signed by the witness. The code calls it `fleet`, but it is
+ * unrelated to a fleet of agents.
+ * - The combined checkpoint is the combined root together with the notes. It can be saved elsewhere to detect later tampering.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
@@ -63,8 +64,8 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
   }
   const { stores, gone } = findLedgerStores(places, runs);
   findings.push(...gone.map((name) => `the ledger of ${name} ${MISSING_LEDGER_TEXT}`));
-  // The witness's names for ledgers are not signed, and a name resolves to only one file. Two ledgers with the same name could
-  // therefore hide that one is missing.
+  // The witness's names for ledgers are not signed, and a name resolves to only one file. If two ledgers had the same name, one
+  // of them could be missing unnoticed.
   for (const { name, origin } of witnessState?.logs ?? [])
     if (originByName.get(name) !== origin)
       findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
@@ -109,8 +110,8 @@ export function verifyNamedLedger(
 
 /**
  * Maps ledger names to store files. It finds runs (`run/12`), meshes (`mesh/30000`), the ledgers that the witness has seen, and
- * any other hosts. Such another host gets the name recorded in its store, or else `host/<realm>/<id>`. `gone` lists the ledgers
- * that the witness has seen but that are missing.
+ * any remaining hosts. A remaining host gets the name recorded in its store, or else `host/<realm>/<id>`. `gone` lists the
+ * ledgers that the witness has seen but that are missing.
  */
 export function findLedgerStores(
   places: Places,

@@ -24,7 +24,7 @@ const ASK_MS = 10_000;
 export interface VerifyClusterOptions {
   /** The partition to verify, or null for all. */
   readonly partition: string | null;
-  /** Checkpoints that were saved elsewhere. */
+  /** The text of checkpoints that were saved earlier, to compare the ledgers with. */
   readonly against: string | null;
   /** Trusted public keys, one per line. Null uses those in the database. */
   readonly keys: string | null;
@@ -57,8 +57,8 @@ interface Witness {
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
   const { fleet } = cluster;
-  // A checkpoint that was saved before the fleet moved to the cluster also has a root over all ledgers, signed by the state
-  // directory's witness. Skip that note, because the cluster does not have that witness.
+  // Skip the note that a state directory's witness signs over all its ledgers. A checkpoint file has that note if it was saved
+  // before the fleet moved to the cluster, and the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
     return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
@@ -149,8 +149,8 @@ export async function proveInCluster(
 }
 
 /**
- * Finds evidence outside the database that contradicts the database: a ledger with two histories, or a ledger that is missing
- * although a witness or a saved checkpoint knows it.
+ * Compares the database with the witnesses and the saved checkpoints. It reports two kinds of problem: a witness saw a different
+ * history of a ledger, or a known ledger is missing from the database.
  */
 function findContradictions(
   heads: readonly LedgerHead[],

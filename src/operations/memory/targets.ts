@@ -41,8 +41,8 @@ export function selectMemories(home: string, named: string | null): readonly Mem
 }
 
 /**
- * Chooses the one memory that the subcommand `action` applies to, and throws if the choice is ambiguous. With `skipsPrograms`,
- * named memories that programs opened for their own use are not candidates.
+ * Chooses the one memory that the subcommand `action` applies to. It prefers the default memory, and throws if only several named
+ * ones are left. With `skipsPrograms`, named memories are not candidates, because programs opened them for their own use.
  */
 export function chooseMemory(
   home: string,
@@ -70,8 +70,8 @@ export function isFleetMemory({ options }: MemoryTarget): boolean {
 }
 
 /**
- * Whether a long-running program has the memory open. Another CLI command (a `brief` holder) does not count, because it will
- * close the memory soon.
+ * Whether a long-running program has the memory open. Another CLI command does not count, because it will close the memory soon.
+ * Such a holder is marked `brief`.
  */
 export async function isServed({ options, stored }: MemoryTarget): Promise<boolean> {
   return stored !== null && stored.pid !== null && (await findHolder(options))?.brief === false;

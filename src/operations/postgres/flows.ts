@@ -25,8 +25,8 @@ export async function openFlows(link: ClusterClient): Promise<Flows> {
   return {
     flows: [(await readClusterStatus(link)).flow],
     unreadable: await unreadRegions(link),
-    // Sends the decision on a canary to the first partition, which has the fleet's name. The other partitions adopt that
-    // decision.
+    // Promotes or rolls back a canary. The command goes to the first partition, which has the fleet's name, and the other
+    // partitions adopt its decision.
     async decide(name, canary, to, by) {
       const result = await commandPartition(link, name, { verb: 'decide', ...canary, to, by }, `skein flow show ${name}`);
       return result.ok ? { ok: true, value: 'live' } : result;
@@ -66,8 +66,9 @@ export async function openApprovals(cluster: Cluster, isShown: (id: string) => b
 /**
  * Opens the dead letters of the partitions that `host` selects, or of all partitions if it is null.
  *
- * If `isWord` is true, `host` is user input and must match something. Otherwise it is an exact ledger name. The first partition
- * has the same name as the fleet. When a user types that name, it selects all partitions.
+ * The first partition has the same name as the fleet, so the meaning of that name depends on `isWord`:
+ * - True: a user typed `host`. The fleet's name selects all partitions, and a name that matches nothing is an error.
+ * - False: `host` is an exact ledger name, which selects at most one partition.
  */
 export async function openLetters(link: ClusterClient, { host, isWord }: LetterQuery): Promise<LetterStores> {
   const fleet = link.fleet.name;
@@ -99,6 +100,7 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
         { verb: 'dead-letter', action, key, person, from },
         'skein dlq',
       );
+      // `handed-in` means that the message was redelivered.
       return result.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : result;
     },
   }));

@@ -22,6 +22,7 @@ import type { Cluster } from './cluster.ts';
 
 export function clusterHalts(cluster: Cluster): HaltControl {
   const active: HaltControl['active'] = async () => {
+    // `inForce(null)` returns the active halts of all scopes.
     const log = await (await cluster.control()).halts.read();
     return log.inForce(null).map((one) => toHaltRow(one, log));
   };
@@ -52,6 +53,7 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       const reports: ResumeReport[] = [];
       // oxlint-disable-next-line no-await-in-loop -- each gets its own epoch
       for (const id of ids) reports.push(unwrap(await halts.change((record) => resumeHalt(record, operator, id, reason))));
+      // Update the copy in the local state directory.
       await withMirror(cluster, () => {});
       return reports;
     },
@@ -59,6 +61,7 @@ export function clusterHalts(cluster: Cluster): HaltControl {
     async operators(key) {
       const { halts } = await cluster.control();
       const report = buildOperatorsReport(await halts.read(), openSigner(key, cluster.home), null);
+      // The last of the initial signers is not a real key but the database's random id, so leave it out of the report.
       const id = halts.firstAuthority.signers.at(-1)!.publicKey;
       return { ...report, operators: report.operators.filter(({ publicKey }) => publicKey !== id) };
     },
@@ -66,11 +69,12 @@ export function clusterHalts(cluster: Cluster): HaltControl {
       const { halts } = await cluster.control(true);
       const operator = openSigner(key, cluster.home);
       const [changed, isStored] = await halts.change((record) => {
+        // With `ANY_KEY`, every key keeps the right to order a halt.
         const outcome = changeOperators(record, operator, authority, ANY_KEY);
         return [outcome, record.read().authority === record.read().orders.at(-1)?.authority] as const;
       });
-      // The operators did not change, and the change is not `waiting` for more confirmations either. So the key may only order
-      // halts.
+      // The operators did not change (`isStored`), and no change is `waiting` for more confirmations. That means that this key
+      // may only order halts.
       if (unwrap(changed).waiting === null && !isStored)
         throw failure('usage', 'changing the operators requires the key of an operator', 'repeat the command with --key FILE');
       return unwrap(changed);
@@ -91,6 +95,7 @@ async function order(
   const [{ home }, { database, halts }] = [cluster, await cluster.control()];
   const began = performance.now();
   const operator = onBehalfOf(haltingSigner(key, home), person);
+  // `names` and `share` are used only by the orders that resume a halt.
   const draft = { ...haltFields, kind: 'halt', names: null, share: 0, by: operator.name, at: Date.now() } as const;
   const [appended, authority] = await halts.change(
     (record) => [record.append(draft, operator.sign), record.read().authority] as const,
@@ -104,7 +109,7 @@ async function order(
   const isAcknowledged = nodes.length > 0 && nodes.every(({ state }) => state !== 'silent');
   // A global halt misses the work in the local state directory if that directory does not mirror the cluster's halts.
   const missesLocalWork = isMirrored === null && home !== null && haltFields.scope === 'global' && isHomeBusy(home);
-  // A node sets `unknown` to the scopes that it has if the halt's scope matches none of them.
+  // If the halt's scope matches nothing on a node, that node lists the scopes that it does have in `unknown`.
   const matchesNoScope = nodes.length > 0 && nodes.every(({ unknown }) => unknown !== null);
   const { resumeNeeds, roles } = resumeTerms(authority, operator.publicKey);
   return {
@@ -114,6 +119,7 @@ async function order(
     durableMs,
     acknowledgedMs: isAcknowledged ? Math.round(performance.now() - began) : null,
     answers: nodes.map((node) => toHaltAnswer(node, nodeName(node, nodes))),
+    // The number of process groups that this command killed itself.
     fenced: 0,
     resumeNeeds,
     roles,
@@ -162,8 +168,8 @@ async function planHalt(cluster: Cluster): Promise<HaltPlan> {
 }
 
 /**
- * Copies the cluster's halts into a node's state directory, even if the node is stopped, and calls `use`. Returns null if there
- * is no such directory.
+ * Copies the cluster's halts into a node's state directory, even if the node is stopped, and calls `use`. Returns null if the
+ * local state directory does not mirror this cluster's halts, or if the copy fails.
  */
 async function withMirror<T>(cluster: Cluster, use: (mirror: HaltMirror) => T | Promise<T>): Promise<T | null> {
   const { halts } = await cluster.control();

@@ -140,7 +140,7 @@ export function withCheckedArguments(fleet: Fleet): Fleet {
     const method = fleet[name as Method] as (...args: readonly unknown[]) => Promise<unknown>;
     const checked = async (...args: readonly unknown[]): Promise<unknown> => {
       for (const [i, [parameter, rule]] of Object.entries(rules).entries()) checkArgument(name, parameter, args[i], rule);
-      // Pass null for an omitted argument that is nullable.
+      // A parameter with the rule `maybeText` gets null if its argument was omitted.
       return method(...Object.values(rules).map((rule, i) => (rule === maybeText ? (args[i] ?? null) : args[i])));
     };
     return [name, checked];

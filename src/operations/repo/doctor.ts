@@ -154,7 +154,8 @@ function checkOptionalPackages(cwd: string): Finding {
 }
 
 /**
- * Turns a trial plan of a run without tasks into findings: the checks that it would run, its concurrency and the planner's notes.
+ * Turns a trial plan into findings: the checks that a run would execute, its concurrency and the planner's notes. The plan was
+ * prepared without any tasks.
  */
 export function examinePlan(prepared: Outcome<Prepared>): readonly Finding[] {
   if (!prepared.ok) return [missing('run', prepared.problem)];
@@ -209,8 +210,8 @@ function runFinding({ run, phase, reason, landed, tasks }: RunRow): readonly Fin
 }
 
 /**
- * Finds missing or unreadable stores of hosts other than runs, and the time of their newest commit. A host that was killed is not
- * reported, because it recovers when it is opened.
+ * Checks the stores of all hosts except runs. Returns a finding for each missing or unreadable store, and the time of the newest
+ * commit in any of them. A host that was killed is not reported, because it recovers when it is opened.
  */
 function checkHostStores(
   places: ReturnType<typeof repositoryPlaces>,

@@ -1,6 +1,9 @@
 /**
- * Delivers the work of a run: to the checked-out branch, or as a pull request. Deliveries and outward actions, which change
- * something outside the machine, are recorded in the run's ledger. A `Site` is the repository with its paths and halts.
+ * Delivers the work of a run: to the checked-out branch, or as a pull request. The run's ledger records deliveries and "outward
+ * actions", which change something outside the machine, such as a push.
+ *
+ * A `Site` is the repository with its paths and halts. For a stored run, `reading.owner` is the process that has it open, or
+ * null.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { work } from '../../core/contracts/index.ts';
@@ -28,8 +31,8 @@ type Entry =
   | { readonly kind: 'outward'; readonly outward: work.Outward };
 
 /**
- * Lands a run, or the given tasks of it, on the checked-out branch. If `options.by` names a person, the landing is recorded in
- * the ledger. An interrupted run, which has neither an owning process nor an end time, is refused in that case.
+ * Lands a run, or the given tasks of it, on the checked-out branch. If `options.by` names a person, the landing is also recorded
+ * in the run's ledger. That is impossible for an interrupted run (no owner and no end time), so such a run is then refused.
  */
 export async function land(
   site: Site,
@@ -69,8 +72,9 @@ export async function recordSent(site: Site, run: string, all: readonly work.Out
 }
 
 /**
- * Appends an entry through the run's live host, or reopens the ended run to do so. `buildEntry` builds the entry from the resolved
- * name of the person `by`. Returns null on success, and otherwise the reason for the failure.
+ * Appends an entry to a run's ledger: through its host if the run is live, and otherwise by reopening the ended run. `by` is
+ * first resolved to a person's name, which `buildEntry` receives. Returns null on success, and otherwise the reason for the
+ * failure.
  */
 async function recordInLedger(site: Site, by: string, buildEntry: (person: string) => Entry): Promise<string | null> {
   const { resolvePersonName, sendSigned } = await import('../../features/run/delivery/signed-commands.ts');
@@ -128,7 +132,10 @@ export async function publishTasks(
   );
 }
 
-/** Calls `send` and records its outward actions in the ledger, even if it fails. */
+/**
+ * Calls `send` and records its outward actions in the ledger, even if it fails. If recording fails, `annotate` adds the warning
+ * to the result.
+ */
 async function withRecordedActions<T>(
   site: Site,
   run: string,
@@ -150,7 +157,7 @@ function withNotes<T extends PullRequest>(result: T, notes: readonly string[]): 
   return { ...result, notes };
 }
 
-/** If `options.resolve` is set, returns the function that has the run resolve a merge conflict. */
+/** Returns a function that asks the run to resolve a merge conflict, or undefined unless `options.resolve` is set. */
 function resolverFor(site: Site, run: string, options: ResolveOptions): Resolver | undefined {
   if (options.resolve !== true) return undefined;
   // Loaded at the first conflict, because most landings have none.

@@ -58,10 +58,12 @@ export async function dropRun(
   }
   await removeCheckouts(site, run);
   new PolicyFiles(site.places.home).forgetDecisions(run);
+  // The run's spending still counts towards the daily budget, whose database is `places.money`.
   if (stored.ok) await rememberSpent(site.places.money, run, stored.value.view);
   await rm(site.places.workspaces(run), { recursive: true, force: true });
   await rm(join(proposalsDirectory(site.places.home), run), { recursive: true, force: true });
   await rm(site.places.runDirectory(run), { recursive: true, force: true });
+  // Tell the witness that this ledger was deleted on purpose.
   forgetLedger(site.places.witness, `run/${run}`);
   return { ok: true, value: { freedBytes: used.usedBytes } };
 }
@@ -108,8 +110,8 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
 }
 
 /**
- * Removes the ended runs that are not among the newest `keep` and are older than `days`, and the runs that never started. Runs
- * that a fleet started are left to that fleet. Returns the numbers of the removed runs.
+ * Removes old runs, and returns their numbers. An ended run is removed if it is not among the newest `keep` and is older than
+ * `days`. A run that never started is removed regardless of both. Runs that a fleet started are left to that fleet.
  */
 export async function pruneRuns(
   site: Site,
@@ -117,8 +119,8 @@ export async function pruneRuns(
 ): Promise<readonly string[]> {
   const oldest = Date.now() - options.days * 24 * 60 * 60 * 1000;
   const pruned: string[] = [];
-  // Do not even read the runs of a fleet's coding agent, whose caller record has `calls`: the fleet removes them itself, and may
-  // have hundreds open.
+  // A run whose stored caller has `calls` belongs to a fleet's coding agent. Do not even read those runs: the fleet removes them
+  // itself, and may have hundreds open.
   const rows = await listRuns(site, (run) => readCaller(site.places, run)?.calls === undefined);
   for (const [index, row] of rows.entries()) {
     const hasEnded = row.phase === 'finished' || row.phase === 'stopped';

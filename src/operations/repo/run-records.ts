@@ -187,8 +187,8 @@ export async function otherWorkingTrees(site: Site): Promise<readonly string[]> 
 }
 
 /**
- * Returns the run numbers that are claimed in git, where a run reserves its number by creating a branch. Numbers that belong to
- * another working tree of the repository are left out.
+ * Returns the run numbers that are reserved in git. A run reserves ("claims") its number by creating a branch. Numbers that
+ * belong to another working tree of the repository are left out.
  */
 async function runsClaimedInThisTree(site: Site): Promise<readonly string[]> {
   if (!site.hasGit) return [];

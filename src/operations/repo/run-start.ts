@@ -110,7 +110,7 @@ export async function startRun(
 
 /**
  * Starts a new session of a run that is not live. `changed` overrides its limits, and raising a limit may need an operator's
- * `key`. `message` is a reply that the run receives as it resumes.
+ * `key`. `message` is a person's reply to a task, or a request for a merge, which the run receives as it resumes.
  */
 export async function resumeRun(
   site: Site,
@@ -132,6 +132,7 @@ export async function resumeRun(
   if (refused !== null) return { ok: false, problem: refused };
   const budgetedLimits = await withinDailyBudget(site, run, { ...view.run.spec, limits }, spentBy(view), changed.costDayMax);
   if (!budgetedLimits.ok) return budgetedLimits;
+  // A standing is an agent's reputation from the other runs of this repository.
   const standings = await loadStandings(site, view.run.spec.agents, view);
   const remoteMachines = await openMachines(machines, view.run.spec.sandbox);
   if (!remoteMachines.ok) return remoteMachines;
@@ -190,13 +191,16 @@ export async function resolver(site: Site, run: string, options: ResolveOptions)
   return createConflictResolver(mergeSite(site, run, { costDayMax: options.costDayMax ?? null }), run, options);
 }
 
-/** Returns the access that a merge needs: it can read the run, and resume it with a message under the given cost limits. */
+/** Returns what a merge needs: functions that read the run, and that resume it with a message under the given cost limits. */
 function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null }: MergeOptions): ReplySite {
   const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
   return { ...site, ...runAccess(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
 }
 
-/** Opens a run that has ended, under its own limits, without starting an agent. */
+/**
+ * Opens a run that has ended, under its own limits, without starting an agent. `beginning` says why, such as for a review
+ * decision.
+ */
 export async function reopenRun(site: Site, view: RunView, beginning: LiveOptions['beginning']): Promise<Outcome<LiveRun>> {
   const { repository } = site;
   const { spec, used = {} } = view.run;
@@ -248,8 +252,8 @@ async function missingTipTree(site: Site, { tip, tipTree, spec }: work.RunRecord
 }
 
 /**
- * Reserves the run's share of the daily budget `max`, and returns the limits with `costMax` lowered to fit that share. `spent` is
- * what the run has cost so far. Without a daily budget, or if the agents are free, the limits are unchanged.
+ * Reserves the run's share of the daily budget `dailyMax`, and returns the limits with `costMax` lowered to fit that share.
+ * `spent` is what the run has cost so far. Without a daily budget, or if the agents cost nothing, the limits are unchanged.
  */
 export async function withinDailyBudget(
   site: Site,
@@ -297,7 +301,7 @@ async function openMachines(names: readonly string[], sandbox: work.RunSpec['san
   return RemoteMachines.open(names, { version: VERSION, sandbox });
 }
 
-/** Adds to the limits how many agents can work on the remote machines. */
+/** Sets `agentsElsewhere` in the limits: how many agents can work on the remote machines at once. */
 function withRemoteSlots(limits: work.Limits, machines: Machines | null): work.Limits {
   return machines === null ? limits : { ...limits, agentsElsewhere: machines.places };
 }

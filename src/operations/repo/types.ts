@@ -124,8 +124,8 @@ export interface Runs {
   reply(run: string, task: string, text: string, options?: ReplyOptions): Promise<Outcome<Replied>>;
   /**
    * Merges a commit into the run's branch. The merge is follow-up work for one of the run's tasks, and happens after that task
-   * has landed. The task's agent starts only if there are conflicts or the checks fail. Resolves once the request is durable. A
-   * run that has ended is resumed, as by `reply`. `options.id` defaults to an id derived from the commit.
+   * has landed. The task's agent starts only if there are conflicts or the checks fail. Resolves once the request is durable. If
+   * the run has ended, it is resumed in this process. `options.id` defaults to an id derived from the commit.
    */
   merge(run: string, commit: string, options?: MergeOptions): Promise<Outcome<Merged>>;
   /** Creates or updates a checkout of a task's work for a person to edit. `reply` submits the edits. */

@@ -2,10 +2,12 @@
  * Decides what `skein watch` does next for an active ticket. It is a pure function of the ticket's stored state and the latest
  * `Observation`, which is what was just read from the ticket and its pull request.
  *
- * A round is one call of the coding agent, and a `verdict` here is the agent's report from its last round. A remark is a comment
- * or review by a trusted person, and may carry the command `/skein retry` or `/skein approve`. Only trusted text reaches the
- * agent: text that someone else may have edited is `withheld`. An action's `handles` lists the inputs, such as remarks, that it
- * marks as handled. The forge is the service that hosts the pull request, such as GitHub.
+ * - A round is one call of the coding agent.
+ * - A `verdict` here is the agent's report from its last round, not the result of a check.
+ * - A remark is a comment or review by a trusted person. It may carry the command `/skein retry` or `/skein approve`.
+ * - Text is `withheld` from the agent if an untrusted person may have edited it.
+ * - An action's `handles` lists the inputs, such as remarks, that it marks as handled.
+ * - The forge is the service that hosts the pull request, such as GitHub.
  */
 import { work } from '../../core/contracts/index.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
@@ -62,9 +64,10 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   const unhandled = observation.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
   if (state.round !== null) return wait({ state: 'working' });
   const handledIds = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
-  // Withheld text that the agent did not already receive before it was edited.
+  // Ignore withheld text that the agent had already received before it was edited.
   const unseenWithheld = observation.withheld.filter(({ id }) => !handledIds.includes(id));
-  // Before the first round, a withheld description (`at` is null) is reported by the ticket's status instead.
+  // Report each withheld text once. The exception is the ticket's description (`at` is null) before the first round (`task` is
+  // null), which the ticket's status reports instead.
   const withheld = unseenWithheld.find((one) => !handledIds.includes(reportId(one)) && (one.at !== null || state.task !== null));
   if (withheld !== undefined) return { is: 'report', withheld, handles: { remarks: [reportId(withheld)] } };
   const retries = unhandled.filter(({ command }) => command === 'retry');
@@ -72,6 +75,7 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
   if (pull?.state === 'closed') return wait({ state: 'declined' });
   if (state.task === null) return firstRound(observation, unhandled);
+  // There is no current verdict, so start a round to get one, even without new comments.
   if (verdict === null || state.isInterrupted)
     return roundForComments(state, observation, unhandled) ?? { is: 'round', handles: {} };
 
@@ -82,22 +86,26 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
     return { is: 'publish', content, handles: { remarks: remarkIds(unhandled.filter(isApproval)) } };
 
   const { heldChange } = verdict;
+  // `/skein approve` must name a prefix of the held commit. Without one, '-' makes sure that nothing matches.
   const approval = unhandled.find(
     ({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true,
   );
   if (approval !== undefined)
     return { is: 'round', approve: { by: approval.by, change: heldChange! }, handles: { remarks: [approval.id] } };
   if (
+    // The ticket's run has changed since the last verdict, so start a round to get a new one.
     observation.runVersion !== null &&
     observation.runVersion !== verdict.version &&
     observation.runVersion !== handled.runVersion
   )
     return { is: 'round', handles: { runVersion: observation.runVersion } };
-  // Someone else has pushed to the branch: `state.heads` has the commits that Skein pushed.
+  // Someone else has pushed to the branch, so start a round to merge that commit. `state.heads` has the commits that Skein
+  // pushed.
   if (pull !== null && !state.heads.includes(pull.head) && pull.head !== handled.pushedHead)
     return { is: 'round', handles: { pushedHead: pull.head } };
 
   const feedback = roundForComments(state, observation, unhandled) ?? roundForPullRequest(state, observation, verdict);
+  // Once there is a pull request, feedback rounds are limited.
   if (feedback?.is === 'round' && pull !== null)
     return state.feedbackRounds < rules.rounds
       ? { ...feedback, isFeedback: true }
@@ -106,6 +114,7 @@ export function nextAction(state: TicketState, observation: Observation, rules: 
   if (state.isRetried && verdict.state === 'not-done')
     return { is: 'round', reply: { text: 'Try again.', by: 'skein' }, handles: {} };
 
+  // Null means that nothing prevents the merge, and '' that automatic merging is off.
   const obstacle = rules.merge === false ? '' : mergeObstacle(observation, unhandled, unseenWithheld, verdict, rules);
   if (obstacle === null) return { is: 'merge', head: pull!.head };
   if (verdict.state === 'landed') return wait({ state: 'in-review', obstacle });
@@ -163,7 +172,8 @@ function roundForComments({ handled }: TicketState, { description }: Observation
 
 /** A round that resolves a merge conflict or fixes failed CI checks, once for each head commit. */
 function roundForPullRequest({ handled }: TicketState, { pull }: Observation, verdict: CodingVerdict): Action | null {
-  // Skip a held change, which a reply would withdraw, and a task that is not done, which waits for a person.
+  // Skip a pull request that does not show the agent's latest commit. Also skip a held change, which a reply would withdraw, and
+  // a task that is not done, which waits for a person.
   if (pull === null || pull.head !== verdict.commit || verdict.state === 'held' || verdict.state === 'not-done') return null;
   if (pull.hasConflict === true && handled.conflictHead !== pull.head)
     return { is: 'round', update: true, handles: { conflictHead: pull.head } };
@@ -193,12 +203,14 @@ function mergeObstacle(
   const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
   const latestReviewPerPerson = [...new Map(decisions.map((one) => [one.by, one])).values()];
   if (!latestReviewPerPerson.every(isApproval)) return 'the approval of everyone who requested changes';
-  // An approval that is still unhandled came after the last publication, so it covers the current commit.
+  // Publishing marks all earlier approvals as handled. An unhandled one is therefore newer, and covers the current commit.
   if (latestReviewPerPerson.some((one) => unhandled.includes(one))) return null;
-  // Require a review if the agent only answered a comment, which may not settle it, or if someone else, possibly untrusted,
-  // pushed to the branch.
+  // Passing CI is not enough in these cases:
+  // - The rules require a review.
+  // - The agent only answered a comment, and the answer may not settle it.
+  // - Someone else, possibly untrusted, has pushed to the branch.
   if (rules.merge === 'approved' || verdict.state !== 'landed' || verdict.hasPushes === true) return 'an approving review';
-  // CI takes a moment to report its first job, and until then looks the same as no CI.
+  // No checks at all is not a pass, because CI takes a moment to report its first job.
   return pull.checks.length > 0 ? null : 'a passing CI check or an approving review';
 }
 

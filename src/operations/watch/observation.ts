@@ -74,6 +74,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   const isNamed = (account: string): boolean => people.has(account.toLowerCase());
   const isTrusted = ({ authors }: Authored): boolean => authors.length > 0 && authors.every(isNamed);
   const { comments = [], ...pull } = pullWithComments ?? {};
+  // A named person wrote the text, but someone else edited it or may have.
   const isWithheld = (text: Authored): boolean => isNamed(text.authors[0] ?? '') && !isTrusted(text);
   const all = [...(ticket?.comments ?? []), ...comments].toSorted((a, b) => a.at - b.at);
   const withheld: Withheld[] = all

@@ -16,7 +16,7 @@ import type { WatchOptions } from './watch-fleet.ts';
 type Environment = Readonly<Record<string, string | undefined>>;
 
 export interface WatchSources extends Pick<WatchOptions, 'tickets' | 'forge' | 'people' | 'base' | 'remote'> {
-  /** The API clients of the forge and of Linear, as far as they are used. */
+  /** The API clients in use: the forge's, and Linear's if the tickets come from there. */
   readonly clients: readonly ServiceClient[];
   /** A description of where the tickets come from. */
   readonly origin: string;
@@ -51,7 +51,8 @@ export async function openWatchSources(
     throw configError('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
   if (isFile && !existsSync(resolve(repository, source)))
     throw configError(`there is no task file ${source}`, 'correct "watch.tickets"');
-  // Agents must not read token files. The sandbox hides a file's whole directory, and `directory` is null if it cannot.
+  // Agents must not read token files. The sandbox hides the whole directory of each. `directory` is null for a file whose
+  // directory cannot be hidden.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
   if (exposed !== undefined)
     throw failure(
@@ -75,11 +76,13 @@ export async function openWatchSources(
   const forge = kind === undefined ? undefined : await openForge({ kind, remoteUrl, env });
   const linear = linearTeam === undefined ? undefined : await openLinear({ team: linearTeam, label, env });
   const clients = [forge, linear].filter((client) => client !== undefined);
+  // Test each token now. Other errors of a service, such as an outage, are ignored.
   for (const client of clients)
     await client.account().catch((error: unknown) => {
       if (!(error instanceof ForgeError)) throw error;
       if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
     });
+  // Used only if the tickets come from a task file, to record which ones are done.
   const doneFile = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
   // The last two segments of the remote's URL, such as `owner/repository`.
   const repositoryPath = remoteUrl
@@ -103,9 +106,9 @@ export async function openWatchSources(
 }
 
 /**
- * Deletes the tokens from the environment once the clients have them, so that no setting can pass one to an agent. Returns the
- * names of the other variables that contained a token. Variables that name token files stay, because the sandbox uses them to
- * hide those files.
+ * Deletes the tokens from the environment once the clients have them, so that no setting can pass one to an agent. Any other
+ * variable that contains a token is deleted too, and the names of those are returned. Variables that name token files stay,
+ * because the sandbox uses them to hide those files.
  */
 export function removeTokens(env: Record<string, string | undefined>): string[] {
   const names = FORGE_SECRET_VARIABLES.filter((name) => !name.endsWith('_FILE'));

@@ -44,8 +44,8 @@ export class TicketTurn {
   async run(): Promise<TicketState | null> {
     let observation = await this.#observe();
     this.#titleAndUrl = { title: observation.description?.title ?? this.#state.task?.title ?? '', url: observation.url ?? '' };
-    // A merged ticket that is still active after `SETTLE_MS` was reopened, and starts again as a new ticket. If Skein failed to
-    // close it, it starts again only after `/skein retry`.
+    // The ticket's pull request was merged earlier. If the ticket is still active after `SETTLE_MS`, it was reopened, and starts
+    // again as a new ticket. The exception is a ticket that Skein failed to close (`failure`), which needs `/skein retry` first.
     if (this.#state.mergedAt !== null) {
       if (!observation.isActive) return null;
       if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS) return this.#state;
@@ -55,6 +55,7 @@ export class TicketTurn {
     if (observation.pull?.state === 'merged') return this.#finish();
     if (!observation.isActive) return this.#stop(observation);
     this.#update({ stoppedAt: null });
+    // The conflict is gone. Forget it, so that a later conflict of the same commit is reported to the agent.
     if (observation.pull?.hasConflict === false) this.#state = withHandled(this.#state, { conflictHead: null });
     for (let current: Observation | null = observation; current !== null;)
       current = await this.#perform(nextAction(this.#state, current, this.#service), current);
@@ -134,8 +135,10 @@ export class TicketTurn {
   }
 
   /**
-   * Tries to merge the pull request. The step's outcome is null if it is merged, '' if a merge is no longer the next action, and
-   * otherwise the forge's reason for refusing.
+   * Tries to merge the pull request, and schedules another try if that fails. `outcome` is one of:
+   * - null: the pull request is merged.
+   * - '': a merge is no longer the next action.
+   * - anything else: the forge's reason for refusing.
    */
   async #merge(head: string): Promise<void> {
     const { pull, mergeRefusals } = this.#state;
@@ -168,7 +171,7 @@ export class TicketTurn {
 
   /**
    * Handles a ticket that is not active. Its round is cancelled at once, and its work is removed after `KEEP_STOPPED_MS`.
-   * `stranger` is the account that labelled the ticket, if that account may not start work.
+   * `stranger` is set if the ticket was labelled by an account that may not start work.
    */
   async #stop({ stranger }: Observation): Promise<TicketState | null> {
     const { task, stoppedAt, shown } = this.#state;
@@ -219,6 +222,8 @@ export class TicketTurn {
       shown: key,
       card: { ...this.#titleAndUrl, state: status.state, summary: statusParts.summary, at: this.#ctx.now },
     });
+    // The status comment has a fixed key, so it is edited in place. If a person has to act (`next`), a separate comment asks for
+    // that.
     const writes = status.state === 'ignored' ? [] : [{ key: 'status', markdown: comment }];
     if (statusParts.next !== '') writes.push({ key, markdown: text.requestComment(statusParts) });
     let { detail } = statusParts;

@@ -13,8 +13,8 @@ import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
 import type { Service } from './ticket-turn.ts';
 
 /**
- * One entry per ticket. `remote` is a hash of its state in the ticket tracker and of its pull request, and `local` is the version
- * of its run on this machine. A difference in either means that the ticket has changed.
+ * One entry per ticket. `remote` is a hash of the ticket's version in the tracker, its pull request's version and the settings.
+ * `local` is the version of its run on this machine. A difference in either means that the ticket has changed.
  */
 type Versions = readonly (readonly [ticket: string, remote: string, local: string])[];
 
@@ -26,6 +26,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
   const state = { versions: [] as Versions };
   const poll = agent('poll', { offers: [Poll], outputs: [Changed], order: 'all', state }, async (_poll, ctx) => {
     const before = new Map(ctx.state.versions.map((one) => [one[0], one]));
+    // The handler reports each difference from the stored versions, and returns the pause before the next poll.
     const { changed, gone } = await ctx.step('compare', () => compare(service, before), RETRY_FOREVER);
     for (const ticket of gone) if (before.delete(ticket)) ctx.emit(Changed, { ticket });
     for (const one of changed) {
@@ -43,6 +44,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
     const ctx = context as AgentContext<TicketState>;
     const { round } = ctx.state;
     if (!('key' in message)) {
+      // `isLocal` means that only the ticket's run has changed, which is expected while a round is in progress.
       if (message.isLocal === true && round !== null) return;
       const { TicketTurn } = await import('./ticket-turn.ts');
       ctx.setState(await new TicketTurn(service, ctx, message.ticket).run());
@@ -65,6 +67,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
 
   const rounds = agent('round', { inputs: [Work], outputs: [Worked], ...UNBOUNDED }, async ({ ticket, key, request }, ctx) => {
     const cancelled = { ticket, key, error: 'the work was cancelled' };
+    // If this round is cancelled, still report a result, so that the ticket does not wait for it forever.
     ctx.onAbort(
       'report',
       async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey),

@@ -133,6 +133,7 @@ async function pollUntil(stopped: AbortSignal, running: RunningFleet, firstMs: n
     key = `${pauseMs}-${Math.floor(Date.now() / pauseMs)}`
   ) {
     try {
+      // The poll's result is the next pause. The empty `traceparent` starts a new trace for each poll.
       pauseMs = await running.call(Poll, {}, { key: `poll-${key}`, traceparent: '' });
     } catch {
       // The fleet has logged the error, and the next poll compares everything again.

@@ -1,14 +1,16 @@
 /**
- * Halts that a rule triggers without an operator. This module passes events that a host observes, such as a violated limit, and
- * the operators' orders to `HaltWatchdog`, which decides whether to halt. A resulting halt is signed with the state directory's
- * key and appended to the halt record (`register`, the log of signed halt orders), where it is enforced like a manual one.
+ * Halts that a rule triggers without an operator. `HaltWatchdog` has the rules. This module gives it the events that a host
+ * observes, such as a violated limit, and the orders that operators write.
+ *
+ * If a rule fires, the halt is signed with the state directory's key and appended to the halt record (`register`), the log of
+ * signed halt orders. It is then enforced like a manual halt.
  */
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import { HaltWatchdog } from '../../core/governance/index.ts';
 import type { Observed } from '../../core/ports/index.ts';
 import { HaltRecordError, type HaltRegister, type Operator } from '../../runtime/embedded/index.ts';
 
-/** The author name on the orders by which a cluster node copies the cluster's halts into its state directory. */
+/** A cluster node copies the cluster's halts into its state directory. Those orders have this author name. */
 export const CLUSTER_NODE = 'the cluster node';
 
 export interface AutomaticHaltsOptions {
@@ -23,8 +25,8 @@ export class AutomaticHalts {
   readonly #options: AutomaticHaltsOptions;
   readonly #watchdog = new HaltWatchdog();
   /**
-   * The epoch of the last order that was checked. The record stores it as `judged`, so that orders written while no host ran are
-   * checked later.
+   * The epoch of the last order that `checkNewOrders` has checked. The halt record stores it as `judged`, so that orders written
+   * while no host ran are checked later.
    */
   #lastCheckedEpoch: number;
 
@@ -52,9 +54,11 @@ export class AutomaticHalts {
     const scope = halt.scope ?? (observation.kind === 'command' ? 'global' : ownScope);
     try {
       const log = register.read();
+      // Do nothing if a halt that is at least as severe already covers the scope.
       if (log.inForce(['global', scope]).some((present) => HALT_MODES[present.level].severity >= HALT_MODES[level].severity))
         return;
       const by = `rule ${rule} on ${ownScope}`;
+      // `names` and `share` are used only by the orders that resume a halt.
       const draft = {
         scope,
         kind: 'halt',
@@ -81,6 +85,7 @@ export class AutomaticHalts {
       if (log.epoch === this.#lastCheckedEpoch) return;
       for (const order of log.orders.filter(({ epoch }) => epoch > this.#lastCheckedEpoch)) {
         this.#lastCheckedEpoch = order.epoch;
+        // `home` is the machine on which the key was first used, and `order.from` is the one on which this order was signed.
         const { publicKey, home } = log.signerOf(order.epoch);
         const by = `operator ${publicKey.slice(0, 8)}`;
         const isAutomatic = order.by.startsWith('rule ') || order.by === CLUSTER_NODE;

@@ -1,7 +1,7 @@
 /**
- * `skein drill`: a rehearsal that shows whether halting works on this machine. It starts real processes under a separate process
- * supervisor and a separate halt record, signed with the operator's key, so real work is not affected. Each step is timed, and
- * the record and the timings are kept as evidence.
+ * `skein drill`: a rehearsal that shows whether halting works on this machine. It starts real processes, but real work is not
+ * affected: the drill has its own process supervisor and its own halt record (the log of signed halt orders). Its orders are
+ * signed with the operator's key. Each step is timed, and the halt record and the timings are kept as evidence.
  */
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -54,8 +54,8 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
       keepBytes: 1024,
       outputBytesMax: 1024,
     };
-    // Appends a signed order, and returns it or the reason why it was rejected. A resume refers to its halt by `haltedEpoch`.
-    // `share` is the percentage of agents that may run at first.
+    // Appends a signed order, and returns it or the reason why it was rejected. In a resume, `names` is the epoch of the halt to
+    // lift, and `share` is the percentage of agents that may run at first.
     const appendOrder = (kind: 'halt' | 'resume', scope: string, haltedEpoch: number | null = null): HaltOrder | string => {
       const level = kind === 'halt' ? 'HALTED' : null;
       const [share, reason] = [kind === 'halt' ? 0 : 10, 'a drill'];
@@ -83,6 +83,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
     await runStep('every agent stopped', STOPPED_MS_MAX, async () =>
       (await Promise.all(running)).every((ended) => ended.ended === 'cancelled'),
     );
+    // Agent 1 was already stopped. `left` lists the agents that could not be stopped.
     await runStep('every agent acknowledged by name', STOPPED_MS_MAX, () =>
       waitUntil(
         () => register.acknowledged(epoch).some(({ stopped, left }) => stopped.length === AGENTS - 1 && left.length === 0),
@@ -102,6 +103,7 @@ export async function drill(places: Places): Promise<Outcome<DrillReport>> {
           resolve();
         });
       });
+      // `continuing` asks about work that is already in progress, which this halt must refuse too.
       return refused.ended === 'not-started' && records.refusal(scopes, 'continuing', port.lease(), performance.now()) !== null;
     });
     await runStep('a resume lifts the halt', null, () => typeof appendOrder('resume', 'run/drill', epoch) !== 'string');

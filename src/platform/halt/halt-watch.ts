@@ -34,8 +34,8 @@ export function watchRun(path: string, run: string, scopes: readonly string[], c
   // The scope of each halt that covers only a part of the run, by halt id.
   const partialHalts = new Map<string, string>();
   const unconfirmed = new Set<string>();
-  // Returns the name under which the halt's acknowledgement lists the stopped work. That name stays in `unconfirmed` until the
-  // run's actor has applied the halt.
+  // Tracks a halt until the run's actor has applied it (`applied`). Until then, the returned name stays in `unconfirmed`. The
+  // halt's acknowledgement lists the stopped work under that name.
   const track = (id: string, applied: Promise<void>): readonly string[] => {
     const name = `new work (${id})`;
     unconfirmed.add(name);
@@ -45,9 +45,12 @@ export function watchRun(path: string, run: string, scopes: readonly string[], c
     return [name];
   };
   const hold = (): Promise<void> => control.hold([...new Set(partialHalts.values())]);
-  // `halt` is called for a new halt, where `whole` means that it covers the entire run. `left` returns the work that has not
-  // stopped yet, and `over` is called when a halt is lifted. With `answers: 'ease'`, this host must acknowledge only halts that
-  // block new work; the supervisor acknowledges those that kill.
+  // The callbacks:
+  // - `halt` is called for a new halt. `whole` means that it covers the entire run.
+  // - `left` returns the work that has not stopped yet.
+  // - `over` is called when a halt is lifted.
+  //
+  // With `answers: 'ease'`, this host acknowledges only halts that block new work. The supervisor acknowledges those that kill.
   return watchHalts(
     { path, who: `host run/${run}`, scopes, answers: 'ease' },
     {
@@ -79,7 +82,7 @@ export interface StagedOptions {
   /** True if the caller aborts every waiting agent that a halt covers. */
   readonly cancelsOnHalt?: boolean;
   readonly register: HaltRegister;
-  /** The scope to halt again if the resume of a global halt fails here, such as `run/12` or `mesh`. */
+  /** If the resume of a global halt fails here, only this scope is halted again, such as `run/12` or `mesh`. */
   readonly scope: string;
   /** The scopes that cover all of these agents, including `global`. */
   readonly scopes: readonly string[];
@@ -123,8 +126,8 @@ export class StagedAgents {
     const { pause = realPause } = this.#options;
     const allScopes = [...this.#options.scopes, ...scopes];
     let reportedReason = '';
-    // A halt frees the slots of the agents that it kills. A waiting agent that the same halt is about to cancel must keep
-    // waiting, or it would be charged for a start that achieves nothing.
+    // When a halt kills agents, their slots become free. An agent that is waiting must not take such a slot if the same halt is
+    // about to cancel it, because it would be charged for a useless start.
     const waitReason = (): string =>
       reportedReason !== '' && this.#willBeCancelled(allScopes) ? reportedReason : this.#waitReason(allScopes);
     for (let why = waitReason(); why !== ''; why = waitReason()) {
@@ -141,6 +144,7 @@ export class StagedAgents {
       const isStopped = signal.aborted || this.#options.register.read().inForce(['global', ...allScopes]).length > 0;
       if (succeeded || !isStopped) this.#recordOutcome(found.names, found.stage, succeeded, performance.now() - began);
     };
+    // The agent takes a slot of the machine and, during a staged resume, one of the current stage.
     const counts = found === null ? [this.#running] : [this.#running, found.stage.running];
     for (const each of counts) each.count += 1;
     try {
@@ -176,7 +180,10 @@ export class StagedAgents {
     return this.#running.count >= places() ? `this machine has capacity for ${places()} at a time` : '';
   }
 
-  /** Records an agent's outcome, and writes the order for the next stage or a new halt if one is due. */
+  /**
+   * Records an agent's outcome, and writes the order for the next stage or a new halt if one is due. In an order, `names` is the
+   * epoch of the halt that is being resumed.
+   */
   #recordOutcome(haltedEpoch: number, { share, gate }: Stage, isSuccess: boolean, durationMs: number): void {
     if (this.#failedResumes.has(haltedEpoch)) return;
     const stageDecision = gate.ended(isSuccess, durationMs);

@@ -1,13 +1,14 @@
 /**
- * The operations behind `skein halt`, `resume`, `thaw` and `operators` for one state directory.
+ * The operations behind `skein halt`, `resume`, `thaw` and `operators` for one state directory. This module writes halt orders,
+ * collects their acknowledgements, and answers whether work may start.
  *
- * A halt is a signed order in the halt record (`HaltRegister`). Live hosts and process supervisors register in the record, where
- * `present()` lists them. They stop their own work and write acknowledgements, which list what was `stopped` and what is `left`
- * running. This module writes the orders, collects the acknowledgements, and answers whether work may start.
- *
- * A later order, such as a resume, refers to its halt by the epoch in its `names` field. A key with the role `HALTS_ONLY` may
- * order halts but not lift them. A directory can also follow another machine: it then obeys that machine's halts too, and may
- * work only while it keeps receiving leases from it.
+ * - The halt record (`HaltRegister`) is the shared log of signed orders. A later order, such as a resume, has the epoch of its
+ * halt in `names`.
+ * - Live hosts and process supervisors register in the record, where `present()` lists them. Each stops its own work and writes
+ * an acknowledgement, which lists what was `stopped` and what is `left` running.
+ * - A key with the role `HALTS_ONLY` may order halts but not lift them.
+ * - A directory can follow another machine. It then obeys that machine's halts too, and may work only while it keeps receiving
+ * leases from it.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -39,7 +40,10 @@ export class Halts {
   readonly #places: Places;
   readonly #person: string | undefined;
 
-  /** Orders record `person` beside the signing key. The HTTP API passes it to the CLI in `SKEIN_ON_BEHALF_OF`. */
+  /**
+   * If `person` is given, orders name that person beside the signing key. The HTTP API passes the name to the CLI in
+   * `SKEIN_ON_BEHALF_OF`.
+   */
   constructor(places: Places, person: string | undefined = process.env['SKEIN_ON_BEHALF_OF']) {
     this.#places = places;
     this.#person = person;
@@ -47,7 +51,7 @@ export class Halts {
 
   /**
    * Writes a halt and waits at most 5 s for the acknowledgements. If the given key fails, the directory's own key is used. If the
-   * record cannot be written, a halt that aborts work falls back to `haltWithoutRecord`.
+   * record cannot be written (a problem of the kind `missing`), a halt that aborts work falls back to `haltWithoutRecord`.
    */
   async order(request: HaltRequest): Promise<Outcome<HaltReport>> {
     const first = await this.#order(request);
@@ -69,7 +73,7 @@ export class Halts {
       const began = performance.now();
       const draft = { ...asked, kind: 'halt', names: null, share: 0, by: operator.name, reason, at: Date.now() } as const;
       const appended = register.append(draft, operator.sign);
-      // The record rejects the directory's own key, so the key that created the record is lost. Stopping must still work, so
+      // If the record rejects the directory's own key, the key that created the record is lost. Stopping must still work, so
       // write an alarm: an order that needs no valid signature and halts everything.
       const isAlarm = !appended.ok && appended.refusal.reason === 'bad-signature' && key === null && abortsWork(asked);
       if (!appended.ok && !isAlarm) return refuse('refused', appended.refusal.detail, [], LIST_COMMAND);
@@ -92,6 +96,7 @@ export class Halts {
         ({ who, process }) =>
           answers.some((one) => one.who === who && one.acknowledged && one.left.length > 0) && !isAlive(process),
       );
+      // The number of process groups, and of processes that had escaped their group, that are killed here.
       let fenced = 0;
       for (const { record } of abortsWork({ level }) ? [...gone, ...silent, ...unfinished] : []) {
         // No responsive supervisor can kill these programs, so kill them from here. `record` is the file in which the supervisor
@@ -125,7 +130,10 @@ export class Halts {
     return this.#readRecord((register) => register.present().filter(({ process }) => isAlive(process)));
   }
 
-  /** The scopes of what runs on the machines that follow this one and have applied the halt. */
+  /**
+   * The scopes that are running on other machines, from the acknowledgements of the halt `id`. Only machines that follow this one
+   * report them.
+   */
   followerScopes(id: string): readonly string[] {
     return this.#readRecord((register) => register.acknowledged(Number(id.split('/')[1])).flatMap(({ scopes }) => scopes ?? []));
   }
@@ -236,7 +244,9 @@ export class Halts {
     return asked.ok ? asked.value : asked.problem;
   }
 
-  /** Returns why work in these scopes may not start or continue, or null if it may. */
+  /**
+   * Returns why work in these scopes may not start or continue, or null if it may. `inForce` lists the most severe halt first.
+   */
   async refusal(scopes: readonly string[]): Promise<Problem | null> {
     const asked = await this.#withRecord(null, async (register): Promise<Outcome<Problem | null>> => {
       const log = register.read();
@@ -316,7 +326,7 @@ export function tallyAcknowledgements(
   isLive: (process: HaltParticipant['process']) => boolean,
 ): AcknowledgementTally {
   const mustAnswer = present.filter((one) => mustAcknowledge(one, level, scope));
-  // A run exits soon after it acknowledges. Its answer still counts.
+  // A process that has acknowledged counts even if it has exited since, as a run soon does.
   const aliveOrAcknowledged = mustAnswer.filter((one) => acks.some(({ who }) => who === one.who) || isLive(one.process));
   return {
     answers: aliveOrAcknowledged.map(({ who }) => findAnswer(who, acks)),
@@ -338,8 +348,8 @@ function withHostName(answer: HaltAnswer, present: readonly HaltParticipant[]): 
 }
 
 /**
- * Returns the hosts that the halt's scope covers but that it cannot stop, because they use another state directory. They are
- * known as network peers from the acknowledgements of the local hosts.
+ * Returns the hosts that the halt should stop but cannot reach, because they use another state directory. The local hosts list
+ * their network peers in their acknowledgements, which is how those hosts are known.
  */
 function unreachedPeers(scope: string, present: readonly HaltParticipant[], acks: readonly HaltAck[]): readonly string[] {
   const reachedScopes = new Set(present.filter(({ process }) => isAlive(process)).flatMap(({ scopes }) => scopes));
@@ -374,8 +384,10 @@ function describeOrder({ kind, level, scope, share, reason }: HaltOrder, liftsHa
 }
 
 /**
- * Whether a process must acknowledge this halt. `answers` is `stop` for a supervisor, which acknowledges halts that kill work,
- * and `ease` for a run's host, which acknowledges halts that only block new work. Any other process acknowledges both.
+ * Whether a process must acknowledge this halt. That depends on the scope, and on the process's `answers`:
+ * - `stop` (a supervisor): only halts that kill work.
+ * - `ease` (a run's host): only halts that block new work without killing any.
+ * - anything else: both.
  */
 function mustAcknowledge({ answers, scopes }: HaltParticipant, level: HaltRequest['level'], scope: string): boolean {
   return answers !== (abortsWork({ level }) ? 'ease' : 'stop') && mayBeAffectedByHalt(scopes, scope);

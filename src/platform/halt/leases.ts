@@ -33,7 +33,10 @@ export interface OpenedHalts {
   readonly own: Operator;
 }
 
-/** The halt record and the key of a state directory, created if need be. The caller closes the record. */
+/**
+ * Opens the halt record and the operator key (`own`) of a state directory, and creates them if necessary. The caller closes the
+ * record.
+ */
 export function openHalts(home: string): OpenedHalts {
   const own = openHome({ home, operatorSeed: join(home, 'operator.seed') });
   return { own, register: new HaltRegister({ path: join(home, 'halt.db'), authority: own.alone }) };
@@ -68,6 +71,7 @@ export interface FollowRequest {
   readonly home: string;
   /** The serving side: a state directory on this machine, a command that uses its stdin and stdout, or another transport. */
   readonly place: { readonly home: string } | { readonly command: string } | { readonly connect: () => LeaseConnection };
+  /** The maximum clock skew between the two machines. */
   readonly clockBoundMs: number;
   readonly signal: AbortSignal;
   /** Called with null when leases start to arrive, and with the reason when they stop. */
@@ -184,6 +188,7 @@ export function endFollowing(home: string, key: string | null): { readonly refus
       reason: '',
       at: Date.now(),
     } as const;
+    // A `follow` order that names no signers of another log ends the following.
     const appended = register.append({ ...commonFields, kind: 'follow' }, operator.sign);
     return { refusal: appended.ok ? null : appended.refusal, over: register.read().followed === null };
   } finally {

@@ -1,9 +1,10 @@
 /**
- * Lifts halts and changes the set of operators by appending signed orders to the halt record of a state directory or a cluster.
+ * Lifts halts and changes the set of operators. Both append signed orders to the halt record: the log of halt orders of a state
+ * directory or a cluster.
  *
- * In an order, `names` is the epoch of the halt that it refers to, and `share` is the percentage of agents that may run. Each
- * operator key has a role, and a key with the role `HALTS_ONLY` cannot lift halts. A freeze is lifted by a thaw, all at once.
- * Other halts are lifted by a resume, in stages.
+ * - A freeze is lifted by a thaw, all at once. Other halts are lifted by a resume, in stages.
+ * - In an order, `names` is the epoch of the halt that it refers to, and `share` is the percentage of agents that may run.
+ * - Each operator key has a role. A key with the role `HALTS_ONLY` cannot lift halts.
  */
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import {
@@ -84,6 +85,7 @@ export function changeOperators(
 ): Outcome<OperatorsReport> {
   const isKnown = signers.some(({ publicKey }) => publicKey === haltOnlyKey);
   const authority = { signers: isKnown ? signers : [...signers, { role: HALTS_ONLY, publicKey: haltOnlyKey }], resumeNeeds };
+  // `ANY_KEY`, which is all zeros, is a wildcard that would let every key sign.
   const problem = signers.some(({ publicKey }) => publicKey === ANY_KEY)
     ? 'a public key cannot be all zeros'
     : authorityProblem(authority);
@@ -97,7 +99,8 @@ export function changeOperators(
 /** An active halt in the form in which it is listed. */
 export function toHaltRow({ order, level }: HaltInForce, log: HaltLog): HaltRow {
   const { epoch, scope, by, reason, at, relayed } = order;
-  // For a halt that was relayed from a machine that this one follows, `there` is its id on that machine.
+  // This machine can follow the halts of another. For a halt that was `relayed` from there, the row's `there` is its id on that
+  // machine. `hereOf` converts that machine's epoch to the local one.
   const there = relayed === undefined || log.hereOf(relayed.order.epoch) !== epoch ? {} : { there: haltId(relayed.order.epoch) };
   return { id: haltId(epoch), scope, level, by, reason, at, confirmed: log.confirmed(epoch, Date.now()).roles, ...there };
 }

@@ -1,6 +1,7 @@
 /**
- * The fallback of `skein halt` when the halt record cannot be written, as on a full disk. A marker file (the pending halt) stops
- * everything, whatever scope was requested, and becomes a signed order once the record is writable again.
+ * The fallback of `skein halt` when the halt record (the log of signed halt orders) cannot be written, as on a full disk. A
+ * marker file, called the pending halt, then stops everything, whatever scope was requested. It becomes a signed order once the
+ * record is writable again.
  */
 import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
@@ -38,14 +39,17 @@ export async function haltWithoutRecord(path: string, recordProblem: Problem): P
   const live = (): readonly HaltParticipant[] => (present ?? []).filter(({ process }) => isAlive(process));
   // Only a run has a `record`: the file in which its process supervisor lists the programs that it started.
   const runs = live().filter(({ record }) => record !== null);
-  // If the marker was written, every process notices it and stops within `LEASE_LIFE`, so wait that long. If even the marker
-  // could not be written, kill the runs, which can be resumed later, and stop the other hosts over their command sockets.
+  // There are two cases:
+  // - The marker was written. Every process notices it and stops within `LEASE_LIFE`, so wait that long.
+  // - Even the marker could not be written. Kill the runs, which can be resumed later, and stop the other hosts over their
+  // command sockets.
   const mayStillBeRunning = (): boolean =>
     (present === null || live().length > 0) && performance.now() - began < LEASE_LIFE + durableMs;
   if (isMarked) while (mayStillBeRunning()) await setTimeout(POLL_MS);
   else for (const { process: host } of runs) kill(host.pid);
   const stopped = isMarked ? [] : await stopHosts(dirname(path));
-  // Kill the programs that the supervisors started, and count them for the report.
+  // Kill the programs that the supervisors started. The report counts their process groups, and the processes that had `escaped`
+  // from a group.
   let fenced = 0;
   for (const { record } of present ?? []) {
     const { groups = 0, escaped = 0 } = record === null ? {} : await cleanUp(record).catch(() => ({ groups: 0, escaped: 0 }));

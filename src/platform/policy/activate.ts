@@ -106,6 +106,7 @@ export async function activatePolicy(
   const contracts = contractChanges((previous === null ? null : storedSet(files, previous))?.contracts ?? [], set.contracts);
   const breaking = contracts.flatMap(({ problem }) => problem ?? []);
   const { exchangeContracts } = await import('./exchange-contracts.ts'); // loads the simulator, which nothing else here needs
+  // Unless a change is already known to break, test the changed contracts by exchanging messages in a simulation.
   const exchanged = exchangeContracts(breaking.length === 0 ? contracts : [], set.hash);
   const incompatible = [...breaking, ...exchanged.refused];
   if (incompatible.length > 0)
@@ -117,7 +118,8 @@ export async function activatePolicy(
     readonly decided: number;
   } | null;
   // Replay recorded decisions against the new set, to count those that would change. Running hosts keep adding decisions, so the
-  // proposal stores how many there were (`decided`). Both reviewers then replay the same ones, and their evidence matches.
+  // proposal stores how many there were at the first signature (`decided`). Both reviewers then replay the same ones, and their
+  // evidence matches.
   const decided = proposal?.previous === previous ? proposal.decided : files.decided;
   const replay = shadowPolicy(loaded, files, REPLAYED_MAX, decided);
   const evidence: Evidence = {

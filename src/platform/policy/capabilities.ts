@@ -1,10 +1,12 @@
 /**
- * Grants, delegates and accepts capabilities: signed permissions that can only be narrowed.
+ * Grants, delegates and accepts capabilities. Here a capability is a signed permission that can only be narrowed.
  *
- * A policy reviewer issues a capability, and each holder can delegate a subset of it, which forms a chain. The last holder
- * accepts the capability for one principal (the agent that will use it) by signing with its own key, so a copied chain is useless
- * to others. The policy gate applies accepted capabilities. It ignores a chain that has expired, that does not start at a
- * reviewer, or in which a link permits more than the one before.
+ * A policy reviewer issues a capability, and each holder can delegate a subset of it. The delegations form a chain. The last
+ * holder accepts the capability for one principal, the agent that will use it. Accepting needs the holder's own key, so a copied
+ * chain is useless to others.
+ *
+ * The policy gate applies accepted capabilities. It ignores a chain that has expired, that does not start at a reviewer, or in
+ * which a link permits more than the one before.
  */
 import { canonicalJson, fromHex, utf8 } from '../../core/kernel/index.ts';
 import {
@@ -90,8 +92,8 @@ export function acceptCapability(
 }
 
 /**
- * Loads the accepted capabilities and returns a lookup by principal. This runs once when a gate opens, so expiry is not checked
- * here; the gate checks it on each request.
+ * Loads the accepted capabilities and returns a lookup by principal. This runs once when a gate opens, so chains are verified at
+ * time 0, which ignores expiry. The gate checks expiry on each request.
  */
 export function acceptedCapabilities(
   files: PolicyFiles,

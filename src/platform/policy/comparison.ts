@@ -42,6 +42,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
   // `reference` returns a function that evaluates a request with the Cedar engine.
   const withSchema = policiesByEffect.map((side) => cedarEngine().reference(side, schema));
   const withoutSchema = policiesByEffect.map((side) => cedarEngine().reference(side));
+  // `actions` and `untyped` are for requests that are evaluated without the schema, which otherwise defines the actions.
   const actions = set.index.actions.list().map(({ ref, parents }) => ({ uid: uid(ref), attrs: {}, parents: parents.map(uid) }));
   const setEntities = set.entities.list();
   const untyped = new EntityStore(setEntities, set.index.actions);
@@ -73,6 +74,7 @@ export function compareWithEngine({ set, cedar, schema, entities }: ComparedPoli
       entities: isTyped ? requestEntities(set, requestOwnEntities.value) : new EntityStore(requestOwnEntities.value, untyped),
     });
     const cedarResults = answers.flatMap((each) => (each.ok ? [each] : []));
+    // The matching rules are `held` in Skein's result, and `reasons` in Cedar's.
     const compiledSummary = describe(compiledResult.held, compiledResult.errors);
     const cedarSummary = describe(
       cedarResults.flatMap((each) => each.reasons),

@@ -77,10 +77,11 @@ export interface RecordedDecision {
   readonly reason: string;
 }
 
-/** Replays the most recent recorded decisions against this set and reports those that would change. */
+/** Replays up to `max` of the most recent recorded decisions against this set, and reports those that would change. */
 export function shadowPolicy({ set }: LoadedPolicy, files: PolicyFiles, max: number = REPLAYED_MAX, upTo?: number): ShadowReport {
   const recorded = files.decisions(Math.min(max, REPLAYED_MAX), upTo) as readonly RecordedDecision[];
-  // The reason `own-work` marks a request that the host's built-in rules allowed. The replay grants those requests too.
+  // The reason `own-work` marks a request that the host's built-in rules allowed. The replay treats those requests as `granted`,
+  // which means that they need no `permit` rule.
   const allowedByHostRules = new Set(recorded.filter(({ reason }) => reason === 'own-work').map(({ action }) => action.id));
   // A gate normally denies requests when its rules are overdue for their periodic review. `overdue: 'say'` turns that off,
   // because the review may not have been overdue when the decision was made.

@@ -54,7 +54,7 @@ function recordingGate(
 }
 
 /**
- * Opens the gate of a host. `ownWork` is the gate for the host's built-in rules, and what it allows stays allowed unless the
+ * Opens the gate of a host. `ownWork` is the gate for the host's built-in rules. Whatever it allows stays allowed unless the
  * active policy forbids it. Fails if the host uses contracts that the policy's reviewers have not signed.
  */
 export function openActiveGate(
@@ -94,8 +94,8 @@ class ActiveGate implements SelectiveGate {
   }
 
   /**
-   * The hash of the active set. This getter refreshes less often than `decide` does, so that reading it right after a decision
-   * returns the set that made the decision.
+   * The hash of the active set. It is often read right after a decision, to learn which set decided. So it refreshes less often
+   * than `decide` does, and cannot switch to a newer set in between.
    */
   get policy(): string {
     return this.#current(2 * REFRESH_MS).policy;
@@ -136,9 +136,11 @@ class ActiveGate implements SelectiveGate {
       policy,
       appliesTo: () => false,
       decide: (action) => {
+        // A `granted` action needs no permission.
         if (action.granted === true) return { verdict: 'allow', id: `${action.kind}/${action.id}`, policy, reason: 'own-work' };
         const decision = this.#ownWork.decide(action);
         const { verdict, reason } = decision;
+        // The last argument marks an allowed effect as routine. The log keeps only a sample of those.
         if (action.kind === 'effect')
           this.#files.recordDecision({ action, verdict, reason, policies: [], policy }, verdict === 'allow');
         return decision;

@@ -71,6 +71,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
   if (problems.length > 0) return invalid(problems.map(explainProblem));
   const compiled = makePolicySet({ policies, schema, packs: [], entities: [], reviewers: [], contracts: [] });
   if (!compiled.ok) return invalid(compiled.problems.map(({ policy, problem }) => `${policy}: ${problem}`));
+  // Every action counts as `granted`, so it needs no `permit`. Only the `forbid` rules have an effect.
   return { ok: true, value: createGate({ set: compiled.set, granted: () => true }) };
 }
 

@@ -68,8 +68,8 @@ function untrusted(problem: string): Outcome<never> {
 }
 
 /**
- * Identifies the active set and its activation, for a run's ledger. Returns null if none is active or the policy ledger cannot be
- * trusted.
+ * Identifies the active set by its hash, and its activation by the hash of that entry in the policy ledger. A run records both in
+ * its own ledger. Returns null if no set is active or the policy ledger cannot be trusted.
  */
 export function activePolicyReference(repository: string): { readonly set: string; readonly activation: string } | null {
   const state = policyState(policyFiles(repository));

@@ -8,7 +8,8 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { type Attributes, flushSpans, isTracing } from './spans.ts';
 
 const PACKAGES = ['api', 'context-async-hooks', 'core', 'exporter-trace-otlp-proto', 'resources', 'sdk-trace'];
-// The wait for the last spans; with a fleet's default shutdown time, it fits the 30 s that Kubernetes allows.
+// How long to wait for the last spans at exit. Added to a fleet's default shutdown time, it fits within the 30 s that Kubernetes
+// allows.
 const FLUSH_MS = 3_000;
 const WARN_AGAIN_MS = 60_000;
 

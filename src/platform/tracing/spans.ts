@@ -1,6 +1,6 @@
 /**
- * Spans through `@opentelemetry/api`. The package is loaded only once a tracer provider is registered, and its types stay inside
- * this file, because it is an optional peer. A provider that throws never fails the work that it traces.
+ * Creates tracing spans with `@opentelemetry/api`. That package is an optional peer dependency, so it is loaded only once a
+ * tracer provider is registered, and its types stay inside this file. A provider that throws never fails the work that it traces.
  */
 import { createRequire } from 'node:module';
 import type * as Otel from '@opentelemetry/api';
@@ -67,8 +67,8 @@ export function startSpan(name: string, kind: keyof typeof KINDS, parent: TraceC
             isRemote: true,
             ...(tracestate === undefined ? {} : { traceState: api.createTraceState(tracestate) }),
           });
-    // The lowest trace flag is 0, so the sampler dropped this trace when the message was sent. Reuse the parent's non-recording
-    // span: asking the sampler again for every handler would only cost time.
+    // The lowest bit of `traceFlags` means "sampled". If it is 0, the sampler dropped this trace when the message was sent. Reuse
+    // the parent's non-recording span then: asking the sampler again for every handler would only cost time.
     if (kind === 'consumer' && remote !== null && remote.spanContext().traceFlags % 2 === 0) return new ApiSpan(api, remote);
     const outer = remote === null ? api.ROOT_CONTEXT : api.trace.setSpan(api.ROOT_CONTEXT, remote);
     const options = startTime === undefined ? { kind: KINDS[kind] } : { kind: KINDS[kind], startTime };

@@ -48,13 +48,15 @@ interface Attempt {
   deadline: Millis | null;
   /** Cancels the deadline timer. */
   disarm: () => void;
-  /** Starts the grace period. Non-null only while the function is running. */
+  /** Starts the grace period, in which the function may still stop by itself. Non-null only while the function is running. */
   onStop: (() => void) | null;
   /** Set once the outcome has been reported. */
   isOver?: true;
   /** The outcome fixed by a cancellation, a timeout or a rejection, possibly before the function has stopped. */
   decided: Outcome | null;
-  /** A restart of the same activity after the host reloaded its state. It waits until this attempt has stopped. */
+  /**
+   * The host can start the same activity again after reloading its state. That new attempt waits here until this one has stopped.
+   */
   successor: Attempt | null;
 }
 
@@ -161,8 +163,8 @@ export function embeddedActivities(options: ActivitiesOptions): Activities {
       clearTimeout(grace);
       settle(attempt.decided ?? outcome!);
     };
-    // Defined separately to save memory. V8 allocates a function literal that is directly assigned to a property in the old
-    // generation of the heap, where it would keep the attempt from being collected early.
+    // Naming the function before it is assigned saves memory. If a function literal is assigned directly to a property, V8
+    // allocates it in the old generation of the heap, where it would keep the attempt from being collected early.
     const startGrace = (): void => void (grace = setTimeout(end, options.graceMs ?? GRACE_MS, null));
     attempt.onStop = startGrace;
     const call = async (): Promise<void> => {

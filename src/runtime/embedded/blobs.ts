@@ -23,8 +23,8 @@ export interface Blobs {
 const SYNC_BYTES_MAX = 256 * 1024;
 
 /**
- * Name of a directory that caches blobs stored elsewhere. Its files are encrypted with a key that exists only in this process's
- * memory, so files left by a crash are unreadable.
+ * A blob directory with this name is a cache of blobs that are stored elsewhere. Its files are encrypted with a key that exists
+ * only in this process's memory, so files left by a crash are unreadable.
  */
 export const BLOB_CACHE = 'blob-cache';
 let cacheKey: DataKey | null = null;

@@ -30,8 +30,8 @@ export interface Sandbox {
    */
   readonly preserved?: readonly string[];
   /**
-   * An extra file that only the program sees, placed below one of the `preserved` paths. It is omitted if the sandbox cannot make
-   * that path writable.
+   * An extra file that only the program sees. It is placed under one of the `preserved` paths, and is omitted if the sandbox
+   * cannot make that path writable.
    */
   readonly privateFile?: { readonly path: string; readonly text: string };
   /**
@@ -40,7 +40,7 @@ export interface Sandbox {
    */
   readonly caches?: readonly CacheLayer[];
   /**
-   * True if the program runs on the user's own commit instead of an agent's change. What it adds to build caches is then trusted,
+   * True if the program runs on the user's own commit, not on an agent's change. What it adds to build caches is then trusted,
    * and may be shared with later programs.
    */
   readonly seedsCaches?: boolean;
@@ -89,7 +89,8 @@ export interface ExecOptions {
   readonly stopSignal?: 'SIGINT';
   /**
    * Set if the program is expected to refresh a login token, which a kill at the wrong moment could lose. A kill then waits
-   * briefly, until one of the credential `files` changes or the lock file at the path `turn` is deleted.
+   * briefly for the refresh to finish: until one of the credential `files` changes, or the lock file is deleted. `turn` is the
+   * path of that lock file.
    */
   readonly refresh?: { readonly turn: string; readonly files: readonly string[] };
   readonly stdin?: string;
@@ -99,8 +100,8 @@ export interface ExecOptions {
   /** Additional halt scopes, such as `agent/a17` or `venue/x`. A halt of any of them, or of the whole host, kills the program. */
   readonly scopes?: readonly string[];
   /**
-   * Marks one of Skein's own git commands. These leave no child processes and never open `/dev/stderr`, so the supervisor skips
-   * its extra work for both cases.
+   * Marks one of Skein's own git commands. For other programs, the supervisor does extra work to find leftover child processes
+   * and to let them open `/dev/stderr`. These commands need neither.
    */
   readonly plumbing?: boolean;
   /** Receives each chunk of stdout as it arrives. */

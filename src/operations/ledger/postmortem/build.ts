@@ -1,7 +1,9 @@
 /**
  * Builds a post-mortem: the timeline, impact and halts of a period, from several ledgers. It reads the ledgers once, merged by
- * time. A `Citation` refers to one ledger entry, and `Counted` is a number of entries with the first and the last. Memory use
- * does not grow with the number of completed messages.
+ * time. Memory use does not grow with the number of completed messages.
+ *
+ * A `Citation` refers to one ledger entry. A `Counted` is a count of entries with citations of the first and the last, and
+ * `plusOne` adds an entry to it.
  */
 import { StoreError } from '../../../core/ports/store.ts';
 import { parseEntryBody, type ReadEntry, readEntry } from '../search.ts';
@@ -25,7 +27,10 @@ type Verification = Pick<FleetLedgers, 'ledgers' | 'findings'>;
 
 interface Reader {
   readonly source: LedgerSource;
-  /** The verified length of the ledger, or null if it failed. Entries that were appended after verification are not read. */
+  /**
+   * Where reading stops: the length of the ledger when it was verified. Null if verification failed, in which case the whole
+   * ledger is read.
+   */
   readonly end: number | null;
   /** The next entry to merge, or null at the end. `previousAt` is the time of the entry before it. */
   head: ReadEntry | null;
@@ -77,7 +82,7 @@ class Events {
   readonly #openRows = new Map<string, number>();
   readonly #haltEpochs = new Set<number>();
   readonly #halts = new HaltTracker();
-  /** The dead letters (this map) and approval requests (the next) that are still unresolved, by ledger and subject. */
+  /** The dead letters (this map) and approval requests (the next) that are still unresolved, by ledger name and id. */
   readonly #openLetters = new Map<string, Citation>();
   readonly #openApprovals = new Map<string, Citation>();
   #groupedRows = 0;

@@ -68,11 +68,12 @@ function isHaltRecord(body: Body): body is Body & HaltRecord {
 }
 
 /**
- * Describes a halt or its lifting. A lifting has the state `RUNNING`, and `ends` is the epoch of the lifted halt. Returns null
- * for any other record: a confirmation, a stage of a gradual resume or a change of operators.
+ * Describes a halt or its lifting. The entry for a lifting has the state `RUNNING`, and `ends` is the epoch of the lifted halt.
+ * Returns null for any other entry: a confirmation, a stage of a gradual resume or a change of operators.
  */
 function haltEvent(halt: HaltRecord): LedgerEvent | null {
   const { state, epoch, scope, by, reason, ends } = halt;
+  // Operators know a cluster's halt by its epoch in the cluster, which differs from the local one.
   const id = `halt/${halt.clusterEpoch ?? ends ?? epoch}`;
   if (state !== 'RUNNING') {
     const what = scope === 'global' ? 'everything' : displayValue(scope);
@@ -149,7 +150,10 @@ function failureEvent({ agent, took, failed, gave_up: final, attempt, detail }: 
   };
 }
 
-/** Describes the hold, approval or rejection of a change in a run. `fence` is the attempt number. */
+/**
+ * Describes the hold, approval or rejection of a change in a run. `fence` is the attempt number. A change that was `refused` by a
+ * person (`by`) is a rejection, and any other refused change is a failure.
+ */
 function taskEvent(body: Body): LedgerEvent | null {
   const { task, fence, held, approved, refused, by, agent } = body;
   if (typeof task !== 'string' || typeof fence !== 'number') return null;

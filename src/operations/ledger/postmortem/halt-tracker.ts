@@ -1,7 +1,8 @@
 /**
- * Follows each halt through the ledgers of several hosts, which all record the same halt order, to measure the time to halt and
- * the time to recover for a post-mortem. The result for one halt is a `HaltAccount`. A `Citation` refers to one ledger entry, and
- * `plusOne` adds an entry to a count.
+ * Measures the time to halt and the time to recover for a post-mortem. Several hosts record the same halt order, so each halt is
+ * followed through all their ledgers.
+ *
+ * The result for one halt is a `HaltAccount`. A `Citation` refers to one ledger entry, and `plusOne` adds an entry to a count.
  */
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import type { LedgerEvent } from './events.ts';
@@ -52,6 +53,9 @@ export class HaltTracker {
     }
   }
 
+  /**
+   * Records that a host applied a halt. Each further host overwrites `applied`, so the time to halt is that of the slowest host.
+   */
   #onApplied({ epoch, clusterEpoch, scope, state: level, by, reason, at: orderedAt }: HaltRecord, applied: Citation): void {
     const key = clusterEpoch === undefined ? epoch : -clusterEpoch;
     const known = this.#halts.get(key);

@@ -66,6 +66,7 @@ export class MachineBus implements Bus, Membership {
     return this.#bus instanceof SocketHub ? 'hub' : 'spoke';
   }
 
+  /** Checks a message's authenticity for the local host. `again` is true for a retried dead letter. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return (this.#deliveringBus ?? this.#bus!).verify(envelope, again);
   }
@@ -129,8 +130,8 @@ export class MachineBus implements Bus, Membership {
   }
 
   /**
-   * Becomes a spoke of the current hub, or tries to become the hub. `unreachable` is the revision of an entry whose hub does not
-   * respond, or 0.
+   * Becomes a spoke of the current hub, or tries to become the hub. If a hub did not respond, `unreachable` is the revision of
+   * its entry, which may then be replaced. Otherwise it is 0.
    */
   async #elect(unreachable = 0): Promise<void> {
     const { register } = this.#options;
@@ -153,7 +154,7 @@ export class MachineBus implements Bus, Membership {
       if (swapped === null) await hub.close();
     }
     if (swapped === null) return this.#elect();
-    // The previous hub's socket, which a killed process leaves behind.
+    // Remove the previous hub's socket, which a killed process leaves behind.
     if (entry !== null) rmSync((JSON.parse(entry.value) as HubEntry).path, { force: true });
     this.#switchTo(hub, swapped);
   }

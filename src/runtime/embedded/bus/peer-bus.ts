@@ -65,6 +65,7 @@ export class PeerBus implements Bus, Membership {
     return [...this.#peers].filter(([, { connected }]) => connected).map(([host]) => host);
   }
 
+  /** Checks a message's authenticity for the local host. `again` is true for a retried dead letter. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return this.#deliveringBus.verify(envelope, again);
   }

@@ -3,8 +3,11 @@
  *
  * One process is the hub. It does all routing and queueing, so ordering, expiry, groups (every member gets a message) and pools
  * (one member gets it) work as they do within one process. The other processes are spokes, which send and receive everything
- * through the hub. Messages travel in batches called frames. A spoke reports with `taken` which messages its receiver has
- * consumed. The hub sends at most 256 messages ahead of that, plus another 256 of priority 0, the most urgent.
+ * through the hub.
+ *
+ * Messages travel in batches called frames. A spoke reports the messages that its receiver has consumed with the control message
+ * `taken`. The hub sends a receiver at most 256 messages that are not yet consumed, plus another 256 of priority 0, the most
+ * urgent.
  *
  *   spoke ── frames, acknowledged by number ──▶ hub ── frames ──▶ spoke's receiver ── `taken` ──▶ hub
  *
@@ -17,7 +20,8 @@ import type { SocketIdentity, SocketLink } from './socket-link.ts';
 import { needsAck } from './socket-control.ts';
 
 const ACK_EVERY_FRAMES = 64; // acknowledge at least every 64 frames, counting those that contain only acknowledgements
-// A quarter of the messages that may be in flight; an acknowledgement costs as much as ten messages.
+// Acknowledge after this many messages, a quarter of those that may be in flight. Acknowledgements are batched because each costs
+// as much as ten messages.
 const ACK_EVERY_MESSAGES = 256;
 const ACK_DELAY_MS = 2;
 const STALLED_MS = 30_000; // a peer that acknowledges nothing for this long is not reading, and is disconnected
@@ -47,8 +51,8 @@ export interface SocketBusOptions {
    */
   readonly onBreach?: (breach: 'bad-signature' | 'gate-bypass', peer: string, detail: string) => void;
   /**
-   * Called when a message has another minor version of its contract, and properties that the local version does not know were
-   * dropped from it.
+   * Called when properties were dropped from an incoming message, because it uses another minor version of its contract and the
+   * local version does not know them.
    */
   readonly onProjected?: (type: string, dropped: readonly string[]) => void;
 }

@@ -1,8 +1,10 @@
 /**
  * Framing and flow control for one socket bus connection. `Outgoing` batches envelopes into frames and keeps them until they are
- * acknowledged. The send window is 1,024 messages or 4 MiB, plus a reserve for urgent messages, and nothing is written while the
- * socket's buffer is full. After a reconnect, unacknowledged messages are resent first, in order. Authenticating ("sealing") a
- * frame is left to `SocketLink`.
+ * acknowledged.
+ *
+ * The send window limits what is sent but not yet acknowledged: 1,024 messages or 4 MiB, plus a reserve for urgent messages.
+ * Nothing is written while the socket's buffer is full. After a reconnect, unacknowledged messages are resent first, in order.
+ * Authenticating ("sealing") a frame is left to `SocketLink`.
  */
 import type { Duplex } from 'node:stream';
 import { Lanes, type Millis, type Priority } from '../../../core/kernel/index.ts';
@@ -35,7 +37,8 @@ export interface FrameLine {
   /** The contract numbers that both ends currently use. */
   readonly table: WireTable;
   /**
-   * Authenticates and returns the builder's frame. Returns null if it cannot yet, and `Outgoing.flushSoon` is called when it can.
+   * Authenticates and returns the builder's frame. Returns null if that is not possible yet. The connection then calls
+   * `Outgoing.flushSoon` once it is.
    */
   seal(builder: FrameBuilder): Uint8Array | null;
 }
@@ -160,8 +163,9 @@ export class Outgoing {
         this.#builder = new FrameBuilder(line.table);
         this.#table = line.table;
       }
-      // The window is completely full, so put the latest acknowledgement in `#resend`, which bypasses it. Do so only while the
-      // peer owes an acknowledgement: a peer that stays silent is then disconnected, which limits how far the window is exceeded.
+      // The window and its reserve are full, but the latest acknowledgement must still go out, so put it in `#resend`, which
+      // bypasses the window. Do so only while the peer itself owes an acknowledgement. A peer that stays silent is then
+      // disconnected, so the window cannot be exceeded without limit.
       if (this.#inFlightMessages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE && this.#latestAck !== null && this.unackedSince !== null) {
         this.#resend.push(this.#latestAck);
         this.#latestAck = null;
@@ -169,6 +173,7 @@ export class Outgoing {
       const builder = this.#builder;
       const envelopes: Envelope[] = [];
       for (let next = this.#peekNext(envelopes.length); next !== undefined; next = this.#peekNext(envelopes.length)) {
+        // `isDue` means that the frame has enough messages to be sent.
         const added = builder.isDue ? 'full' : this.#add(builder, next);
         if (added === 'full') break;
         this.#shift(next.priority);
@@ -213,6 +218,7 @@ export class Outgoing {
     const messages = this.#inFlightMessages + adding;
     if (messages >= IN_FLIGHT_MAX + IN_FLIGHT_RESERVE) return undefined;
     const isFull = messages >= IN_FLIGHT_MAX || this.#inFlightBytes + this.#builder!.bytes >= IN_FLIGHT_BYTES_MAX;
+    // The argument is the least urgent priority to consider.
     return this.#lanes.peek(isFull ? 0 : 3);
   }
 
@@ -223,8 +229,8 @@ export class Outgoing {
 }
 
 /**
- * Splits the incoming byte stream into handshake records and frames, using the big-endian length at offset 8 of each. Calls
- * `broken` if a length is invalid.
+ * Splits the incoming byte stream into units, each a handshake record or a frame. Both have their length at offset 8, as four
+ * big-endian bytes. Calls `broken` if a length is invalid.
  */
 export function readUnits(socket: Line, onUnit: (unit: Uint8Array) => void, broken: (refusal: Refusal) => void): void {
   let rest: Uint8Array = new Uint8Array(0);

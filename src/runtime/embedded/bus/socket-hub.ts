@@ -1,16 +1,18 @@
 /**
- * The hub of the socket bus: the process that owns the exchange (`#bus`, which routes and queues messages) and serves the other
- * processes, called spokes. Queued messages are lost when the hub exits, so a sender that needs delivery keeps a message until it
- * is acknowledged.
+ * The hub of the socket bus: the process that routes and queues the messages of the other processes, called spokes. The routing
+ * itself is done by the exchange (`#bus`), an in-process bus. Queued messages are lost when the hub exits, so a sender that needs
+ * delivery keeps a message until it is acknowledged.
  *
- * A spoke attaches the addresses at which it receives, and the hub sends it a limited number of messages in advance (prefetch).
- * Messages queue in four lanes, one per priority. A message for a pool goes to any one member, and to another member if the first
- * disconnects before consuming it. The control messages (`taken`, `resume` and so on) are defined in `socket-control.ts`. With
- * `options.direct` (peer-to-peer mode), the hub routes only its own host's messages.
+ * - Delivery. A spoke attaches the addresses at which it receives, and the hub sends it a limited number of messages in advance
+ * (prefetch). Messages queue in four lanes, one per priority.
+ * - Pools. A message for a pool goes to any one member, and to another member if the first disconnects before consuming it.
+ * - Backpressure. The hub tells spokes which destinations (audiences) are under backpressure, so `pressured` works in every
+ * process.
+ * - Authorization. The hub checks that a spoke may send each message, and receiving spokes trust that check. If the contract
+ * requires the author's signature, the signature also travels with the message.
+ * - Peer-to-peer mode (`options.direct`). The hub routes only its own host's messages.
  *
- * The hub tells spokes which destinations (audiences) are under backpressure, so `pressured` works in every process. It also
- * checks that a spoke is authorized to send each message. Receiving spokes trust that check, unless the contract requires the
- * author's signature, which then travels with the message.
+ * The control messages (`taken`, `resume` and so on) are defined in `socket-control.ts`.
  */
 import { rmSync } from 'node:fs';
 import { connect, createServer, type Server } from 'node:net';
@@ -79,6 +81,7 @@ export class SocketHub implements Bus, Membership {
 
   constructor(options: SocketBusOptions) {
     this.#options = options;
+    // `false`: incoming messages have not passed through another hub, so this one must authorize them.
     this.#trust = new SocketTrust(options, false);
     this.#bus = inProcessBus({
       now: options.now,
@@ -92,7 +95,7 @@ export class SocketHub implements Bus, Membership {
     this.#maintenanceTimer.unref();
   }
 
-  /** Checks the authenticity of a message on behalf of the local host. */
+  /** Checks the authenticity of a message on behalf of the local host. `again` is true for a retried dead letter. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return this.#trust.verify(envelope, again);
   }
@@ -161,6 +164,7 @@ export class SocketHub implements Bus, Membership {
         spoke.outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now()));
     });
     const connection = this.#trust.link(socket, null, {
+      // Called when the first handshake completes. `onRenewed` is called after each later one, which renews the connection's key.
       onMet: () => (spoke = this.#registerSpoke(connection)),
       onRenewed: () => spoke?.outgoing.flushSoon(),
       onFrame: (envelopes) => {
@@ -244,7 +248,10 @@ export class SocketHub implements Bus, Membership {
     for (const control of this.#trust.certificates()) outgoing.push(controlEnvelope(control, this.#options.now()));
   }
 
-  /** Runs every second to time out handshakes and close stalled connections. Session renewal is started by the spokes. */
+  /**
+   * Runs every second to time out handshakes, close stalled connections and reset the overload counts. It renews no connection
+   * keys, because the spokes start that.
+   */
   #checkConnections(): void {
     for (const each of this.#links) each.checkTimeouts();
     for (const spoke of this.#spokes.values()) {
@@ -304,11 +311,13 @@ export class SocketHub implements Bus, Membership {
     else if (control.do === 'join') this.#bus.join(address, other);
     else if (control.do === 'leave') this.#bus.leave(address, other);
     else if (control.do === 'got') {
+      // `got` acknowledges frames, which frees room in the spoke's queue, so deliver more.
       spoke.outgoing.acknowledged(counts[0] ?? 0);
       for (const [each, { spoke: of, told: notified }] of this.#forwards) if (of === spoke && !notified) this.#bus.resume(each);
     } else if (forward?.spoke !== spoke) return;
     else if (control.do === 'detach') this.#detachAddress(address, forward);
     else if (control.do === 'taken') {
+      // `taken` has the number of consumed messages per lane. `other` is the id of the first one, or '' for the head of the lane.
       counts.forEach((count, lane) => {
         const ahead = forward.ahead[lane as Priority];
         const from = other === '' ? 0 : ahead.findIndex(({ id }) => id === other);
@@ -316,6 +325,7 @@ export class SocketHub implements Bus, Membership {
       });
       if (!forward.told) this.#bus.resume(address);
     } else if (control.do === 'back') {
+      // `back`: the receiver is busy, and hands pool messages back.
       forward.full = true;
       counts.forEach((count, lane) => this.#requeuePoolMessages(forward, lane as Priority, count));
     } else if (control.do === 'resume') {
@@ -410,7 +420,7 @@ export class SocketHub implements Bus, Membership {
     if (spoke !== undefined && refusal.reason === 'overloaded' && (spoke.overloads += 1) === OVERLOADS_MAX) {
       const detail = `${spoke.name} sent ${OVERLOADS_MAX} messages to a full queue within a second: check \`pressured\` before sending`;
       const { link: connection } = spoke;
-      // Deferred, so the rejections are sent first.
+      // Deferred by two event loop turns, so that the rejections are sent before the connection closes.
       setImmediate(() => setImmediate(() => connection?.closeWithError({ reason: 'overloaded', detail })));
     }
     const undeliveredReport = (): Envelope => controlEnvelope({ do: 'undelivered', envelope, refusal }, this.#options.now());

@@ -1,7 +1,9 @@
 /**
- * One authenticated connection between two hosts. It performs the handshake (`ConnectionSetup`), which yields a session with a
- * shared key. It then exchanges frames (batches of messages), and renews the session when it or a host's key is about to expire.
- * On an error it sends the peer the reason and closes. Queueing and routing are left to the users of the link, `SocketHub` and
+ * One authenticated connection between two hosts. It performs the handshake (`ConnectionSetup`), which yields a session: here, a
+ * shared key with a limited lifetime. It then exchanges frames (batches of messages). A new handshake renews the session when it
+ * is due, or when either host's key has changed.
+ *
+ * On an error the link sends the peer the reason and closes. Queueing and routing are left to its users, `SocketHub` and
  * `SocketSpoke`.
  */
 import { randomBytes } from 'node:crypto';
@@ -157,6 +159,8 @@ export class SocketLink implements FrameLine {
       this.checkTimeouts(); // the session is exhausted, so start a renewal
       return null;
     }
+    // `seal` computes the frame's MAC or signature. The `claims` are the header fields that it authenticates, such as the key
+    // used.
     const { seal, ...claims } = sealed;
     return builder.seal({ ...claims, from: host, to: session.peer.slice(-host.length), incarnation }, seal);
   }
@@ -197,8 +201,8 @@ export class SocketLink implements FrameLine {
       if (!read.ok) return this.closeWithError(read.refusal);
       envelopes.push(read.value);
     }
-    // A certificate, which lets the peer send for an agent, arrives only once. The agent may have just joined the realm, so
-    // refresh the key ring before the certificate is checked.
+    // A certificate lets the peer send for an agent. That agent may have just joined the realm, and the certificate is sent only
+    // once, so refresh the key ring before it is checked.
     const refreshing = envelopes.some(isCertificate) ? identity.refresh?.() : undefined;
     if (refreshing === undefined) this.#options.onFrame(envelopes);
     else void this.#deliverAfterRefresh(refreshing, envelopes);

@@ -2,9 +2,13 @@
  * A spoke of the socket bus: a process that reaches all others through the hub, which routes the messages. It reconnects
  * automatically until it is closed. After a reconnect it first resends the unacknowledged messages, in order.
  *
- * The hub sends a limited number of messages in advance (prefetch), and the spoke reports with the control message `taken` which
- * ones were consumed. A message for a pool may go to any member, so a busy receiver returns it with `back`. `to` names the
- * recipient of the messages that follow. All control messages are defined in `socket-control.ts`.
+ * The hub sends a limited number of messages in advance (prefetch). The main control messages are below, and all are defined in
+ * `socket-control.ts`.
+ * - `taken` tells the hub which messages were consumed.
+ * - `back` returns pool messages that a busy receiver declined. Any member of a pool may handle them.
+ * - `to` comes from the hub, and names the recipient of the messages that follow.
+ * - `got` acknowledges frames, the batches in which messages travel.
+ * - `pressed` comes from the hub, and reports that backpressure on an address starts or ends.
  */
 import { connect } from 'node:net';
 import { assert, type Priority } from '../../../core/kernel/index.ts';
@@ -72,6 +76,8 @@ export class SocketSpoke implements Bus, Membership {
   constructor(options: SocketSpokeOptions) {
     this.#options = options;
     this.#hub = { host: options.hub, path: options.path };
+    // The second argument says that the hub has already authorized incoming messages. That is false in peer-to-peer mode
+    // (`direct`).
     this.#trust = new SocketTrust(options, options.direct !== true);
     this.#outgoing = this.#trust.outgoing(options.onUndelivered);
     this.#connect();
@@ -86,7 +92,7 @@ export class SocketSpoke implements Bus, Membership {
     return this.#link !== null;
   }
 
-  /** Checks the authenticity of a message on behalf of the local host. */
+  /** Checks the authenticity of a message on behalf of the local host. `again` is true for a retried dead letter. */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     return this.#trust.verify(envelope, again);
   }
@@ -178,6 +184,7 @@ export class SocketSpoke implements Bus, Membership {
       this.#outgoing.answer(controlEnvelope({ do: 'got', counts: [frames] }, this.#options.now())),
     );
     const connection = this.#trust.link(socket, host, {
+      // Called when the first handshake completes. `onRenewed` is called after each later one, which renews the connection's key.
       onMet: () => this.#onHandshake(connection),
       onRenewed: () => this.#outgoing.flushSoon(),
       onFrame: (envelopes) => {
@@ -262,8 +269,10 @@ export class SocketSpoke implements Bus, Membership {
 
   /**
    * Rejects a message, and reports it as `taken` to free its prefetch slot. The report names the message by id, because others
-   * may be queued before it. The reason is sent only in peer-to-peer mode (`direct`), where the hub is the message's sender. A
-   * hub that relays for others does its own checks.
+   * may be queued before it.
+   *
+   * The reason is sent only in peer-to-peer mode (`direct`), where the hub is the message's sender. A hub that relays for others
+   * does its own checks.
    */
   #reject(address: string, envelope: Envelope, refusal: Refusal): void {
     this.#sendControl({ do: 'taken', address, other: envelope.id, counts: [0, 0, 0, 0].with(envelope.priority, 1) });

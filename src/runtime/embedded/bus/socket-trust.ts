@@ -1,8 +1,10 @@
 /**
- * Authentication and authorization for one process on the socket bus. It creates the authenticated connections, and uses
- * `SenderAuthenticator` to check that a peer may send each message in its author's name. That check needs certificates, by which
- * an agent lets a host send for it, and for some contracts the author's own signature. Both travel as control messages, which
- * this class writes and reads. It also drops message properties that a local receiver's contract version does not know.
+ * Authentication and authorization for one process on the socket bus. This class does three things:
+ * - It creates the authenticated connections.
+ * - It checks, with `SenderAuthenticator`, that a peer may send each message in its author's name. That needs a certificate, by
+ * which an agent lets a host send for it. Some contracts also need the author's own signature. Both travel as control messages,
+ * which this class writes and reads.
+ * - It drops the message properties that a local receiver's contract version does not know.
  */
 import { base64, fromBase64, fromHex } from '../../../core/kernel/index.ts';
 import {
@@ -38,8 +40,7 @@ export class SocketTrust {
   #delivering: readonly [Envelope, Envelope] | null = null;
 
   /**
-   * `relayed` is true if incoming messages come through a hub, the process that routes the bus, which has already authorized
-   * them.
+   * `relayed` is true if incoming messages were already authorized by the hub, the process that routes all messages of the bus.
    */
   constructor(options: SocketBusOptions, relayed: boolean) {
     const { realm, host, ring, contracts, signer } = options.identity;
@@ -136,8 +137,8 @@ export class SocketTrust {
   }
 
   /**
-   * Checks a message's authenticity for the local host. The message that is being delivered right now was already authorized or
-   * was sent locally, so it is only checked for a revoked key.
+   * Checks a message's authenticity for the local host. `again` is true for a retried dead letter. The message that is being
+   * delivered right now was already authorized or was sent locally, so it is only checked for a revoked key.
    */
   verify(envelope: Envelope, again: boolean): Refusal | null {
     const { now } = this.#options;
@@ -168,8 +169,8 @@ export class SocketTrust {
   }
 
   /**
-   * Reports a bad signature as a security violation (`onBreach`), but only if the key is currently valid, in which case
-   * `ring.accepts` returns null. A message with a revoked or unknown key is merely rejected.
+   * Reports a bad signature as a security violation (`onBreach`), but only if the key is currently valid. `ring.accepts` returns
+   * null for a valid key. A message with a revoked or unknown key is merely rejected.
    */
   #reportForgery(refusal: Refusal, key: Uint8Array | null, peer: string): void {
     const { identity, now, onBreach } = this.#options;
