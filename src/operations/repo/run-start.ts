@@ -283,6 +283,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
   const costMax = changed.costMax ?? before.costMax;
   return {
     agentsMax: changed.agentsMax ?? before.agentsMax,
+    // Concurrent runs share the default `agentsMax`. An explicit value ends that sharing.
     ...(changed.agentsMax === null && before.agentsShared === true ? { agentsShared: true } : {}),
     checksMax: before.checksMax,
     attemptsMax: changed.attemptsMax ?? before.attemptsMax,

@@ -14,7 +14,7 @@ export interface Handled {
   readonly conflictHead?: string | null;
   /** The version of the ticket's run for which a round was last started. The version changes whenever the run does. */
   readonly runVersion?: string;
-  /** The last commit from someone else that a round merged after it was pushed to the ticket's branch. */
+  /** If someone else pushes to the ticket's branch, a round merges that commit. This is the last such commit. */
   readonly pushedHead?: string;
 }
 

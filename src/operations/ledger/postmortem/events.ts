@@ -202,6 +202,7 @@ function controlEvent(body: Body): LedgerEvent | null {
     return { kind: 'stop', text: `The run began to stop (${displayValue(stop)})${reasonSuffix(detail)}` };
   if (typeof release !== 'object' || release === null) return null;
   const { edition, state, share, why } = release as Body;
+  // `trying` means that the canary runs beside the stable version.
   const stateText =
     state === 'trying' ? `gets ${displayValue(share)} % of the messages` : `was ${displayValue(state).replace('-', ' ')}`;
   return {

@@ -248,6 +248,7 @@ export class SocketLink implements FrameLine {
     if (met !== null) {
       this.#handshake = null;
       const previousPeer = this.peer;
+      // Register the session with the frame authenticator (`door`). A renewal must come from the same host as before.
       const refused =
         previousPeer === null || previousPeer === met.session.peer
           ? this.#options.door.add(met.session)
