@@ -22,7 +22,10 @@ export interface GuardOptions {
   readonly requestsPerSecond?: number;
   /** Requests with valid credentials have a rate limit of their own, which anonymous requests cannot exhaust. */
   readonly isAuthenticated?: (request: IncomingMessage) => boolean;
-  /** Extracts a request's credential. A 401 response counts as a failed sign-in. Default: the `Authorization` header. */
+  /**
+   * Extracts a request's credential, so that failed sign-ins can be limited. A sign-in has failed if such a request gets a 401.
+   * Default: the `Authorization` header.
+   */
   readonly credentialOf?: (request: IncomingMessage) => string | undefined;
   /** Exempts a request from the Host check. By default all are exempt if the server is not on loopback and has no `publicUrl`. */
   readonly anyHost?: (request: IncomingMessage) => boolean;
@@ -73,6 +76,7 @@ export function createGuardedServer(
       response.once('close', () => recordSignInResult(response.statusCode));
     }
     const isAuthenticated = options.isAuthenticated?.(request) === true;
+    // Counts the request against this client's rate limit.
     if (!client.take(isAuthenticated))
       return [
         429,

@@ -1,9 +1,10 @@
 /**
  * A host's signing keys, all derived from one seed in `identity.seed` in the host's directory. The seed is generated once, is
- * readable only by its owner, and is never printed, sent or rewritten. The host's name and current key are in the membership log.
- * If the seed is lost or exposed, the host needs a new one and must be admitted again.
+ * readable only by its owner, and is never printed, sent or rewritten. The host's name and current key are in the realm's
+ * membership log. If the seed is lost or exposed, the host needs a new one and must be admitted again.
  *
- *   identity.seed, 44 bytes: "SKS", version 1, 32 B seed, first 8 B of the SHA-256 of those
+ * The file has 44 bytes: "SKS", the version 1, the 32-byte seed, and a checksum. The checksum is the first 8 bytes of the SHA-256
+ * of everything before it.
  */
 import { randomFillSync } from 'node:crypto';
 import { closeSync, fstatSync, fsyncSync, linkSync, mkdirSync, openSync, readSync, rmSync, writeSync } from 'node:fs';

@@ -32,6 +32,7 @@ export function containsLogin(entries: Entries | null): entries is Entries {
 /** Returns the refresh tokens that an agent CLI would redeem if it started at `now`. */
 export function dueTokens(entries: Entries, now: number): string[] {
   const isOld = typeof entries.last_refresh === 'string' && Date.parse(entries.last_refresh) + AGE_MS_MAX <= now;
+  // A login can be at the top level of the file or in one of its entries.
   return [entries, ...Object.values(entries)].flatMap((entry) => {
     const entryFields = fields(entry, 1);
     const isDue = isOld || entryFields.some(([name, value]) => expiryIn(name, value) <= now + EARLY_MS);
@@ -90,8 +91,9 @@ export class LoginMerge {
 }
 
 /**
- * Returns a copy of the user's file content in which renewed tokens and expiry times are taken from the agent's file content. An
- * account counts as renewed if the agent has a refresh token for it that is not in `known`. No fields are added.
+ * Returns a copy of `user`, the content of the user's file, with renewed tokens and expiry times taken from `agent`, the content
+ * of the agent's copy. An account counts as renewed if the agent has a refresh token for it that is not in `known`. No fields are
+ * added.
  */
 export function withRenewedTokens(user: unknown, agent: unknown, known: ReadonlySet<string>, depth: number = DEPTH_MAX): unknown {
   if (depth === 0 || typeof user !== 'object' || user === null || typeof agent !== 'object' || agent === null) return user;

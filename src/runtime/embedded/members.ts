@@ -1,10 +1,10 @@
 /**
- * Tracks which hosts and agents are members of a realm. Signed records that admit or revoke keys form a log in the shared
- * coordination store (`Register`). Every host applies them in the same order, and so builds the same key ring: the members'
- * public keys and when each is valid.
+ * Tracks which hosts and agents are members of a realm. The shared coordination store (`Register`) has a log of membership
+ * records, each a signed statement that admits or revokes a key. Every host applies them in the same order, and so builds the
+ * same key ring: the members' public keys and when each is valid.
  *
  * The operator's key signs admissions, so anyone who can read that private key can join. A revocation takes effect on each host
- * as soon as the host reads the record.
+ * as soon as the host reads it.
  */
 import { fromBase64, fromHex, base64, hex, type Millis, sha256 } from '../../core/kernel/index.ts';
 import type { Register } from '../../core/ports/index.ts';
@@ -109,6 +109,7 @@ export class Members {
     const { register, now } = this.#options;
     const key = PREFIX + hex(sha256(record)).slice(0, 32);
     const entry: Entry = { at: now(), record: base64(record) };
+    // `#applyEntry` replaces this result when the new record arrives. If it never does, the record was already in the log.
     this.#appendResults.set(key, { reason: 'duplicate', detail: 'this record is already in the membership log' });
     try {
       await new Promise<void>((resolve, reject) =>

@@ -14,7 +14,7 @@ export interface Places {
   /** The run's SQLite store. Each run has one host, and each host one store. */
   store(run: string): string;
   blobs(run: string): string;
-  /** JSON with the control socket's path, pid and start time of the live host. */
+  /** A JSON file that describes the run's live host: the path of its command socket, its pid and its start time. */
   hostFile(run: string): string;
   /** The signed halt and resume orders of this repository, shared by hosts, process supervisors and commands. */
   readonly haltRecord: string;
@@ -118,7 +118,10 @@ export function socketHome(env: Readonly<Record<string, string | undefined>> = p
     : join(tmpdir(), `skein-${process.getuid?.() ?? 0}`);
 }
 
-/** After `su`, `XDG_RUNTIME_DIR` still names the previous user's directory, which is not writable. */
+/**
+ * Whether this user can write to the directory. After `su`, `XDG_RUNTIME_DIR` still names the previous user's, which is not
+ * writable.
+ */
 function mayWrite(directory: string): boolean {
   try {
     accessSync(directory, constants.W_OK | constants.X_OK);

@@ -104,7 +104,8 @@ export class SqliteQuery implements Query {
     const values: SQLInputValue[] = [room, table];
     for (const filter of filters) conditions.push(filterToSql(filter, values));
     const words = toSearchTerms(text);
-    // These options are deprecated. Every record now has the place '' and no marks, so asking for anything else matches nothing.
+    // `places` and `marks` are deprecated filters. Every record now has the place '' and no marks, so asking for anything else
+    // matches nothing.
     if (places?.includes('') === false || marks !== undefined) return { records: [], cursor: null };
     if (order === 'best') return { records: this.#findBestMatches(words, conditions, values, limit), cursor: null };
     if (cursor !== undefined) {
@@ -227,6 +228,7 @@ function filterToSql({ field, is, value }: QueryFilter, values: SQLInputValue[])
     throw new QueryError('invalid', `cannot filter on ${field}: a field name must not contain a quote or backslash`);
   const operator = { equal: '=', 'at-least': '>=', 'at-most': '<=' }[is];
   if (value === null || typeof value === 'boolean') {
+    // Null and booleans have no order, so a range filter on them matches nothing.
     if (is !== 'equal') return '0';
     values.push(path, String(value));
     return `json_type(value, ?) = ?`;

@@ -229,11 +229,15 @@ export class SqliteRegister implements Register {
     // from it.
     this.#database.exec('DELETE FROM entry WHERE value IS NULL AND revision < (SELECT max(revision) FROM entry)');
     const hasCapacity = Number(count.get()!['keys']) < KEYS_MAX;
+    // While the store is full, count again on the next attempt.
     if (!hasCapacity) this.#createdKeyCount = 0;
     return hasCapacity;
   }
 
-  /** Returns the poll function for all stores on this file in this thread. One query finds the changed keys for all of them. */
+  /**
+   * Returns the poll function for `registers`, the instances in this thread that have this file open. One query finds the changed
+   * keys for all of them.
+   */
   #poller(registers: ReadonlySet<SqliteRegister>): () => void {
     let seen = Number(this.#nextRevision.get()!['revision']) - 1;
     return () => {

@@ -21,9 +21,11 @@ const TRANSPORT = '@nats-io/transport-node@3.4.0';
 const PACKAGES = `${TRANSPORT} @nats-io/jetstream@3.4.0`;
 
 /**
- * Connects to core NATS, and reconnects until closed. `place` gives the servers and credentials. `startCommand` is suggested in
- * the error if no server responds. The result has the servers' addresses without credentials (`name`), and the number of replicas
- * configured for the coordination store (`copies`). Rejects with `RegisterError`, the error class of the coordination store.
+ * Connects to NATS, without JetStream, and reconnects until closed. `place` gives the servers and credentials. `startCommand` is
+ * suggested in the error if no server responds.
+ *
+ * In the result, `name` is the servers' addresses without credentials, and `copies` is the number of replicas configured for the
+ * coordination store. Rejects with `RegisterError`, the error class of the coordination store.
  */
 export async function connectNats(
   place: string | NatsPlace,
@@ -184,8 +186,8 @@ function readPlace(place: NatsPlace): { readonly options: ConnectionOptions; rea
 
 /**
  * Returns the TLS host name check. When the NATS client connects by IP address, it passes `localhost` as the host name instead of
- * the address. In that case the certificate is checked against all configured IP addresses. If `allowsLocalhost` is true, a
- * certificate that was issued for `localhost` to work around this is accepted too.
+ * the address. In that case the certificate is checked against all configured IP addresses. Users may have worked around this
+ * with a certificate for `localhost`, which is accepted too if `allowsLocalhost` is true.
  */
 function identityCheck(urls: readonly URL[], allowsLocalhost: boolean): typeof checkServerIdentity {
   const hosts = urls.map(({ hostname }) => hostname.replace(/^\[(.*)\]$/, '$1'));

@@ -1,16 +1,17 @@
 /**
  * Opens and accepts lines (encrypted byte streams, see `line.ts`) between this host and the others of its realm, over one NATS
- * connection. It subscribes to connection requests ("knocks"), to the data of this process's lines, and to announcements that a
- * host is present. Knocks are encrypted with the realm's secret. Each line has ephemeral keys, so learning the secret later
- * reveals none of its traffic. Here host `a` dials host `b`:
+ * connection. It subscribes to three things: connection requests ("knocks"), the data of this process's lines, and announcements
+ * that a host is present. Here host `a` dials host `b`:
  *
  *   a ──▶ b      sk.<realm>.h.<b>                    encrypted { a, ephemeral key of a }
  *   a ◀── b      sk.<realm>.h.<a>.<process>.<line>   encrypted { ephemeral key of b }, then the line's data
  *   a ──▶ all    sk.<realm>.c                        encrypted { a }, on start, on reconnect and every ten seconds
  *
- * The line keys are HKDF(X25519 of both ephemeral keys, secret). Every data message ("piece") has a reply subject, to which the
- * server sends status 503 if nobody is subscribed. So a line fails at once if the other process is gone, even if a new process of
- * the same host has started.
+ * Knocks, their answers and announcements are encrypted with the realm's secret. A line's own keys are HKDF(X25519 of both
+ * ephemeral keys, secret), so learning the secret later reveals none of its traffic.
+ *
+ * Every data message ("piece") has a reply subject, to which the server sends status 503 if nobody is subscribed. So a line fails
+ * at once if the other process is gone, even if a new process of the same host has started.
  */
 import { randomBytes } from 'node:crypto';
 import type { Msg, Subscription } from '@nats-io/transport-node';
@@ -221,8 +222,9 @@ export class NatsLines {
   }
 
   /**
-   * Derives a line's keys from this side's seed and the other side's public key. `caller` and `answerer` are both public keys by
-   * role. `send` and `receive` are as the dialling side uses them. Returns null for an invalid key.
+   * Derives a line's keys from this side's seed and the other side's public key. `caller` is the public key of the side that
+   * dialled, and `answerer` that of the other. The result is for the dialling side, so the answering side must swap `send` and
+   * `receive`. Returns null for an invalid key.
    */
   #deriveLineKeys(
     ephemeralSeed: Uint8Array,

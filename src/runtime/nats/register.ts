@@ -236,12 +236,12 @@ export class NatsRegister implements Register {
   }
 
   /**
-   * Does the conditional publish, retrying conflicts until the time `until`.
+   * Does the conditional publish, and retries after conflicts until the time `until`.
    *
-   * An unreplicated stream can check the subject's revision itself. On a replicated stream, some server versions do that check
-   * only before they replicate the write, so two racing writes could both succeed. But they check the sequence number of the
-   * whole stream when the write is applied. So this method compares the subject's revision itself, and then publishes on
-   * condition that the stream's sequence number is unchanged.
+   * An unreplicated stream can check the subject's revision itself. On a replicated stream that is unsafe: some server versions
+   * check only before they replicate the write, so two racing writes could both succeed. A condition on the sequence number of
+   * the whole stream is safe, because it is checked when the write is applied. So this method compares the subject's revision
+   * itself, and then publishes on condition that the stream's sequence number is unchanged.
    */
   async #publishUntil(subject: string, data: Uint8Array, expected: number, until: number): Promise<number | null> {
     const { records, streams, name } = this.#options.client;

@@ -7,7 +7,7 @@ import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Msg, NatsConnection } from '@nats-io/transport-node';
 
-const HEADER_BYTES = 12; // a random id per transmission, the frame's index and the frame count
+const HEADER_BYTES = 12; // three u32: a random id of the transmission, the frame's index and the frame count
 const FRAME_BYTES_MAX = 512 * 1024;
 /** Incomplete messages are discarded beyond this total size, or once they are `PARTIAL_MS` old. */
 const PARTIAL_BYTES_MAX = 256 * 1024 * 1024;

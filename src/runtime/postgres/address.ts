@@ -54,8 +54,8 @@ export function parseAddress(text: string, hasOwnTls = false): StoreAddress {
     if (parsed === null) throw malformedUrl();
     const host = parameters.get('host') ?? parsed.hostname;
     const urls = tlsAttempts(parameters, { hasOwnTls, isSocket: /^(\/|%2f)/i.test(host) }).map((changes) => {
-      // `tlsAttempts` returns the parameter changes for each way to connect, where null removes a parameter. The idle timeout is
-      // removed too, because a connection pooler rejects it at startup. Each transaction sets it instead.
+      // `changes` are the URL parameters to set for one way to connect, where null removes a parameter. The idle timeout is
+      // always removed, because a connection pooler rejects it at startup. Each transaction sets it instead.
       const keptPairs = pairs.filter((pair) => ![IDLE_TRANSACTION, ...Object.keys(changes)].includes(pair.split('=')[0]!));
       const added = Object.entries(changes).flatMap(([name, value]) => (value === null ? [] : `${name}=${encodeURI(value)}`));
       return `${start}${server}${path || '/'}?${[...keptPairs, ...added].join('&')}`;

@@ -19,12 +19,12 @@ export const GROUP_BYTES_MAX: number = 4 * 2 ** 20;
 const FIRST_BYTES = 8192; // most groups hold one or two commits
 const EMPTY_BYTES = new Uint8Array(0);
 
-/** The period for which this process has a host open, and the state that its commits advance. */
+/** The state of one host while this process has it open. Each commit advances it. */
 export interface Tenure {
   /** The id of the host's row. */
   readonly id: number;
   readonly incarnation: number;
-  /** Identifies the owner of the host in the host's row. */
+  /** Identifies this process as the host's owner. The host's row must have the same value. */
   readonly holder: string;
   /** Where the next ledger entry goes. It advances as commits are added to a group. */
   readonly ledger: LedgerEnd;
@@ -107,8 +107,8 @@ export class CommitGroup {
           entries.add(header, bodies.subarray(at, (at += view.getUint32(i * 4, true))));
         }
       },
-      // A commit has up to two journal rows: kind 0 for the inputs that are kept (`full`), and kind 1 for those that are dropped
-      // beyond a size limit (`window`). Its writes are stored in the first of them.
+      // A commit has up to two journal rows, because inputs are kept for different times. Kind 0 (`full`) is kept until it is
+      // pruned, and kind 1 (`window`) only up to a size limit. The commit's writes are stored in the first of its rows.
       onJournal: (commit, full, window, writes) => {
         if (full !== null) journal.push([this.first + commit, 0, full, writes]);
         if (window !== null) journal.push([this.first + commit, 1, window, full === null ? writes : EMPTY_BYTES]);

@@ -2,10 +2,11 @@
  * Writes groups of commits, of one or more hosts, as a single SQL statement. One statement is atomic, and holds no lock while the
  * client is paused.
  *
- * A group is written only if its host's row is exactly as this process left it. That check (`fence`) keeps a former owner of the
- * host from writing, and makes a retry harmless. All other rows are joined to the groups that passed it. They are joined by the
- * group's position `n` rather than by the host's id, because a former and a current owner of one host may both have a group in
- * the statement.
+ * The statement begins with `fence`, which passes a group only if its host's row is exactly as this process left it. That keeps a
+ * former owner of the host from writing, and makes a retry harmless. All other rows are written only for the groups that passed.
+ *
+ * Rows are joined to their group by its position `n`, not by the host's id, because a former and a current owner of one host may
+ * both have a group in the statement.
  */
 import { byteaArray } from './array-parameter.ts';
 import type { SealedGroup } from './commit-group.ts';
@@ -45,8 +46,8 @@ const sql = (condition: string): string => `
 // Both statements are prepared, because planning them takes longer than running them.
 export const COMMIT_GROUP: Prepared = { name: 'skein_commit_group', text: sql('') };
 /**
- * The statement for several groups. It skips a host that another transaction has locked, so that this host neither delays the
- * other groups nor causes a deadlock.
+ * The statement for several groups. It skips any host that another transaction has locked, so that one locked host neither delays
+ * the other groups nor causes a deadlock.
  */
 const COMMIT_GROUPS: Prepared = {
   name: 'skein_commit_groups',

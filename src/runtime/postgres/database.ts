@@ -32,8 +32,9 @@ export interface DatabaseOptions {
   /** The pool size, capped by the URL's `skein_pool_size`. Default: that parameter, or else 10. */
   readonly connections?: number;
   /**
-   * For long-running processes. If it is set and the server is at its connection limit, `open` calls it once and waits five
-   * minutes instead of five seconds. Setting it also makes the pool keep one idle connection.
+   * Set by long-running processes, which has two effects:
+   * - If the server is at its connection limit, `open` calls it once, and waits five minutes instead of five seconds.
+   * - The pool keeps one idle connection.
    */
   readonly onConnectionLimit?: (detail: string) => void;
 }
@@ -54,7 +55,7 @@ export class Database implements Queryable {
   readonly #pool: Pg.Pool;
   readonly #poolSize: number;
   readonly #queryMs: number;
-  /** The `Session` of each connection, which runs its statements. */
+  /** The `Session` of each connection: a wrapper that configures the connection and runs its statements. */
   readonly #sessions = new Map<Pg.Client, Session>();
   /** The connections in use, with the time they were taken. */
   readonly #busy = new Map<Pg.Client, number>();
@@ -151,6 +152,7 @@ export class Database implements Queryable {
       client = session.client;
       const query = <Row>(text: string | Prepared, values?: readonly unknown[]): Promise<Row[]> =>
         session.query<Row>(text, values).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
+      // Behind some connection poolers, even a single statement needs a transaction to get the right isolation level.
       const isWrapped = isTransaction || session.needsTransaction;
       this.#busy.set(client, performance.now());
       if (isWrapped) await query(session.begin);
@@ -229,9 +231,9 @@ export class Database implements Queryable {
   }
 
   /**
-   * Destroys connections that the network has silently dropped, which `findDropped` detects by asking the server over `probe`. If
-   * there are any, the idle connections are destroyed too, because they were probably also dropped and would each stall a
-   * request.
+   * Destroys connections that the network has silently dropped. `findDropped` detects them by asking the server over the
+   * connection `probe`. If there are any, all idle connections are destroyed too: they were probably also dropped, and each would
+   * stall a request.
    */
   async #severDropped(probe: Pg.Client): Promise<void> {
     const dropped = await findDropped(probe, this.#sessions.values());

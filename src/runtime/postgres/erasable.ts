@@ -38,6 +38,7 @@ export async function postgresErasable(
   }
   return {
     cipher,
+    // The aborted signal makes calls fail at once instead of waiting for an unavailable database.
     blobs: postgresBlobs(database, owner, AbortSignal.abort(), cipher),
     records: async (asked) => decryptRecords(cipher, await readRecords(database, host.id, asked)),
     journal: () => pages((snapshot, span) => journalBlock(snapshot, host, span, PAGE_ROWS)),

@@ -40,9 +40,9 @@ export interface LedgerHead extends StoredHost {
   readonly note: string | null;
 }
 
-/** A position in a log. In the journal it is an incarnation and a commit sequence, and in the ledger 0 and an entry's index. */
+/** A position in a log. In the journal it is `[incarnation, commit sequence]`, and in the ledger `[0, entry index]`. */
 export type Place = readonly [number, number];
-/** The rows after one position, up to and including another. */
+/** The rows that come after the position `after`, up to and including `last`. */
 export interface Span {
   readonly after: Place;
   readonly last: Place;

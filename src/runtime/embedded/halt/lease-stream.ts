@@ -1,20 +1,24 @@
 /**
- * Lets one machine (the follower) obey the halt record of another (the holder), over any stream, such as a pipe or `ssh`. A halt
- * record (`register`) is a machine's log of signed halt orders. The follower may start effects only while it has a lease: a
+ * Lets one machine (the follower) obey the halts of another (the holder), over any stream, such as a pipe or `ssh`. Each machine
+ * has a halt record (`register`), its log of signed halt orders. The follower may start effects only while it has a lease: a
  * short-lived permission from the holder.
  *
- * Twice a second, and immediately after a halt, the holder sends a grant. Its `word` field says when the holder read its record,
- * and gives the latest epoch in it. Signed orders that the follower lacks are attached. A follower with a synchronized clock
- * counts its lease from the grant's time. Any other follower requests each lease with a numbered `question`, and counts from the
- * time of its request. The follower stores orders and leases in its own halt record, which its hosts and supervisors check before
- * each effect.
+ * The holder sends a grant twice a second, and immediately after a halt. The grant's `word` is its signed part, which says when
+ * the holder read its record and what the latest epoch was. Any orders that the follower lacks are attached. The follower stores
+ * orders and leases in its own halt record, which its hosts and supervisors check before each effect.
+ *
+ * When a lease starts depends on the follower's clock:
+ * - If it is synchronized with the holder's, the lease counts from the time in the grant.
+ * - Otherwise the follower asks for each lease with a numbered `question`, and the lease counts from the time of asking.
+ *
+ * Each line of the stream is one JSON document:
  *
  *   holder     first { protocol, authority }, then repeatedly { word, orders, publicKey, signature }
  *   follower   first { session, after, who }, then { question } if its clock is not synchronized,
  *              and { epoch, stopped, left } to acknowledge each halt
  *
- * `authority` lists the holder's operators, and `after` is the last epoch that the follower already has. Each line is one JSON
- * document. Grants are signed together with the connection's random `session` id, so they cannot be forged or replayed.
+ * `authority` lists the holder's operators, and `after` is the last epoch that the follower already has. `session` is a random id
+ * of the connection. Grants are signed together with it, so they cannot be replayed on another connection.
  */
 import { randomBytes } from 'node:crypto';
 import { createInterface } from 'node:readline';
@@ -70,6 +74,7 @@ export function holdLeases({ readable, writable }: TwoWayStream, register: HaltR
     const message = parse(line, 'skein lease follow') as FollowerMessage;
     if ('session' in message) {
       [session, lastSentEpoch, who] = [message.session, message.after, message.who];
+      // Register the follower, so that halt commands here wait for its acknowledgement.
       register.enter({ who });
     } else if ('question' in message) sendGrant(message.question);
     else register.acknowledge({ ...message, who, at: Date.now(), detail: 'it follows this halt record' });
@@ -122,6 +127,7 @@ export interface FollowOptions {
 export async function followLeases({ readable, writable }: TwoWayStream, options: FollowOptions): Promise<void> {
   const { register, operator, clockBound, who, halted, onLease } = options;
   const session = randomBytes(16).toString('hex');
+  // Computes from the grants when the lease expires.
   const keeper = new LeaseKeeper();
   const send = (value: FollowerMessage): void => void writable.write(`${JSON.stringify(value)}\n`);
   let unacknowledged: number[] = [];
@@ -168,6 +174,7 @@ export async function followLeases({ readable, writable }: TwoWayStream, options
       if (word.question === null) keeper.onBroadcast(word, clockBound, Date.now(), machineNow());
       else keeper.onReply(word.question, word);
       if (keeper.lease === null) continue;
+      // Store the lease, where this machine's hosts and supervisors read it.
       register.permit(keeper.lease.until);
       onLease();
     }
@@ -225,6 +232,7 @@ export function appendFollowed(
     | { readonly kind: 'follow'; readonly authority?: HaltAuthority }
     | { readonly kind: 'relay'; readonly relayed: SignedHaltOrder },
 ): void {
+  // Every order has these fields, but they mean nothing for these two kinds.
   const commonFields = {
     scope: 'global',
     level: null,

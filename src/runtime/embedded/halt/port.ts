@@ -1,13 +1,13 @@
 /**
- * Implements a host's `Halt` port on the halt record (`register`), the shared file of halt orders. A host starts effects only
- * while it has a lease, a short-lived permission that each successful read of the record renews. The record is read before each
- * effect, and ten times a second so that running work is stopped too. If reads fail, the host continues only until its last lease
- * expires.
+ * Implements a host's `Halt` port on the halt record (`register`), the shared file of halt orders. Despite its name, the type
+ * `HaltRecord` is not that file but a single order, in the form that the port reports.
  *
- * The host grants itself these leases, so none can be delayed on its way from another process (design decision 036). If the
- * record follows another machine's, a read is only as fresh as the last lease from that machine (design decision 037).
+ * A host starts effects only while it has a lease, a short-lived permission that each successful read of the file renews. The
+ * file is read before each effect, and ten times a second so that running work is stopped too. If reads fail, the host continues
+ * only until its last lease expires.
  *
- * The type `HaltRecord` is a single order, in the form that the port reports.
+ * The host grants itself these leases, so none can be delayed on its way from another process (design decision 036). If this
+ * machine follows the halts of another, a read is only as fresh as the last lease from that machine (design decision 037).
  */
 import type { Clock, Halt, HaltRecord } from '../../../core/ports/index.ts';
 import { haltId, type HaltLog, type HaltOrder, LeaseKeeper } from '../../../core/protocol/index.ts';
@@ -34,9 +34,10 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   let current: HaltLog | null = null;
 
   /**
-   * Reads the record, renews the lease and notifies the listeners of new orders. `LeaseKeeper` counts a lease from the start of a
-   * request, so each read is entered as a request and its reply. `heardAgo` backdates it by the age of a followed machine's
-   * lease.
+   * Reads the record, renews the lease and notifies the listeners of new orders.
+   *
+   * `LeaseKeeper` counts a lease from the start of a request, so the read is reported to it as a request with an immediate reply.
+   * If this machine follows another, the request is backdated by `heardAgo`, the age of the last lease from that machine.
    */
   const readRecord = (): void => {
     const now = clock.monotonic();
@@ -61,6 +62,10 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
   let polledAt = -Infinity;
   const stopPolling = pollHaltRecord(register.path, {
     register: () => register,
+    /**
+     * `hasNews` is false only if the record was readable and unchanged. The lease is then renewed without reading the orders
+     * again.
+     */
     polled(hasNews, at) {
       if (hasNews) current = null;
       if (at - polledAt < READ_INTERVAL_MS - HALT_POLL_MS / 2) return;
@@ -105,9 +110,10 @@ export function haltPort({ register, clock, append }: HaltPortOptions): Halt {
 }
 
 /**
- * Converts an order to the port's form. `names` is the epoch of the halt that an order refers to. Any order other than a halt has
- * the state `RUNNING`, but only the one that completes a resume has `ends`. If the halt was copied from a cluster, `clusterEpoch`
- * is its epoch there.
+ * Converts an order to the port's form. `names` is the epoch of the halt that the order refers to.
+ * - A halt has its level as the state.
+ * - Any other order has the state `RUNNING`. That alone lifts nothing: only the order that completes a resume has `ends`.
+ * - If the halt was copied from a cluster, `clusterEpoch` is its epoch there.
  */
 function toHaltRecord({ epoch, scope, kind, level, names, by, reason, at }: HaltOrder, log: HaltLog): HaltRecord {
   const halt = kind === 'halt' ? epoch : names;

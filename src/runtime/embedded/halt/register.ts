@@ -1,13 +1,13 @@
 /**
  * The halt record of a repository: a small SQLite file with the signed halt and resume orders and their acknowledgements, shared
- * by hosts, process supervisors and commands. Each order gets its epoch (sequence number) under the file's lock and is synced
- * before it is reported. Orders are append-only. A row that fails verification counts as a global halt, so write access to the
- * file can stop work but never start it.
+ * by hosts, process supervisors and commands. Each order gets its epoch under the file's lock, and is synced before it is
+ * reported. Orders are append-only. A row that fails verification counts as a global halt, so write access to the file can stop
+ * work but never start it.
  *
- * A record can follow that of another machine or of a cluster. It then copies their orders, and work may start only while it has
- * a lease from them: a permission that lasts for `LEASE_LIFE` and is renewed continually.
+ * The record can follow the halts of another machine or of a cluster. It then copies their orders, and work may start only while
+ * it has a lease from them: a permission that lasts for `LEASE_LIFE` and is renewed continually.
  *
- * SQLite is used because Node has no file locking, and because its journal survives a killed writer.
+ * SQLite is used because Node has no file locking, and because SQLite's own journal survives a killed writer.
  */
 import { mkdirSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -48,9 +48,10 @@ PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${FORMAT};
 `;
 /**
- * Mutable tables, which are added to older records on opening. `present` lists the processes that must acknowledge a halt, and
- * `permitted` has the lease from a followed machine. `judged` has the epoch of the last order that the rules for automatic halts
- * have checked for suspicious use.
+ * Mutable tables, which are added to older files on opening:
+ * - `present` lists the processes that must acknowledge a halt.
+ * - `permitted` has the lease from a followed machine.
+ * - `judged` has the epoch of the last order that was checked for signs of a stolen key, which trigger an automatic halt.
  */
 const STATE_TABLES = `
 CREATE TABLE IF NOT EXISTS present (who TEXT PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
@@ -60,8 +61,10 @@ CREATE TABLE IF NOT EXISTS judged (one INTEGER PRIMARY KEY CHECK (one = 1), epoc
 const REBOOT_MS = 60_000; // a lease older than this by the wall clock may predate a reboot, which resets the monotonic clock
 
 /**
- * The halt levels whose acknowledgement a halt command awaits from a participant. `stop` means the levels that abort work (HALTED
- * and KILLED), and `ease` those that let it finish (FROZEN and REDUCING).
+ * Which halts a participant must acknowledge:
+ * - `stop`: those that abort work (HALTED and KILLED).
+ * - `ease`: those that let work finish (FROZEN and REDUCING).
+ * - `all`: both.
  */
 export type AwaitedHaltLevels = 'stop' | 'ease' | 'all';
 
@@ -78,8 +81,9 @@ export interface HaltParticipant {
 }
 
 /**
- * Whether a halt of the scope `halted` may affect a participant with these `scopes`. A run, host or mesh scope must be among
- * them. Work in any other scope, such as `agent/a17`, may run in any process.
+ * Whether a halt of the scope `halted` may affect a participant with these `scopes`. A halt of a run, host or mesh affects only
+ * the participants that list that scope. Any other halt, such as one of `agent/a17`, may affect all of them, because such work
+ * can run in any process.
  */
 export function mayBeAffectedByHalt(scopes: readonly string[], halted: string): boolean {
   return !/^(?:run|host|mesh)(?:\/|$)/.test(halted) || scopes.includes(halted);
@@ -144,7 +148,7 @@ export class HaltRegister {
   readonly #selectAfter: StatementSync;
   #log: HaltLog | null = null;
   #dataVersion = -1;
-  /** The epoch of the last row read. The log may be ahead, because it inserts a halt of its own for an untrusted row. */
+  /** The epoch of the last row read. `#log` may be ahead, because it inserts a halt of its own for an untrusted row. */
   #lastRowEpoch = 0;
   #lease = { until: 0, at: 0 };
 
@@ -189,6 +193,7 @@ export class HaltRegister {
   read(): HaltLog {
     try {
       if (!this.isInPlace) throw new Error('it was removed or replaced while this was running');
+      // If `skein halt` cannot write to this file, it leaves a marker file instead. Failing here makes that marker stop all work.
       if (isHaltPending(this.#path)) throw new Error('`skein halt` was run while it could not be written');
       const version = Number(this.#version.get()!['data_version']);
       if (version !== this.#dataVersion || this.#log === null) {
@@ -205,8 +210,9 @@ export class HaltRegister {
   }
 
   /**
-   * The age in milliseconds of this machine's view of the halts, as of the last `read`. It is 0 unless the record follows another
-   * machine's, and reaches `LEASE_LIFE` when that machine's lease has expired.
+   * How old this machine's knowledge of the halts is, in milliseconds, as of the last `read`. It is 0 unless the record follows
+   * another machine or a cluster. In that case it is the age of the last lease from there, up to `LEASE_LIFE`, which means
+   * expired.
    */
   get heardAgo(): Millis {
     if (this.#log?.followed == null) return 0;

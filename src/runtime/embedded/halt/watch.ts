@@ -3,8 +3,10 @@
  * times a second, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not
  * stop. It registers itself in the record, so that halt commands wait for that acknowledgement.
  *
- * The halt state counts as unknown, which stops work like a halt, once it is older than `LEASE_LIFE`. That happens if the record
- * stays unreadable, or if the record follows another machine that has stopped sending leases (periodic permissions to work).
+ * Once the watcher's information is older than `LEASE_LIFE`, the halt state counts as unknown, which stops work like a halt.
+ * There are two causes:
+ * - The record stays unreadable.
+ * - This machine follows the halts of another, which has stopped sending leases (periodic permissions to work).
  */
 import type { HaltInForce, HaltLevel } from '../../../core/protocol/index.ts';
 import { haltId } from '../../../core/protocol/halt-order.ts';
@@ -118,7 +120,7 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
   const hasPendingAck = (): boolean => stopping.length > 0 && register?.isInPlace === true;
 
   // Reads the record, applies and acknowledges its halts, and reports when the halt state becomes unknown or known again.
-  // `heardAgo` is the age of a followed machine's last lease, or 0.
+  // `register.heardAgo` is the age of the last lease from a followed machine, or 0 if there is no such machine.
   const look = (): void => {
     let why = 'no lease was received from the followed machine';
     try {
@@ -144,6 +146,7 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
       why = `the halt record could not be read: ${error instanceof Error ? error.message : String(error)}`;
     }
     const wasUnknown = isUnknown;
+    // A pending halt is a marker file that `skein halt` leaves if it cannot write to the record.
     const isPending = register === null && isHaltPending(path);
     isUnknown = isPending || performance.now() - readAt >= LEASE_LIFE;
     if (isUnknown && !wasUnknown)
@@ -156,6 +159,7 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
   look();
   const stopPolling = pollHaltRecord(path, {
     register: () => register,
+    /** `hasNews` is false only if the record was readable and unchanged, which counts as a successful read. */
     polled(hasNews, at) {
       if (hasNews || isUnknown || hasFailed || stopping.length > 0) look();
       else readAt = at;

@@ -140,7 +140,7 @@ export class NewerPolicyFormatError extends SkeinError {
   }
 }
 
-/** The subfolders whose files can be copied to another state directory (see `shared` and `putShared`). */
+/** The subfolders whose files can be copied to another state directory, with the methods `shared` and `putShared`. */
 const SHARED_FOLDERS = ['sets', 'proposals', 'capabilities'];
 const isShared = (name: string): boolean => SHARED_FOLDERS.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
 
@@ -233,7 +233,10 @@ export class PolicyFiles {
     return this.#lines('decisions.jsonl').length;
   }
 
-  /** Returns the newest `max` of the first `upTo` decisions, oldest first. Skips a line truncated by a crash. */
+  /**
+   * Returns the newest `max` decisions, oldest first. If `upTo` is given, only the first `upTo` lines of the log are considered.
+   * A line that a crash truncated is skipped.
+   */
   decisions(max: number, upTo?: number): readonly unknown[] {
     return this.#lines('decisions.jsonl')
       .slice(0, upTo)
@@ -307,7 +310,9 @@ export class PolicyFiles {
 
   /**
    * Rewrites the log without the lines that `isRemoved` selects. `shareBefore` is the fraction of the file that precedes the
-   * line. The lock is needed because a process that read the log before an erasure could otherwise write the erased lines back.
+   * line.
+   *
+   * The rewrite holds a lock. Otherwise a process that read the log before an erasure could write the erased lines back.
    */
   #rewriteDecisions(isRemoved: (line: string, shareBefore: number) => boolean): void {
     if (!existsSync(this.#folder)) return;
@@ -398,8 +403,8 @@ export function verifyReview(publicKey: Uint8Array, bytes: Uint8Array, signature
 }
 
 /**
- * Whether a logged decision is older than `before` and, if `host` is given, belongs to that host. A decision that names no host,
- * or only the host of a memory, has no retention setting of its own, so it counts as belonging to every host.
+ * Whether a logged decision is older than `before` and, if `host` is given, belongs to that host. Some decisions name no host, or
+ * only the host of a memory. No retention setting would ever cover those, so they count as belonging to every host.
  */
 function isExpired(line: string, before: number, host: string | undefined): boolean {
   try {

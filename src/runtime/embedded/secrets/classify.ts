@@ -11,6 +11,7 @@ export interface Secret {
 /** Shorter values are not masked, because they would match ordinary text. */
 const LENGTH_MIN = 6;
 const TOKEN_LENGTH_MIN = 16;
+/** Variable names that suggest a secret. */
 const SECRET_NAME =
   /(?:^|_)(?:KEYS?|PASS|PW|PWD|CREDS?|AUTH|AUTHORIZATION|BEARER|COOKIES?|PRIVATE|DSN|PAT|JWT|SALT|SIG|SIGNATURE|WEBHOOK|HEADERS?)(?:$|_)|SECRET|PASSW(?:OR)?D|PASSPHRASE|CREDENTIAL|(?:API|ACCESS|PRIVATE|LICENSE|MASTER)KEY|TOKEN(?:$|_)/;
 /** Name endings that mark a setting, or a description of a secret (such as its file) rather than the secret itself. */
@@ -36,7 +37,8 @@ export function secretsIn(names: Iterable<string>, env: Readonly<Record<string, 
 function secretParts(name: string, value: string): string[] {
   const parts = embeddedSecrets(value);
   if (!isSecret(name, value)) return parts;
-  // Mask the pieces too, because programs print a key file line by line and a list of keys one at a time.
+  // Mask the random-looking pieces of the value too, because programs print a key file line by line and a list of keys one at a
+  // time. JSON is not split here, since `embeddedSecrets` has searched it.
   const pieces = value.split(/[\s,;"]+|\\n/).filter((piece) => isRandom(piece));
   return [value, ...parts, ...(/^[[{]/.test(value) ? [] : pieces)];
 }
@@ -67,7 +69,7 @@ function isRandom(value: string): boolean {
 /** Finds secrets inside a URL, a connection string, a list of headers or JSON. */
 function embeddedSecrets(value: string): string[] {
   const found: string[] = [];
-  // Credentials in the form `user:password@`. A random-looking user without a real password is itself a token.
+  // Credentials in the form `user:password@`. If the user name looks random and has no real password, the name is itself a token.
   for (const [, user = '', password] of value.matchAll(/(?::\/\/|^)([^\s:/@]*)(?::(?!\/\/)([^\s/]*))?@/g)) {
     if (isRandom(user) && (password === undefined || password.length < LENGTH_MIN || password === 'x-oauth-basic'))
       found.push(user);

@@ -6,7 +6,8 @@ import type { Masker } from './masker.ts';
 
 /**
  * Fields of activity results that are not masked, because later activities use their values as identifiers. They contain hashes
- * or user-chosen names, such as the names of checks that are flaky (`unstable`) or cannot judge a change (`unusable`).
+ * or names that the user chose. For example, `unstable` lists the checks that are flaky, and `unusable` those that cannot judge a
+ * change.
  */
 const IDENTIFIERS: ReadonlySet<string> = new Set([
   'check',
@@ -86,7 +87,10 @@ function maskedOutput(bytes: Buffer, { truncated, ended }: ExecResult, keepBytes
   return Buffer.concat([head, masker.part(bytes.subarray(half), { atStart: true, atEnd })]);
 }
 
-/** Masks stored blobs. This covers files that programs write, such as JUnit reports, and secrets that colour codes had split. */
+/**
+ * Masks blobs as they are stored. Masking a program's output is not enough: a blob can be a file that the program wrote, such as
+ * a JUnit report, or output in which colour codes had split a secret.
+ */
 function maskedBlobs(blobs: Blobs, masker: Masker): Blobs {
   return {
     get: (ref) => blobs.get(ref),

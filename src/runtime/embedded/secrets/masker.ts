@@ -20,7 +20,10 @@ export interface MaskedStream {
   end(): void;
 }
 
-/** Bytes are handled as Latin-1 strings, one character per byte, so that one regular expression works on any content. */
+/**
+ * Masks a fixed set of secrets. Bytes are handled as Latin-1 strings, one character per byte, so that one regular expression
+ * works on any content.
+ */
 export class Masker {
   /** Maps each encoded form of a secret, as Latin-1 bytes, to the name of the environment variable that contains the secret. */
   readonly #names = new Map<string, string>();

@@ -23,7 +23,7 @@ else serve(workerData as CommitThreadData, parentPort!);
 
 /**
  * Opens one store file, sends its records to the main thread, and then handles the requests on `port`. `Partition` is the open
- * file, and does all of the SQL.
+ * file, and does all of the SQL. It is unrelated to the partitions of a cluster.
  */
 function serve(data: CommitThreadData, port: MessagePort): void {
   /** Replies to send once everything written so far has been synced. */
@@ -41,7 +41,7 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     hasFailed = true;
     const { code, message } = storeError(data.path, error);
     reply({ kind: 'failed', code, message });
-    port.removeAllListeners('message'); // the next group may already be queued, and must not be written after a gap
+    port.removeAllListeners('message'); // the next group may already be queued, and must not be written now that this one is lost
     port.close();
   }
 
@@ -99,7 +99,8 @@ function serve(data: CommitThreadData, port: MessagePort): void {
       maintenance = null;
       if (isClosed || hasFailed) return;
       partition.maintainHistory();
-      if (!isSyncing && partition.isHistoryDue) sync(partition); // the write-ahead log is checkpointed only during a sync
+      // SQLite's write-ahead log is merged into the file only during a sync.
+      if (!isSyncing && partition.isHistoryDue) sync(partition);
       maintainSoon(partition);
     });
   }
@@ -121,7 +122,10 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     });
   }
 
-  /** Replies without waiting for the sync, because the host itself withholds output until the commit it depends on is durable. */
+  /**
+   * Reads records and replies without waiting for the sync. That is safe, because the host withholds any output until the commit
+   * that it depends on is durable.
+   */
   function readRecords(partition: Partition, { call, queries }: ToCommitThread & { kind: 'records' }): void {
     try {
       reply({ kind: 'records', call, answers: partition.read(queries) });
@@ -131,7 +135,8 @@ function serve(data: CommitThreadData, port: MessagePort): void {
     }
   }
 
-  // Replies with ledger entries, once everything written so far is durable. `call` is the id of the request.
+  // Replies with ledger entries, once everything written so far is durable. `call` is the id of the request. A `scrub`, which
+  // purges deleted data from the file, replies in the same way with no entries.
   function read(call: number, readEntries: () => readonly LedgerEntry[]): void {
     try {
       const entries = readEntries();

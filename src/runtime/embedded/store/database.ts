@@ -12,25 +12,31 @@ import { HISTORY_TABLES } from './history-tables.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
 /**
- * The schema version. Increase it when the tables or their meaning change. Version 2 made the ledger a Merkle log, 3 added
- * activity results, and 4 added the history archive and keeps idempotency keys as cold records (read by key instead of at
- * startup).
+ * The schema version. Increase it when the tables or their meaning change.
+ * - 2 made the ledger a Merkle log.
+ * - 3 added a table for activity results.
+ * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
  */
 export const LAYOUT: number = 4;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
+/** SQLite's extended result code for an error that a trigger raised. */
 const RAISED_BY_TRIGGER = 1811;
 const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and hosts opening the file write
 
 /**
  * The tables added in schema version 2:
  *
- * - `segment` contains the ledger's entries.
+ * - `segment` contains the ledger's entries, several per row.
  * - `checkpoint` contains signed checkpoints, as text in `note`.
- * - `journal` has up to two rows per commit, distinguished by `class`. Class 0 is kept. Class 1 belongs to the journal's window,
- * whose oldest rows are dropped when it exceeds a size limit.
+ * - `journal` has up to two rows per commit, because inputs are kept for different times. The row of `class` 0 is kept until it
+ * is pruned. The row of class 1 belongs to the "window", the part of the journal whose oldest rows are dropped beyond a size
+ * limit.
  *
- * Journal rows with sequence 0 are not commits. With class 0 or 2 (part of the window), they contain the records as they were
- * when the store was opened. With class 1, they say how much of the window was dropped.
+ * Journal rows with sequence 0 are not commits, but describe an opening of the store:
+ *
+ * - Class 0 says which records the store had when it was opened.
+ * - Class 2 has those records too, but as part of the window.
+ * - Class 1 says how much of the window was dropped.
  */
 export const ADDED_IN_2: string = `
 ${SEGMENT_TABLE}
@@ -169,7 +175,8 @@ const IO_ERROR = 10;
 const CORRUPT = 11;
 const FULL = 13;
 const NOT_A_DATABASE = 26;
-// With less free space, an I/O error counts as a full disk, which is how SQLite reports one for its shared-memory file.
+// SQLite reports a full disk as an I/O error if it affects the shared-memory file. So an I/O error counts as a full disk if less
+// than this is free.
 const FREE_BYTES_MIN = 1024 * 1024;
 
 export function storeError(path: string, cause: unknown): StoreError {
@@ -191,7 +198,8 @@ export function storeError(path: string, cause: unknown): StoreError {
       { cause },
     );
   }
-  // The store was marked as moved elsewhere. The mark is a trigger (see history-moved.ts) whose message needs no rewording.
+  // A store whose data was moved elsewhere has a trigger that rejects writes (see history-moved.ts). Its message is passed on as
+  // it is.
   if (extended === RAISED_BY_TRIGGER) return new StoreError('failed', text, { cause });
   if (code === BUSY) {
     return new StoreError('busy', `${path} is being written by another process (${text}): wait for it or end it`, { cause });

@@ -64,8 +64,8 @@ export class DataKey {
   }
 
   /**
-   * Decrypts bytes. Plaintext is returned unchanged. So is tampered ciphertext, which a later check of the data's hash then
-   * rejects.
+   * Decrypts bytes. Plaintext is returned unchanged. Ciphertext that was tampered with is also returned unchanged, and a later
+   * check of the data's hash rejects it.
    */
   open(stored: Uint8Array): Buffer {
     const bytes = asBuffer(stored);

@@ -36,15 +36,18 @@ const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
 
 export interface ErasableStore {
   /**
-   * Decrypts the values in the `writes` of journal rows, or is null if they need no decryption. Everything else is read as
-   * plaintext.
+   * The cipher for the values in the `writes` of journal rows, or null if they need no decryption. Everything else that this
+   * interface returns is already plaintext.
    */
   readonly cipher: StoreCipher | null;
   readonly blobs: Pick<Blobs, 'get'>;
   records(query: StoreQuery): Promise<readonly StoredWrite[]>;
   /** Yields all journal rows in order. */
   journal(): AsyncIterable<readonly JournalRow[]>;
-  /** Yields the ledger entries whose bodies pass `mayMatch`, which may be called with several bodies concatenated. */
+  /**
+   * Yields the ledger entries whose bodies pass `mayMatch`. To skip entries in bulk, `mayMatch` may also be called with several
+   * bodies concatenated.
+   */
   entries(mayMatch: (bodies: Buffer) => boolean): AsyncIterable<readonly Pick<LedgerEntry, 'index' | 'header' | 'body'>[]>;
   /**
    * Erases the given parts (single inputs and writes) from the journal. Call it after reading `journal()` to its end, and only
@@ -54,8 +57,8 @@ export interface ErasableStore {
   /** Removes these messages from the search index. Call it after `eraseParts`, or they would be indexed again. */
   unindex(ids: readonly string[]): Promise<void>;
   /**
-   * Deletes old blobs that nothing refers to. Also deletes the blobs whose hashes are in `erased`, however new, unless they are
-   * still referenced or were stored again after the time `since`.
+   * Deletes unreferenced blobs. An ordinary blob must also be old enough. A blob whose hash is in `erased` is deleted however new
+   * it is, unless it was stored again after the time `since`.
    */
   sweepBlobs(erased: readonly string[], since: number): Promise<void>;
   /** Resolves once the deleted data is gone from all of the store's files. */
@@ -65,8 +68,8 @@ export interface ErasableStore {
 /** Implements `ErasableStore` for a SQLite file. `store` must be the open store for the file at `path`. */
 export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 'openedAt'>): ErasableStore {
   /**
-   * Older journal rows are archived in compressed blocks, and the blocks of the same commits form a group. This maps each group
-   * that `journal()` has read to the position of its last row, so that `eraseParts` can skip unaffected groups.
+   * Older journal rows are archived in compressed blocks, and the blocks that cover the same commits form a numbered group. For
+   * each group that `journal()` has read, this has the position of its last row, so that `eraseParts` can skip unaffected groups.
    */
   const groupEnds = new Map<number, Position>();
   return {
@@ -104,8 +107,8 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
     },
     unindex: (ids) => changeSearchFile(path, (tables) => tables.erase(ids)),
     async sweepBlobs(names, since) {
-      // Unreferenced blobs older than this are garbage. A newer one may belong to a running activity that has not committed yet,
-      // but not if it was stored before this process opened the store.
+      // Unreferenced blobs from before this time are garbage. A blob that is recent and was stored since this process opened the
+      // store is kept, because it may belong to a running activity that has not committed yet.
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
       if (existsSync(join(dirname(path), 'blobs')))
         await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
@@ -161,8 +164,9 @@ async function rewriteJournal(
       );
   });
   let remainingCommits = parts.map(([incarnation, sequence]) => ({ incarnation, sequence }));
-  // Visit the groups in order: `first` identifies a group, and kinds 1 and 2 are journal blocks. A group is skipped if no commits
-  // remain, or if it is known to contain none of them.
+  // Visit the archived groups in order. `first` is a group's number, and kinds 1 and 2 are journal blocks. `remainingCommits` are
+  // the commits to erase that come after the groups visited so far. If a group's end is known and that list does not shrink, the
+  // group has none of them and is skipped.
   for (const { first } of database.prepare('SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first').all()) {
     const [end, countBefore] = [groupEnds.get(Number(first)), remainingCommits.length];
     if (end !== undefined) remainingCommits = remainingCommits.filter((one) => comparePositions(one, end) > 0);

@@ -1,9 +1,12 @@
 /**
  * Moves the oldest rows of the `segment` (ledger) and `journal` tables into compressed, indexed blocks in the `archive` table.
+ * Call every function inside a transaction.
  *
- * Journal rows of class 0 are kept until they are pruned. The other rows form the journal's window, which is kept only up to a
- * size limit. Window rows go into blocks of their own, so that the oldest can be dropped. Call every function inside a
- * transaction.
+ * There are three kinds of block:
+ * - A ledger block has ledger entries.
+ * - A journal block has the journal rows of class 0, which are kept until they are pruned.
+ * - A window block has the other journal rows. They form the "window", which is kept only up to a size limit. They have blocks of
+ * their own so that the oldest can be dropped.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';
@@ -47,6 +50,7 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
   const journal: JournalRow[] = [];
   let journalBytes = 0;
   for (const row of recentRows(database, START)) {
+    // Stop only between two commits, so that the rows of one commit stay together.
     if (journalBytes >= JOURNAL_BYTES_MAX && comparePositions(row, journal.at(-1)!) > 0) break;
     journal.push(row);
     journalBytes += row.inputs.length + row.writes.length;
@@ -97,8 +101,10 @@ export function archivedWindowBytes(database: DatabaseSync): number {
 }
 
 /**
- * Drops the rows of the oldest window block. In their place it keeps one marker row per incarnation (sequence 0, class 1), whose
- * `droppedTo` is the last commit that was dropped. Returns the block's former size, or 0 if there is no such block.
+ * Drops the rows of the oldest window block. Returns the block's former size, or 0 if there is no such block.
+ *
+ * The block keeps one marker row per incarnation (sequence 0, class 1), so that readers can report the gap. The marker's
+ * `droppedTo` is the last commit that was dropped.
  */
 export function dropOldestWindow(database: DatabaseSync): number {
   const oldest = database

@@ -10,8 +10,8 @@ import { StoreError } from '../../../core/ports/store.ts';
 import { decryptFromStore } from './encryption.ts';
 
 /**
- * Values of `archive.kind`. A block contains ledger entries, permanent journal rows, or rows of the journal's window (those that
- * are kept only up to a size limit).
+ * Values of `archive.kind`. A block contains one of: ledger entries, journal rows that are kept until they are pruned, or journal
+ * rows that are kept only up to a size limit (the "window").
  */
 export const LEDGER_BLOCK = 0;
 export const JOURNAL_BLOCK = 1;

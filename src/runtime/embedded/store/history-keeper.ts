@@ -1,8 +1,8 @@
 /**
- * Maintains a store's history, in short transactions between commits on the thread that writes them. It has three jobs:
+ * Maintains a store's history, in short transactions between commits, on the thread that writes the commits. It has three jobs:
  *
  * - compress recent ledger and journal rows into archive blocks
- * - trim the journal's window, which is the inputs that are kept only up to a size limit
+ * - trim the "window": the journaled inputs that are kept only up to a size limit
  * - apply a pruning that the ledger has recorded
  *
  * Every step leaves the store consistent, so no step needs a disk sync.
@@ -87,6 +87,7 @@ export class HistoryKeeper {
       // `instance` identifies the opening of the store that currently owns the file.
       if (this.#database.prepare('SELECT instance FROM host').get()?.['instance'] !== this.#owner.instance)
         throw new Error('another process has taken the store over');
+      // Do the work, and add it to the write-ahead log's size estimate: 0 records, and the bytes written.
       log.wrote(0, this.#doNextJob());
       this.#database.exec('COMMIT');
     } catch {
@@ -102,9 +103,9 @@ export class HistoryKeeper {
     this.#pruning = null;
     this.#windowBytes = null;
     try {
-      log.empty(); // the file shrinks only when the write-ahead log is checkpointed
+      log.empty(); // the file shrinks only when the write-ahead log is merged into it
     } catch {
-      // A reader is using the write-ahead log, so it is checkpointed later.
+      // A reader is using the write-ahead log, so it is merged later.
     }
   }
 

@@ -69,14 +69,15 @@ function recentSegments(database: DatabaseSync): Iterable<SegmentRow> {
   return database.prepare('SELECT * FROM segment ORDER BY realm, host, first').iterate() as unknown as Iterable<SegmentRow>;
 }
 
-/** Returns the inputs in these rows that mention one of the keys, each with the commit that it led to. */
+/** Returns the inputs in these rows that mention one of the keys. Each result also names the commit that the input led to. */
 export function inputsIn(
   rows: Iterable<JournalRow>,
   keys: ReadonlySet<string>,
   options: MentionsOptions = {},
   cipher?: StoreCipher | null,
 ): PlacedInput[] {
-  // Ids appear verbatim in the JSON, and searching for a few is much cheaper than parsing.
+  // Ids appear verbatim in the JSON. If there are only a few, a text search can skip most rows much more cheaply than parsing
+  // them.
   const ids = keys.size <= TEXT_SEARCH_KEYS_MAX && [...keys].every(isId) ? [...keys] : null;
   const found: PlacedInput[] = [];
   for (const row of rows) {
@@ -127,7 +128,7 @@ export function matchingEntries(entries: Iterable<LedgerEntry>, keys: ReadonlySe
   return found;
 }
 
-/** Whether `collect` adds one of `keys` to the set that it is given. */
+/** Whether something mentions one of `keys`. `collect` adds all keys that it mentions to the given set. */
 function mentionsAnyKey(keys: ReadonlySet<string>, collect: (mentioned: Set<string>) => void): boolean {
   const own = new Set<string>();
   collect(own);

@@ -23,9 +23,10 @@ import { withSnapshot } from './reading.ts';
 const PAGE_BYTES = 2 * 1024 * 1024;
 
 /**
- * A position in the journal. A range of commits is archived as a group of up to two blocks: one with its permanent rows
- * (`kind = 1`), and one with the rows that are kept only up to a size limit (`kind = 2`). `group` is the last group that was
- * read, by the number in `archive.first`.
+ * A position in the journal, together with `group`, the number of the last archived group that was read.
+ *
+ * A range of commits is archived as a group of up to two blocks, which have the group's number in `archive.first`. The block of
+ * `kind` 1 has the rows that are kept until pruned, and that of kind 2 has those that are kept only up to a size limit.
  */
 export type Cursor = Position & { readonly group: number };
 

@@ -1,14 +1,16 @@
 /**
  * Verifies that a fleet's journal and records were not tampered with. For each commit, the ledger has an entry with a digest of
- * its journal rows. This check compares the rows with those digests, and the current records with the last writes in the rows. A
- * row consists of parts (its single inputs and writes). Each part has a salted hash, its `leaf`, and the digest covers the
- * leaves.
+ * its journal rows. This check compares the rows with those digests, and the current records with the last writes in the rows.
+ *
+ * A row consists of parts: its single inputs and writes. Each part has a salted hash, its `leaf`, and the digest covers the
+ * leaves. So one part can be erased, leaving only its leaf, without changing the digest.
  *
  * The caller drives a `JournalCheck` in this order:
  *
- * 1. `entry` for each ledger entry. Whenever it returns true, `row` for the next journal rows while `isDue` is true.
- * 2. `endLedger`, and `row` for the remaining rows.
- * 3. `record` for each current record, and then `finish`.
+ * 1. Call `entry` for each ledger entry. Whenever it returns true, call `row` for the next journal rows as long as `isDue`
+ * accepts them.
+ * 2. Call `endLedger`, and then `row` for the remaining rows.
+ * 3. Call `record` for each current record, and then `finish`.
  *
  * Memory use grows with the number of records, not with the length of the history.
  */
@@ -68,8 +70,8 @@ export class JournalCheck {
   /** Erased parts whose erasure entry has not been seen yet, each with the ledger index of its commit. */
   readonly #unexplainedErasures = new Map<string, number>();
   /**
-   * The newest commits whose journal row is missing. Older ones need not be kept: if pruning explains these, it explains those
-   * too.
+   * The newest commits whose journal row is missing. Older ones need not be remembered: if these were pruned, so were the older
+   * ones.
    */
   #missingCommits: Digests[] = [];
   /** The commit whose journal rows are expected next. */
@@ -95,11 +97,12 @@ export class JournalCheck {
     const decoded = pruned ? null : decodeLedgerHeader(header);
     const commit = `${decoded?.incarnation}/${decoded?.commit}`;
     if (this.#current !== null) this.#endCommit();
+    // A gap begins at a pruned or unreadable entry, or if the previous commit ended without a digest.
     if (decoded === null || (commit !== this.#lastCommitName && this.#isAwaitingDigest)) this.#markGap();
     // Commit 0 is not a real commit: its entry only declares a new signing key.
     if (decoded === null || decoded.commit === 0) return false;
     [this.#lastCommitName, this.#isAwaitingDigest] = [commit, true];
-    // Reads an `erasure` entry, which explains why old commits are missing (a pruning) or why certain parts are.
+    // An `erasure` entry explains what is missing: old commits that were pruned, or single parts that were erased.
     if (decoded.kind === 'erasure' && body !== null) this.#applyErasure(body, index);
     // A digest entry has the kind `checkpoint`, and names itself as its cause.
     const digests = decoded.kind === 'checkpoint' && decoded.causation === decoded.id ? parseBody(body) : {};
@@ -199,6 +202,7 @@ export class JournalCheck {
   #applyErasure(body: Uint8Array, index: number): void {
     this.#counts.prunedBefore = Math.max(this.#counts.prunedBefore, parsePruneRecord(body, index)?.before ?? 0);
     const { parts } = parseBody(body);
+    // Each item is a journal row's incarnation, sequence and class, followed by the positions of its erased parts.
     for (const row of Array.isArray(parts) ? (parts as ErasedParts) : [])
       for (const position of row.slice(3)) this.#unexplainedErasures.delete([...row.slice(0, 3), position].join());
   }

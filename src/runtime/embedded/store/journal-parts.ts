@@ -99,8 +99,10 @@ export function journalParts(row: JournalRow, cipher?: StoreCipher | null): Part
 
 /**
  * Returns the row with the parts at these positions erased, keeping only their leaves. An input that contains a list is never
- * erased itself, only its elements are. The seed is replaced by the salts of the remaining parts, so that nobody can confirm a
- * guess at the erased content by hashing it. The row's `inputs` is unencrypted in both the argument and the result.
+ * erased itself, only its elements are.
+ *
+ * The seed would yield the salts of the erased parts, with which anyone could confirm a guess at their content. So it is replaced
+ * by the salts of the remaining parts. The row's `inputs` is unencrypted in both the argument and the result.
  */
 export function withoutParts(row: JournalRow, positions: readonly number[], cipher?: StoreCipher | null): JournalRow {
   const { seed: _, ...fields } = parseInputs(row);
@@ -135,9 +137,9 @@ export function digestOfLeaves(leaves: readonly string[]): string {
 }
 
 /**
- * Returns the id of the ledger entry that has a commit's digest. The entry also uses the id as its causation id, because the
- * history index finds entries by causation. Ordinary ids end in a counter, and the hexadecimal digit `e` puts this id beyond any
- * value that the counter reaches.
+ * Returns the id of the ledger entry that holds a commit's digest. That entry also uses the id as its causation id, because the
+ * history index finds entries by causation. Ordinary ids end in a counter. The hexadecimal digit `e` puts this id beyond any
+ * value that the counter reaches, so they cannot collide.
  */
 export function digestId(host: string, incarnation: number, sequence: number): string {
   return `${host}${incarnation.toString(16).padStart(8, '0')}e${sequence.toString(16).padStart(11, '0')}`;
@@ -160,8 +162,8 @@ function deriveSalts(seed: string, count: number): (index: number) => string {
 }
 
 /**
- * Returns the list in an input that concerns several messages, with the name of its field, or null for any other input. The lists
- * are requests from running handlers, records read from disk, and transfers from another partition.
+ * Some inputs contain a list whose elements concern different messages. Returns that list and the name of its field, or null for
+ * any other input. The lists are: requests from running handlers, records read from disk, and transfers from another partition.
  */
 function embeddedList({ input }: JournalInput): { readonly name: string; readonly elements: List } | null {
   if (input.kind === 'local') return { name: 'requests', elements: input.requests as unknown as List };

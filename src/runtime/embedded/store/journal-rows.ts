@@ -9,9 +9,11 @@ import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './
 import { decryptTextFromStore } from './encryption.ts';
 
 /**
- * A row of the journal. `sequence` numbers the commits of an incarnation from 1, and a row with sequence 0 describes the opening
- * of the store. Rows of `class` 0 are kept. Classes 1 and 2 form the journal's window, whose oldest rows are dropped beyond a
- * size limit.
+ * A row of the journal. `sequence` numbers the commits of an incarnation from 1. A row with sequence 0 is not a commit, but
+ * describes the opening of the store. `class` says how long the row is kept:
+ * - 0: until it is pruned.
+ * - 1: only up to a size limit, beyond which the oldest rows are dropped. These rows are called the window.
+ * - 2: like 1, but only for a row with sequence 0 that has the initial records.
  */
 export interface JournalRow {
   readonly incarnation: number;
@@ -22,14 +24,20 @@ export interface JournalRow {
   readonly writes: Uint8Array;
 }
 
-/** The parsed `inputs` of a commit's row. A commit has up to two rows, and `n` orders the inputs across them. */
+/**
+ * The parsed `inputs` column of a row. A commit's inputs are split over up to two rows by how long they are kept, and `n`
+ * restores their order.
+ */
 export interface Inputs {
   readonly inputs: readonly (JournalInput & { readonly n: number })[];
   /** How many inputs of each kind were not journaled since the previous commit. */
   readonly skipped?: Readonly<Record<string, number>> | undefined;
   /** Set if the ledger has a digest of this row: the time of that ledger entry. */
   readonly at?: number;
-  /** The digest covers a salted hash of each input and write (the row's parts). The salts are derived from this seed. */
+  /**
+   * The row's digest covers a separate salted hash of each input and write (the row's parts), so that one part can be erased
+   * without changing the digest. The salts are derived from this seed.
+   */
   readonly seed?: string;
   /**
    * These replace `seed` after an erasure: the salts of the remaining parts, and the positions and hashes of the erased parts.

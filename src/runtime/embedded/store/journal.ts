@@ -1,9 +1,12 @@
 /**
  * The journal: the inputs that a host's actors received, stored with the commit of their effects so that they can be replayed.
  *
- * Each input has a class. `full` inputs are kept until they are pruned. `window` inputs go to the journal's window, whose oldest
- * part is dropped beyond a size limit. `none` inputs are only counted. The journal is read back one incarnation at a time, each
- * with a list of the gaps that dropping or pruning left.
+ * An input's class decides how long it is kept:
+ * - `full`: until it is pruned.
+ * - `window`: only up to a size limit, beyond which the oldest such inputs are dropped.
+ * - `none`: it is only counted.
+ *
+ * The journal is read back one incarnation at a time, each with a list of the gaps that dropping or pruning left.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { assert, type Id } from '../../../core/kernel/index.ts';
@@ -26,14 +29,18 @@ import { withValueReferences, withValues } from './journal-values.ts';
 import { type JournalTexts, unpackWrites } from './packing.ts';
 import { withSnapshot } from './reading.ts';
 
-const PENDING_MAX = 4096; // inputs that have not led to a commit; the size of a full inbox
+const PENDING_MAX = 4096; // the most inputs kept while none leads to a commit; the size of a full inbox
 const RECORDS_BYTES_MAX = 64 * 1024 * 1024; // larger initial state is not copied, and is reported as a gap
-// Restoring a backup sets the incarnation to the Unix time in seconds, and journals no opening for it.
+// An incarnation this high comes from restoring a backup, which sets it to the Unix time in seconds. The journal has no rows for
+// such an incarnation.
 const RESTORED_INCARNATION_MIN = 1e9;
 
 /** The content of the journal rows with sequence 0, which describe the opening of an incarnation rather than a commit. */
 interface Opening {
-  /** Set instead of `records` if the initial records are those that an earlier incarnation left after this commit. */
+  /**
+   * Set instead of `records` if the initial records need no copy, because they are what the given incarnation left after the
+   * given commit.
+   */
   readonly follows?: readonly [incarnation: number, sequence: number];
   readonly records?: readonly StoredWrite[];
   /** Set if the initial records were too large to copy: the bytes counted before giving up. */
@@ -185,6 +192,7 @@ class IncarnationJournal {
       this.#gaps.push(
         `${count} of ${name} before commit ${sequence} were not journaled: their contract disables journaling, or they had no effect for too long`,
       );
+    // An older schema stored long results separately. A `result` field is a reference to one that could not be resolved.
     for (const { input } of inputs)
       if (input.kind === 'activity' && 'result' in input.outcome) this.#gaps.push(`the result of ${input.key} is missing`);
     let commit = this.#commits.at(-1);

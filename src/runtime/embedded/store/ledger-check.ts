@@ -1,14 +1,16 @@
 /**
- * Verifies a stored ledger from its bytes, using only the file and public keys. It recomputes every body hash, leaf and Merkle
- * node, checks each header against its position and each signed checkpoint against the root at its size, and compares the end
- * with the last commit.
+ * Verifies a stored ledger from its bytes, using only the file and public keys:
+ * - It recomputes every body hash, leaf and Merkle node.
+ * - It checks each header against its position.
+ * - It checks each signed checkpoint against the root at its size.
+ * - It compares the end of the ledger with the last commit.
  *
  * The file alone cannot reveal a history that was rewritten with the host's own key, or a tail that was removed together with its
  * checkpoints. The machine's witness, or a checkpoint saved elsewhere, reveals both.
  *
- * An entry has a binary header (see `core/protocol/ledger.ts`) and a body, and its leaf is the hash of both. A note is the signed
- * text of a checkpoint, and its origin is the line that identifies the ledger. A store's layout is its schema version. Layout 1
- * has a hash chain instead of a Merkle tree.
+ * An entry has a binary header and a body, and its leaf is the hash of both. `core/protocol/ledger.ts` lists the header's byte
+ * offsets. A note is the signed text of a checkpoint, and its origin is the line that identifies the ledger. A store's layout is
+ * its schema version. Layout 1 has a hash chain instead of a Merkle tree.
  */
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
@@ -108,7 +110,7 @@ export interface VerifyOptions {
   readonly name?: string;
 }
 
-/** Verification needs only hashes and signatures, so the function for authenticating network sessions is never called. */
+/** Verification needs only hashes and signatures, so the MAC function is never called. */
 const primitives = nodeCrypto(() => {
   throw new Error('a ledger has no session codes');
 });
@@ -138,7 +140,7 @@ export class EntryCheck {
     return this.#tree.range;
   }
 
-  /** The checkpoint signing key that the ledger declares at this point. */
+  /** The key that signs checkpoints, as declared by the entries so far. */
   get namedKey(): string | null {
     return this.#members.checkpoints;
   }
@@ -157,7 +159,10 @@ export class EntryCheck {
     }
   }
 
-  /** Compares the end of the ledger with the last commit. `last` is null if there was none. */
+  /**
+   * Compares the end of the ledger with what the last commit recorded: its length, and its `root` or (in layout 1) its `chain`.
+   * `last` is null if there was no commit.
+   */
   endsAt(last: { readonly length: number; readonly root: Uint8Array | null; readonly chain: Uint8Array | null } | null): void {
     const length = last?.length ?? 0;
     if (this.length < length) {
@@ -266,6 +271,8 @@ export function findEntryDefect({
   leaf,
   misfit,
 }: Omit<StoredEntry, 'chain'>): string | null {
+  // Header byte 0 is the header's own format version, byte 1 the kind, and offset 4 the body's length. The host id is at offset
+  // 72, and half of the realm's hash at offset 80.
   if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
   if (!equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
   if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
@@ -340,15 +347,16 @@ class CheckpointNotesCheck {
     if (this.#layout > 1) {
       const rows = database.prepare('SELECT size, note FROM checkpoint ORDER BY size').all();
       for (const { size, note } of rows as unknown as readonly { size: number; note: string }[])
-        // Verifies a note's signature, origin and size, and adds it to `due`. `size` is the size under which the store has filed
-        // it, or null for a note from elsewhere. Returns null after reporting a problem.
         this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
     }
     if (against !== undefined) this.#addSavedCheckpoint(splitNotes(against));
     if (witness !== undefined) this.#checkWitness(witness, seen, name);
   }
 
-  /** Picks this ledger's checkpoint from the saved ones, which may cover a whole fleet. */
+  /**
+   * Picks this ledger's checkpoint from the saved ones, which may cover many ledgers. A single saved note is always checked, so
+   * that one of another ledger is reported as such.
+   */
   #addSavedCheckpoint(savedNotes: readonly string[]): void {
     const ownNote =
       savedNotes.find((note) => note.startsWith(`${this.#origin}\n`)) ?? (savedNotes.length > 1 ? null : (savedNotes[0] ?? ''));
@@ -356,7 +364,10 @@ class CheckpointNotesCheck {
     else this.#report(0, 'unnamed', 'the saved checkpoint does not cover this ledger');
   }
 
-  /** Compares the ledger with the witness's last countersigned checkpoint, and reports histories that the witness rejected. */
+  /**
+   * Compares the ledger with the last checkpoint that the witness countersigned (`logs`), and reports conflicting histories that
+   * the witness rejected (`splits`).
+   */
   #checkWitness(path: string, reading: WitnessReading | null, name: string | undefined): void {
     const known = reading?.logs.find(({ origin }) => origin === this.#origin);
     const sameName = reading?.logs.filter((log) => log.name === name) ?? [];
@@ -378,6 +389,10 @@ class CheckpointNotesCheck {
     }
   }
 
+  /**
+   * Verifies a note's signature, origin and size, and adds it to `due`. `size` is the size under which the store has filed it, or
+   * null for a note from elsewhere. Returns null after reporting a problem.
+   */
   #addCheckpoint(
     note: string,
     what: string,
@@ -477,6 +492,7 @@ class OrderCheck {
     this.length = index + 1;
     if (header.length !== LEDGER_HEADER_BYTES) return;
     const view = asDataView(header);
+    // The header has the entry's index at offset 8, its commit at offset 24 and its incarnation at offset 32.
     const headerIndex = Number(view.getBigUint64(8));
     if (headerIndex !== index) this.#report(index, 'reordered', `was written as entry ${headerIndex}`);
     const incarnation = view.getUint32(32);

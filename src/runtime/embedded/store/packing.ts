@@ -3,10 +3,10 @@
  * copying. The journal stores writes in this form too (since store layout 2), but the rest never reaches the disk. All numbers
  * are little endian and unaligned.
  *
- *   commit   u32 write count, u32 entry count, u32 lengths of the permanent and the droppable journal inputs
- *            (0xffffffff for none), both of those as UTF-8, then the writes, then the entries
+ *   commit   u32 write count, u32 entry count, u32 lengths of the two `JournalTexts` (0xffffffff for none),
+ *            both of those as UTF-8, then the writes, then the entries
  *   write    u32 version, u32 lengths of actor, table, key and value (0xffffffff for a delete), then their UTF-8
- *   entries  the u32 lengths of all bodies, all 96 B headers, then all bodies, as a ledger segment stores them
+ *   entries  the u32 lengths of all bodies, all 96 B headers, then all bodies, as the ledger's table stores them
  */
 import { hexInto, InvariantError } from '../../../core/kernel/index.ts';
 import type { Commit, RecordWrite } from '../../../core/ports/index.ts';
@@ -24,8 +24,8 @@ const SHORT_NAME_CHARS = 32;
 const FIRST_BYTES = 64 * 1024;
 
 /**
- * The inputs that led to a commit, as JSON. The `full` inputs are permanent, and the `window` inputs are dropped beyond a size
- * limit. Each is null if it has no journal row.
+ * The inputs that led to a commit, as JSON for its two journal rows. The `full` inputs are kept until they are pruned. The
+ * `window` inputs are kept only up to a size limit. Each is null if the commit has no such row.
  */
 export interface JournalTexts {
   readonly full: string | null;
@@ -184,7 +184,7 @@ export interface Unpacked {
 export function unpack(buffer: ArrayBuffer, length: number, { onWrite, onEntries, onJournal }: Unpacked): void {
   const bytes = Buffer.from(buffer, 0, length);
   let at = 0;
-  // A plain view costs half as much as a Buffer.
+  // Returns the next `size` bytes and advances past them. A plain view costs half as much as a Buffer.
   const slice = (size: number): Uint8Array => new Uint8Array(buffer, (at += size) - size, size);
   for (let commit = 0; at < length; commit++) {
     const writes = bytes.readUInt32LE(at);

@@ -1,10 +1,10 @@
 /**
- * One host's open store file, accessed synchronously by the worker thread that writes its commits. A `Partition` takes ownership
- * of the file, writes each group of commits as one transaction, appends to the ledger, signs checkpoints, has the witness
- * countersign them, and serves reads.
+ * One host's open store file, accessed synchronously by the worker thread that writes its commits. The class `Partition` is that
+ * file, and is unrelated to the partitions of a cluster. It takes ownership of the file, writes each group of commits as one
+ * transaction, appends to the ledger, signs checkpoints, has the witness countersign them, and serves reads.
  *
- * "Checkpoint" means a signed ledger checkpoint, whose text is called a note, except where a comment mentions SQLite's
- * write-ahead log.
+ * "Checkpoint" here means a signed ledger checkpoint, whose text is called a note. In SQLite's pragmas it means merging the
+ * write-ahead log into the database file.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -60,8 +60,8 @@ export class Partition {
   #signedAt = 0;
   #witness: WitnessFile | null = null;
   /**
-   * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored for that size is temporary,
-   * and is deleted once a newer one is countersigned. Checkpoints at multiples of `CHECKPOINT_EVERY` are permanent.
+   * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored for that size is temporary:
+   * it is deleted once a newer one is countersigned. Only checkpoints at multiples of `CHECKPOINT_EVERY` are permanent.
    */
   #witnessed: { readonly size: number; readonly passing: boolean } = { size: 0, passing: false };
 
@@ -97,6 +97,7 @@ export class Partition {
       const last = database.prepare('SELECT note FROM checkpoint ORDER BY size DESC LIMIT 1').get();
       const newest = last === undefined ? null : parseNote(String(last['note']));
       this.#signedAt = newest?.checkpoint.at ?? 0;
+      // The signing key has changed since the last checkpoint.
       if (newest !== null && !isSignedBy(newest, this.#signer, sha256)) this.#declareSigningKey();
       for (const { size, root } of unsigned) this.#sign(size, root);
       if (data.journal !== null) noteOpening(database, row);
@@ -131,7 +132,7 @@ export class Partition {
       ledger_length: 0,
       ledger_root: emptyMerkleRoot(sha256),
     };
-    // If the row has this process's pid, it is left from an earlier opening, because `SqliteStore` never opens a file twice at
+    // A row with this process's own pid is left over from an earlier opening, because `SqliteStore` never opens a file twice at
     // once.
     if (row.pid !== null && row.pid !== owner.pid && isAlive({ pid: row.pid, started: row.started! })) {
       throw new StoreError('busy', `${path} is in use by process ${row.pid}: wait until it ends or stop it, then try again`);
@@ -264,7 +265,7 @@ export class Partition {
       });
       this.#segmentWriter.flush();
       const { size } = this.#range;
-      // This updates the host row only if it still names this opening as the owner.
+      // This updates the host row only if the row still names this opening of the store (`instance`) as the owner.
       const { changes } = advance.run(last, Date.now(), size, this.#range.root(), realm, host, this.incarnation, instance);
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
       end.run();
@@ -358,7 +359,10 @@ export class Partition {
     return this.#segments.entries(index, max);
   }
 
-  /** Merges the write-ahead log into the database file and truncates it. Until then, the log still contains deleted data. */
+  /**
+   * Merges the write-ahead log into the database file and truncates it. Until then, the log still contains deleted data. The
+   * empty result lets the commit thread answer this like a ledger read.
+   */
   truncateWal(): readonly [] {
     this.#writeAheadLog.empty();
     return [];

@@ -39,7 +39,7 @@ export class Pruning {
   readonly #ranges: Ranges;
   /** The ids of unfinished messages and dead letters, whose journal rows are kept. Null until they are needed. */
   #openKeys: ReadonlySet<string> | null = null;
-  /** The last row of the history index that was cleaned, or null once all are done. */
+  /** The last row of the history index from which pruned blocks were removed (phase 2), or null once all rows are done. */
   #indexRow: number | null = 0;
 
   static unfinished(database: DatabaseSync, owner: Owner): Pruning | null {
@@ -77,7 +77,7 @@ export class Pruning {
         return 0; // a damaged block is kept as evidence
       }
     }
-    // All blocks are done. `Number.MAX_SAFE_INTEGER` excludes any that are added later.
+    // All blocks are done. Set the progress to `Number.MAX_SAFE_INTEGER`, so that blocks added later are not visited.
     database.exec('UPDATE pruning SET block = 9007199254740991');
     if (this.#indexRow !== null) this.#indexRow = dropDeadPairs(database, this.#indexRow);
     else if (!this.#shrink()) database.exec('UPDATE pruning SET done = 1');

@@ -25,11 +25,14 @@ export interface BlobSweep {
   /** Blobs written or rewritten at or after this time are kept. */
   readonly before: number;
   /**
-   * The hashes of blobs that belong to erased data. If unreferenced, they are removed even if they are newer than `before`,
-   * unless they were stored again after the time `since`.
+   * Blobs that belong to erased data, by hash (`names`). If nothing refers to one, it is removed even if it is newer than
+   * `before`. The exception is a blob that was stored again after the time `since`.
    */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
-  /** If set, this is a dry run: nothing is removed, and references in the history that this pruning would remove are ignored. */
+  /**
+   * Set for a dry run, to the pruning that is being planned. Nothing is removed, and the sweep ignores the history that this
+   * pruning would remove.
+   */
   readonly assume: PruneRecord | null;
 }
 
@@ -73,8 +76,9 @@ export function sweepBlobs({ path, before, assume, erased }: BlobSweep): SweptBl
     if (!isOld(name, file)) continue;
     const { size } = statSync(file);
     if (assume === null) {
-      // A running host may be storing the same bytes right now. So rename the file, and then check its time again. The host has
-      // either touched the file before the rename, which the check sees, or finds it missing and writes a new one.
+      // A running host may be storing the same bytes right now, so rename the file and then check its time again. If the host
+      // touched the file before the rename, the check sees that. If it comes later, it finds the file missing and writes a new
+      // one.
       renameSync(file, file + DELETING_SUFFIX);
       if (!isOld(name, file + DELETING_SUFFIX)) {
         renameSync(file + DELETING_SUFFIX, file);

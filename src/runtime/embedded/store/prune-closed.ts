@@ -46,6 +46,7 @@ export async function withClosedStore<T>(
         .get() !== undefined,
   }));
   const { realm, host } = row;
+  // A host without a journal overwrites deleted data in its file (`erases`).
   const store = new SqliteStore({ path, realm, host, witness, ...(isJournaled ? { journal: 'contracts' } : { erases: true }) });
   const unloadedTables = tables.map(({ room, table }): TableName => [String(room), String(table)]);
   const { incarnation } = await new Promise<Opened>((resolve, reject) =>

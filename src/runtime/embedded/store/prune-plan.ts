@@ -33,7 +33,10 @@ export function planPrune(path: string, before: number): PrunePlan {
   });
 }
 
-/** Selects the ledger entries to prune. An archived entry is estimated to free the average compressed size of an entry. */
+/**
+ * Selects the ledger entries to prune, and estimates the space that each frees. For an archived entry, that is the average
+ * compressed size.
+ */
 function planLedger(database: DatabaseSync, owner: HostRow, before: number, unfinishedKeys: ReadonlySet<string>): LedgerPruning {
   const stored = hasArchive(database) ? database.prepare(LEDGER_SIZE).get()! : null;
   const archivedEntries = Number(stored?.['entries'] ?? 0);
@@ -64,7 +67,7 @@ function planJournal(
   onKept: (rows: readonly JournalRow[]) => void,
 ): Pick<PrunePlan, 'commits' | 'bytes'> {
   const plan = { commits: 0, bytes: 0 };
-  // `since` is the time at which the batch starts, and `ratio` is its compression ratio.
+  // `since` is the time at which the batch starts, and `ratio` is its compressed size divided by its original size.
   const countBatch = (rows: readonly JournalRow[], since: number, ratio: number): void => {
     const { kept, removed, removedBytes } = keptRows(rows, since, before, unfinishedKeys);
     if (unfinishedKeys.size > 0) onKept(kept);

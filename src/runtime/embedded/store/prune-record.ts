@@ -119,8 +119,8 @@ export function keptRows(
 }
 
 /**
- * The ledger has an entry with the digest of each commit's journal rows, which must be kept as long as the rows are. This adds
- * the ids of those entries to `ids`, for the kept rows that are older than `before`.
+ * For each commit, the ledger has an entry with the digest of its journal rows. If an old row is kept, that entry must be kept
+ * too. This adds the entry's id to `ids`, for each row in `kept` that is older than `before`.
  */
 export function addKeptCommits(kept: readonly JournalRow[], host: string, before: number, ids: Set<string>): void {
   for (const row of kept) if ((journalRowTime(row) ?? before) < before) ids.add(digestId(host, row.incarnation, row.sequence));

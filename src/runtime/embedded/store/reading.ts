@@ -1,6 +1,6 @@
 /**
- * Read-only access to a store file, which needs no running host. It also works on the files of a killed process, whose
- * write-ahead log is read but never checkpointed. All functions are synchronous, for use in short-lived commands.
+ * Read-only access to a store file, which needs no running host. It also works on the files of a killed process: the write-ahead
+ * log is read, but never merged into the file. All functions are synchronous, for use in short-lived commands.
  */
 import { copyFileSync, existsSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';

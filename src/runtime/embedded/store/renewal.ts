@@ -1,10 +1,10 @@
 /**
  * Permanently erases records from a closed store, and rotates its encryption keys. Together this is called a renewal.
  *
- * Records are grouped into segments, such as the scopes of a memory, and each segment has its own key (see `sealed-store.ts`). A
- * deleted value survives in the write-ahead log and in every copy of the file. So the other records of its segment are rewritten
- * under a new key, and the old key is destroyed. The record that requested the erasure is deleted last, so an interrupted renewal
- * is repeated in full.
+ * Records are grouped into segments, such as the scopes of a memory, and each segment has its own key (see `sealed-store.ts`).
+ * Deleting a value is not enough, because it survives in the write-ahead log and in every copy of the file. So the other records
+ * of its segment are rewritten under a new key, and the old key is destroyed. The records to drop are deleted last. They include
+ * the one that requested the erasure, so an interrupted renewal is repeated in full.
  *
  * An unencrypted store has no key to destroy: the data is gone from the file, but remains in older copies. In an encrypted store,
  * ledger bodies written before encryption was enabled are erased too, and their proofs stay valid.
@@ -71,7 +71,8 @@ export async function renewStore(
     keys?.retire(...segments);
     await commit(drop.map((each) => ({ ...each, value: null })));
   } finally {
-    await new Promise<void>((resolve) => file.close(resolve)); // the last connection to close checkpoints the write-ahead log
+    // The last connection to close merges the write-ahead log into the file.
+    await new Promise<void>((resolve) => file.close(resolve));
   }
 }
 

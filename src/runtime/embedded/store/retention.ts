@@ -67,8 +67,8 @@ export function readLedgerLength(path: string): number {
 }
 
 /**
- * Resolves when a pruning that was recorded at ledger index `entry` or later is done, and has been applied to the message search
- * index too. Rejects with `StoreError` if the host stops or stalls.
+ * Waits for a pruning that was recorded at ledger index `entry` or later. Resolves once it is done, and has also been applied to
+ * the search index of messages. Rejects with `StoreError` if the host stops or stalls.
  */
 export async function awaitPruning(path: string, entry: number, signal?: AbortSignal): Promise<void> {
   let progress = { state: '', at: Date.now() };
@@ -92,7 +92,10 @@ async function pruneSearch(path: string): Promise<void> {
   await changeSearchFile(path, (tables) => tables.prune(withSnapshot(path, prunedBefore)));
 }
 
-/** Selects whether the pruning is done, and three values of which at least one changes while it makes progress. */
+/**
+ * Selects whether the pruning is `done`. The other three values only show progress: at least one of them changes while the
+ * pruning advances.
+ */
 const PROGRESS = `
   SELECT (SELECT done FROM pruning WHERE entry >= ?) AS done, (SELECT block FROM pruning) AS block,
     (SELECT max(id) FROM archive) AS last, (SELECT page_count FROM pragma_page_count) AS pages

@@ -34,7 +34,7 @@ import { openAtRest, sealAtRest } from '../crypto/aes-gcm.ts';
 
 const NONCE_BYTES = 12;
 const MARK = 'sealed.1.';
-const LEDGER = 'ledger'; // to find a ledger entry's segment, a `SegmentResolver` is called with this, the entry's kind and its id
+const LEDGER = 'ledger'; // a `SegmentResolver` gets this in place of the actor for a ledger entry, then the entry's kind and id
 /** The kinds of ledger entry that are never encrypted, because verification must read them without a key. */
 const READ_BY_VERIFIERS: ReadonlySet<LedgerDraft['kind']> = new Set(['membership', 'erasure']);
 
@@ -109,8 +109,8 @@ export class SegmentKeys {
   }
 
   /**
-   * Returns a named key that is stored in the same file as the segments' keys. If there is none, it stores the result of
-   * `create`.
+   * Returns an extra key, which belongs to no segment but is kept in the same file under `name`. If there is none yet, it stores
+   * the result of `create`.
    */
   getOrAdd(name: string, create: () => Uint8Array): Uint8Array {
     const known = this.#keys.get(name)?.get(1);

@@ -24,12 +24,13 @@ const DELETES_MAX = 2000; // rows deleted per event loop turn
 /** SQLITE_CORRUPT and SQLITE_NOTADB. */
 const DAMAGE_CODES: ReadonlySet<number> = new Set([11, 26]);
 const ALL_TIME = { from: 0, to: Number.MAX_SAFE_INTEGER };
+// The tables:
 // - `head` has one row. `revision` increases with every change, so that concurrent writers notice each other. `at` is the time of
 // the last indexed commit, `pruned` is the cutoff time of the last pruning, and `state` is the indexer's own JSON.
 // - `message` has one row per message, at a `position` that is derived from its time. `letter` is the key of its dead letter, if
 // any.
-// - `term` has each message's search terms. It uses FTS5, which appends sorted batches, because a B-tree would dirty one page per
-// term.
+// - `term` has each message's search terms. It is an FTS5 table, which appends sorted batches. An ordinary index would rewrite
+// one page per term.
 const TABLES = `
   CREATE TABLE head (revision INTEGER NOT NULL, at INTEGER NOT NULL, pruned INTEGER NOT NULL, state TEXT) STRICT;
   INSERT INTO head VALUES (0, 0, 0, NULL);
@@ -111,8 +112,8 @@ class SqliteSearch implements SearchTables {
   }
 
   /**
-   * Removes the messages that finished before this time, except dead letters. An index that has not yet reached that time can no
-   * longer read the commits it lacks, so it is emptied and later rebuilt.
+   * Removes the messages that finished before the time `before`, except dead letters. If indexing has not reached that time yet,
+   * the commits that it lacks are gone from the journal. The index is then emptied, and rebuilt later.
    */
   async prune(before: number): Promise<void> {
     const head = await this.head();

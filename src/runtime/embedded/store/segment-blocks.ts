@@ -103,9 +103,11 @@ export function ledgerBlocks(database: DatabaseSync, index: number, live: boolea
 }
 
 /**
- * Returns the byte offsets of the row's spanning nodes within its `nodes`. At each tree level, the subtree that contains the
- * row's first leaf is spanning if it starts before the row and ends inside it. Nodes are stored in order of completion, and
- * `merkleNodesIn(n)` is the number that the first `n` leaves complete.
+ * Returns the byte offsets of the row's spanning nodes within its `nodes`.
+ *
+ * Each tree level has one subtree that contains the row's first leaf. It has `width` leaves and ends at the leaf `last`. Its root
+ * is a spanning node if the subtree starts before the row and ends inside it. Nodes are stored in the order in which they are
+ * completed, and the first `n` leaves complete `merkleNodesIn(n)` nodes.
  */
 function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): readonly number[] {
   const offsets: number[] = [];
@@ -118,8 +120,8 @@ function spanningNodes({ first, count }: Pick<SegmentRow, 'first' | 'count'>): r
 }
 
 /**
- * Recomputes all inner nodes of a pruned row. Zeros stand in for the roots of the subtrees before the row (`peaks`). They affect
- * only the spanning nodes, which are then replaced by the stored ones.
+ * Recomputes all inner nodes of a pruned row. That needs `peaks`, the roots of the subtrees before the row, which are not
+ * available here, so zeros are used instead. They affect only the spanning nodes, which are then replaced by the stored ones.
  */
 function recomputeNodes(row: Pick<SegmentRow, 'first' | 'count' | 'leaves'>, spanning: Uint8Array): Uint8Array {
   const peaks = Array.from({ length: row.first - merkleNodesIn(row.first) }, () => new Uint8Array(LEDGER_HASH_BYTES));

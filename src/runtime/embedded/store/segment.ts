@@ -22,8 +22,8 @@ import { DamagedBlockError, hasArchive } from './history-blocks.ts';
 import { blockAt, ledgerBlocks, packSegments, readSegments, type SegmentRow } from './segment-blocks.ts';
 
 /**
- * Bounds how much a proof or an erasure must read. Sizes of 128, 512 and 1,024 cost 8 to 15% more CPU per entry, because of more
- * rows or larger allocations.
+ * Bounds how much a proof or an erasure must read. The alternatives 128, 512 and 1,024 cost 8 to 15% more CPU per entry than this
+ * value, because of more rows or larger allocations.
  */
 export const SEGMENT_ENTRIES_MAX = 256;
 const SEGMENT_BODIES_MAX = 1024 * 1024; // bytes per row, which is also the limit for a single body
@@ -57,6 +57,7 @@ export interface EntryBlock {
 /** Returns the body of entry `i`. It takes linear time, so use it only for the few entries that are inspected on append. */
 export function entryBody({ lengths, bodies }: EntryBlock, i: number): Uint8Array {
   const view = new DataView(lengths.buffer, lengths.byteOffset);
+  // `% ERASED` gives an erased body the length 0.
   const length = (of: number): number => view.getUint32(of * END_BYTES, true) % ERASED;
   let from = 0;
   for (let before = 0; before < i; before++) from += length(before);
@@ -80,7 +81,8 @@ export class SegmentWriter {
   #count = 0;
 
   /**
-   * `log.range` is the Merkle tree to extend. `log.reached` is called whenever the ledger's length is a multiple of `log.every`.
+   * `log.range` is the Merkle tree to extend. `log.reached` is called whenever the ledger's length is a multiple of `log.every`,
+   * so that the caller can sign a checkpoint.
    */
   constructor(
     database: DatabaseSync,
@@ -110,8 +112,11 @@ export class SegmentWriter {
   }
 
   /**
-   * Appends several entries, copying their bytes. Each pass of the loop takes as many as fit in the current row. A row ends at
-   * the limit on entries or body bytes, and at each multiple of `#checkpointEvery`, so that `#onCheckpointDue` sees the tree at exactly that size.
+   * Appends several entries, copying their bytes. Each pass of the outer loop takes as many as fit in the current row. A row
+   * ends:
+   * - at the limit on entries,
+   * - at the limit on body bytes, or
+   * - at a multiple of `#checkpointEvery`, so that `#onCheckpointDue` sees the tree at exactly that size.
    */
   appendAll({ count, lengths, headers, bodies }: EntryBlock): void {
     const view = new DataView(lengths.buffer, lengths.byteOffset);
@@ -197,9 +202,10 @@ export interface StoredEntry extends LedgerEntry, Owner {
 }
 
 /**
- * Yields every entry in index order, including damaged ones, as views into its row. `layout` is the store's schema version. By
- * default, pruned entries are skipped and a block that cannot be decoded throws. If `forVerifier` is given, pruned entries are
- * yielded too, and such a block is reported to `onDamage`.
+ * Yields every entry in index order, including damaged ones, as views into its row. `layout` is the store's schema version.
+ *
+ * By default, pruned entries are skipped, and an archive block that cannot be decoded throws. With `forVerifier`, pruned entries
+ * are yielded too, and such a block is reported to `onDamage`.
  */
 export function* storedEntries(
   database: DatabaseSync,

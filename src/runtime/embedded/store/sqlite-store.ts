@@ -34,7 +34,7 @@ import { DIGESTED_REALM, isOutgoing, PendingInputs } from './journal.ts';
 import { type LedgerEnd, ledgerWriter, Packet } from './packing.ts';
 
 const GROUP_COMMITS_MAX = 512; // with the byte limit, bounds how long the first commit of a group waits
-const GROUP_BYTES_MAX = 256 * 1024; // 1 MiB increased the latency at the end of a burst
+const GROUP_BYTES_MAX = 256 * 1024; // a larger limit of 1 MiB was tried, and increased the latency at the end of a burst
 const IN_FLIGHT_MAX = 3; // groups at the commit thread: one syncing, one being written, one queued
 const WAITING_BYTES_MAX = 256 * 1024 * 1024; // a disk this far behind will not catch up, so fail instead of exhausting memory
 const READS_MAX = 1024; // pending ledger reads
@@ -59,8 +59,8 @@ export interface SqliteStoreOptions {
   /** Shares one commit thread with other stores that set this. It suits many small stores, since a thread costs about 15 MB. */
   readonly sharedThread?: true;
   /**
-   * If set, each commit that sends a message to another host also adds a digest (hash) of its journal rows to the ledger. Stores
-   * of fleets and flows (`DIGESTED_REALM`) do that for every commit.
+   * If set, a commit that sends a message to another host also adds a digest (hash) of its journal rows to the ledger, so that
+   * the message can be proven later. The stores of fleets and flows (`DIGESTED_REALM`) add one for every commit.
    */
   readonly digestsSent?: true;
 }
@@ -94,8 +94,8 @@ function settle<T>(
 }
 
 /**
- * The paths of the stores that are open in this process. The owner recorded in the file cannot detect a second opening by the
- * same process.
+ * The paths of the stores that are open in this process. The file records only the pid of its owner, which cannot reveal a second
+ * opening by the same process.
  */
 const filesOpen = new Set<string>();
 
@@ -308,7 +308,10 @@ export class SqliteStore implements Store, Ledger, Journal {
     this.#thread!.postMessage(message, transfer);
   }
 
-  /** Sends the next group if the commit thread is idle, or if the group is full and few are in flight. */
+  /**
+   * Sends the next group. A group that is not full waits until the commit thread is idle. A full one waits only while
+   * `IN_FLIGHT_MAX` groups are in flight.
+   */
   #sendNextGroup(): void {
     const group = this.#waitingGroups[0];
     if (group === undefined || this.#inFlight.length >= (isFull(group) ? IN_FLIGHT_MAX : 1)) return;

@@ -1,6 +1,6 @@
 /**
  * The witness of a machine's ledgers: a small SQLite file with its own key, shared by hosts and kept outside their stores. It
- * countersigns a checkpoint only if that extends the last checkpoint it countersigned for the same ledger. The check runs under
+ * countersigns a checkpoint only if the ledger has merely grown since the last one that it countersigned. The check runs under
  * the file's lock, so of two conflicting histories (a "split") at most one is countersigned.
  *
  * It keeps the newest checkpoint of each ledger and signs one root over all of them. The machine's owner can still replace the
@@ -76,6 +76,7 @@ export class WitnessFile {
       [this.#signer, this.#cosigner] = transaction(this.#database, () => {
         const tables = Number(this.#database.prepare('SELECT count(*) AS n FROM sqlite_schema').get()!['n']);
         if (tables === 0) this.#database.exec(TABLES);
+        // `signerBeside` loads or creates the key beside the file. `true` selects the signer that countersigns.
         return [signerBeside(path, WITNESS_NAME), signerBeside(path, WITNESS_NAME, true)] as const;
       });
     } catch (error) {

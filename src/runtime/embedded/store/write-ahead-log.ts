@@ -63,6 +63,7 @@ export class WriteAheadLog {
   readonly #inlineSyncMsMax: number;
   /** Moving average of the time that a sync takes. */
   #syncMs = 0;
+  /** Counts the pins, so that `sync` notices if the pin has moved. */
   #pinCount = 0;
   #isPinned = false;
   /** True if pages were copied to the database file and may not be synced yet. */
@@ -146,7 +147,8 @@ export class WriteAheadLog {
   }
 
   /**
-   * Pins the WAL at its current end. Returns false if no connection can be opened, leaving SQLite's automatic checkpoint to act.
+   * Pins the WAL at its current end. Returns false if no reading connection can be opened. SQLite's automatic checkpoint then
+   * does the work.
    */
   #pin(): boolean {
     try {
@@ -185,7 +187,10 @@ export class WriteAheadLog {
     });
   }
 
-  /** Runs a passive checkpoint. Returns false if the file cannot grow, which is harmless because the WAL still has everything. */
+  /**
+   * Runs a passive checkpoint. With `OFF`, SQLite does not sync the database file, and the caller must. Returns false if the file
+   * cannot grow, which is harmless because the WAL still has everything.
+   */
   #checkpoint(synchronous: 'OFF' | 'NORMAL'): boolean {
     try {
       this.#database.exec(`PRAGMA synchronous = ${synchronous}`);

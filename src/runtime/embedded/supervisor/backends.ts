@@ -4,12 +4,13 @@
  *
  * - `writable`, `read-only`: a bind mount of `source`
  * - `layer`: an overlay, which accepts writes without changing the real directory
- * - `hidden`, `temp`: empty, and read-only or writable respectively
+ * - `hidden`: empty and read-only
+ * - `temp`: empty and writable
  *
  * The util-linux chain is:
  *
  *   setpriv (dies with the supervisor) ─▶ unshare (mount, pid and network namespaces)
- *   ─▶ sh (mounts the plan and a private /dev) ─▶ drop all capabilities ─▶ sh as pid 1 ─▶ the program
+ *   ─▶ sh (mounts the plan and a private /dev) ─▶ drop all Linux capabilities ─▶ sh as pid 1 ─▶ the program
  */
 import { dirname, join } from 'node:path';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
@@ -34,7 +35,7 @@ export interface Launch {
   readonly sandbox: Sandbox;
   /** The mounts to create. Empty unless the sandbox's mode is `full`. */
   readonly plan: readonly PlannedMount[];
-  /** The machine's existing mounts. One that another mount covers is not `reachable`. */
+  /** The machine's existing mounts. A mount is not `reachable` if another mount covers it. */
   readonly mounts: readonly Mount[];
   /** A directory with the file `empty` and a template `dev` directory (see `DEVICES` and `DEVICE_LINKS`). */
   readonly fixtures: string;
@@ -51,7 +52,10 @@ export const DEVICE_LINKS: Readonly<Record<string, string>> = {
   ptmx: 'pts/ptmx',
 };
 const KEPT_FLAGS: ReadonlySet<string> = new Set('nosuid nodev noexec noatime nodiratime relatime'.split(' '));
-/** Where a temporary tmpfs is mounted to assemble the sandbox's mounts. The private /dev covers it afterwards. */
+/**
+ * The "stage": a temporary tmpfs is mounted here, and the sandbox's mounts are assembled in it. The private /dev covers it
+ * afterwards.
+ */
 const STAGE = '/dev/shm';
 
 // The script that runs as pid 1, without capabilities. It writes a line to fd 3 once the sandbox is ready, so an exit without
@@ -67,6 +71,7 @@ export function sandboxLauncher(backend: Backend, launch: Launch): string[] {
     'set -e',
     ...(mode === 'full' ? mountCommands(backend, launch) : []),
     ...(network ? [] : [backend.loopback]),
+    // Allow listening on ports below 1024 inside the sandbox if one of its `ports` needs that.
     ...(network || ports.every((port) => port >= 1024) ? [] : ['echo 0 >/proc/sys/net/ipv4/ip_unprivileged_port_start']),
     ...(mode === 'full' ? applyMountsCommands(backend, launch) : []),
     `cd ${singleQuoted(launch.cwd)}`, // re-resolves the working directory on the new mounts
@@ -140,7 +145,8 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
     phase.push(bind(source, at));
     return at;
   };
-  // The stage directory behind each empty entry, in which the mount points of the entries below it must be created.
+  // Maps each `hidden` or `temp` entry to the stage directory that is mounted for it. The mount points of the entries below it
+  // must be created in that directory.
   const backing = new Map<PlannedMount | undefined, string>();
   const parents = new Set(plan.map((entry) => entry.parent));
   // A writable directory with no other entry above or below it is simply bound onto itself.
@@ -204,9 +210,11 @@ function mountCommands(backend: Backend, { plan, mounts, fixtures }: Launch): st
 }
 
 /**
- * Returns commands that apply the fstab and then check /proc/self/mountinfo for unexpected writable mounts. The check is needed
- * because `mount -a` silently skips what it considers mounted, and a mount may have appeared since the mount table was read. A
- * mount may stay writable only if the plan says so or it is unreachable.
+ * Returns commands that apply the fstab, and then fail if /proc/self/mountinfo shows an unexpected writable mount. A mount may
+ * stay writable only if the plan says so or it is unreachable.
+ *
+ * The check is needed for two reasons: `mount -a` silently skips what it considers mounted, and a mount may have appeared since
+ * the mount table was read.
  */
 function applyMountsCommands({ tools }: Backend, { plan, mounts }: Launch): string[] {
   const pattern = (path: string): string => escapeMountPath(path).replaceAll(/[\\.*+?^$()[{|]/g, '\\$&');

@@ -35,7 +35,8 @@ export interface SupervisorOptions {
   /** The run's number, passed to programs as `SKEIN_RUN`. */
   readonly run: string;
   /**
-   * The file that lists started process groups: `<workspaces of the run>/processes.jsonl`. Only one host at a time may use it.
+   * The "process record", a file that lists the started process groups: `<workspaces of the run>/processes.jsonl`. Only one host
+   * at a time may use it.
    */
   readonly record: string;
   /** Directory of the control socket. Default: `socketHome()`. */
@@ -102,8 +103,8 @@ const INHERITED_VARIABLES: ReadonlySet<string> = new Set(
   'PATH HOME TMPDIR XDG_RUNTIME_DIR XDG_CACHE_HOME SKEIN_CACHE SKEIN_SANDBOX_BACKEND'.split(' '),
 ); // deliberately excludes NODE_OPTIONS
 const STDERR_BYTES_MAX = 4_096;
-// Keeps the supervisor small. It forks for every program, at a cost proportional to its memory, and computes too little to need
-// an optimizing compiler.
+// These flags keep the supervisor's memory small. It forks for every program, at a cost proportional to its memory, and it
+// computes too little to need an optimizing compiler.
 const NODE_FLAGS: readonly string[] = ['--max-semi-space-size=1', '--no-opt', '--no-maglev', '--single-threaded-gc'];
 
 // The supervisor's entry point: `.ts` in the source tree and `.js` in the published package.
@@ -250,6 +251,7 @@ export async function connectSupervisor(options: SupervisorOptions): Promise<Sup
             `the process supervisor did not start: ${stderrText.trim() || (child.signalCode === null ? 'no reason given' : `it was killed by ${child.signalCode}`)}`,
           ),
         );
+        // If the supervisor had already started, the rejection above has no effect.
         if (started !== null && supervisor === started) onSupervisorLost(stderrText);
       };
       child.once('error', (cause) => {

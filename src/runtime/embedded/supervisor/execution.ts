@@ -1,7 +1,8 @@
 /**
- * Runs one program under the process supervisor, from its start until its whole process group has ended. The command runs only
- * after its pid is in the process record, the file from which leftovers are killed after a crash. Until then the child is held:
- * it waits for one byte on fd 3, and exits if that pipe breaks.
+ * Runs one program under the process supervisor, from its start until its whole process group has ended.
+ *
+ * The command runs only after its pid is in the process record, the file that lists what to kill after a crash. Until then the
+ * child is "held": it waits for one byte on fd 3, and exits if that pipe breaks.
  *
  *   spawn ──▶ record pid and start time ──▶ byte on fd 3 ──▶ exec the command ──▶ group exits ──▶ record the end
  */
@@ -53,9 +54,10 @@ export interface Execution {
   /** Sends SIGKILL immediately. The last argument is true if the program is not at fault, so that the caller may retry it. */
   kill(why: ExecutionOutcome['ended'], error?: string, retry?: boolean): void;
   /**
-   * Kills the program because of a halt or a dead host. An agent CLI may be in the middle of refreshing the user's OAuth login,
-   * whose old token works only once. It then gets a moment to save the new token, or the user would be logged out. Resolves when
-   * the signal is sent.
+   * Kills the program because of a halt or a dead host. Resolves when the signal is sent.
+   *
+   * An agent CLI may be in the middle of refreshing the user's OAuth login. The old token works only once, so losing the new one
+   * would log the user out. In that case the CLI first gets a moment to save it.
    */
   interrupt(error: string): Promise<void>;
   /**
@@ -150,7 +152,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   let over: ExecutionOutcome['over'];
   let watched: WatchedProgram | null = null;
   let credit = CREDIT_BYTES;
-  let isSandboxReady = !isSandboxed(request); // true once any sandbox is ready, which it reports on fd 3
+  let isSandboxReady = !isSandboxed(request); // true at once without a sandbox; a sandbox reports on fd 3 when it is ready
   let finished = false;
   /** Cleans up what the sandbox keeps outside its namespaces, and returns a description of any failure. */
   let releaseSandbox: (() => string) | undefined;
@@ -272,7 +274,8 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     tries += 1;
     const command = resolveExecutable(request);
     if (!command.ok) return notStarted(command.why);
-    // Some file systems cannot be part of an overlay, so the last attempt uses none.
+    // The last argument of `sandboxed` allows overlays. Some file systems cannot be part of an overlay, so the final attempt uses
+    // none.
     const argv = [command.path, ...request.argv.slice(1)];
     const wrapped = await sandboxed(argv, request.cwd, request.sandbox, tries < SETUP_ATTEMPTS_MAX);
     if (!wrapped.ok) return notStarted(wrapped.why);
@@ -298,6 +301,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
     for (const stream of output) stream.on('error', () => undefined); // the exit status reports any failure
     void held.ended.then(async ([exitCode, signalName]) => {
       exited = true;
+      // A pooled shell can be reused only if its command ended by itself.
       const isClean = (): boolean => pooled !== null && stopReason === null && signalName === null;
       if (!isClean()) signalProcessGroup('SIGKILL'); // the leader has exited, so kill whatever it left behind
       await cleanUpAndDrain(drained);
@@ -325,6 +329,7 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
         pid,
         execution: context.execution,
         accounts,
+        // `shared` means that other programs count towards the same limit, so this one is not at fault and may be retried.
         over: (found, shared) => {
           if (stopReason !== null) return;
           over = found;
@@ -386,8 +391,8 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
   };
 
   /**
-   * Reads the remaining output. Unless a pid namespace has done so, it also kills descendants that left the process group. Those
-   * are found by the mark that they inherited from `markCommand` and the `MARKER` variable.
+   * Reads the remaining output, and kills descendants that left the process group, unless a pid namespace has already done so.
+   * They are found by a mark with the execution's id, which they inherited (`markCommand`, `MARKER`).
    */
   const cleanUpAndDrain = async (drained: Promise<unknown>): Promise<void> => {
     resume();

@@ -59,7 +59,7 @@ function interruptAll(error: string): Promise<unknown> {
 }
 
 /**
- * Called when the halt record has been unreadable for as long as a halt may take to apply. A halt may have been missed, so all
+ * Called when the halt record has been unreadable for too long. A halt may have been missed and would be overdue by now, so all
  * programs are killed at once, without waiting for anything.
  */
 function haltOnUnreadableRecord(why: string): void {
@@ -79,11 +79,12 @@ function halt(why: string = haltReason): number {
 
 /**
  * Applies a halt from the halt record. `whole` means that it covers all of this host's work. Returns the names of the executions
- * being killed, which the watch then passes to `stillRunning` to learn when their process groups are gone.
+ * that are being killed. The watch passes them to `stillRunning` to learn when their process groups are gone.
  */
 function haltByRecord({ id, level, scope, by, reason, whole }: HaltNotice): string[] {
   if (!abortsWork({ level })) return []; // at this level running work may finish, and the host itself starts nothing new
   const why = `${id} (${level} ${scope}) by ${by}: ${reason}`;
+  // `withAncestors` adds the parent scopes, so a halt of `agent/a` also covers `agent/a/b`.
   const affected = [...executions.values()].filter(({ request }) => whole || withAncestors(request.scopes ?? []).includes(scope));
   const names = affected.map(describeExecution);
   if (whole) halt(why);
@@ -151,6 +152,7 @@ const pipes = `${settings.record}.pipes`;
 rmSync(pipes, { recursive: true, force: true }); // left by a killed supervisor
 mkdirSync(pipes, { recursive: true, mode: 0o700 });
 
+/** Kill what an earlier supervisor left running (`cleaned` counts it), and then open the process record. */
 const record = await (async () => {
   const cleaned = await cleanUp(settings.record);
   const opened = openRecord(settings.record);

@@ -40,8 +40,8 @@ const RESOLVERS = KEPT_IN_RUN.slice(0, 4);
  * Builds the plan. `mounts` are the machine's existing mounts. If `layers` is false, overlays are unsupported and become
  * read-only mounts.
  *
- * If several requests name the same path, the first in `wanted` wins. So the `extra` requests override those from `sandbox`,
- * except for any that merely make a real path writable.
+ * If several requests name the same path, the first in `wanted` wins. The `extra` requests come first, and so override those from
+ * `sandbox`. The exception is an extra request that only makes a real path writable (`isPassedThrough`), which comes last.
  */
 export function mountPlan(
   sandbox: Sandbox,
@@ -72,8 +72,9 @@ export function mountPlan(
     conditional.set(entry, when);
   };
   const readOnlyMount = (path: string): RequestedMount => ({ kind: 'read-only', path, source: realPath(path) ?? path });
-  // Bind a real path again wherever its parent entry would mask it. An empty parent masks everything. An overlay masks sockets,
-  // which cannot be reached through it, and the machine's mounts below its directory.
+  // Bind a real path again wherever its parent entry would mask it:
+  // - A `hidden` or `temp` parent is empty, and masks everything.
+  // - An overlay masks sockets, which cannot be reached through it. It also masks the machine's mounts below its directory.
   for (const path of grantedSockets)
     addConditional(readOnlyMount(path), (parent) => isEmptyMount(parent) || parent?.kind === 'layer');
   for (const { path } of mounts.filter((mount) => mount.reachable))
@@ -95,6 +96,7 @@ export function mountPlan(
     if (decided.has(path) || path === '/' || within(path, '/dev') || within(path, '/proc')) continue;
     const parent = nearestEntryAbove(path);
     const entry = requested.kind === 'layer' && !layers ? readOnlyMount(path) : requested;
+    // Undefined for an unconditional request. Such a request is skipped below if its parent already gives the same result.
     const applies = conditional.get(requested)?.(parent);
     if (applies === false) continue;
     decided.add(path); // even if no mount is needed, so that a later entry for the path cannot override it
@@ -130,8 +132,8 @@ function needsMount(entry: RequestedMount, parent: PlannedMount | undefined): bo
 }
 
 /**
- * Returns the path with symbolic links resolved. If the given path is a link in /tmp or /run, it is returned too, because the
- * sandbox replaces those directories and the link would be missing.
+ * Returns the path with symbolic links resolved. If the given path goes through a link in /tmp or /run, it is returned too: the
+ * sandbox replaces those directories, so the link would be missing.
  */
 function pathVariants(path: string): string[] {
   const real = path.startsWith('/') ? realPath(path) : null;

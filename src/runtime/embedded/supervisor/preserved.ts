@@ -1,9 +1,10 @@
 /**
- * Keeps chosen paths (`Sandbox.preserved`) unchanged although they are inside a directory that a sandboxed program may write to.
- * Mounting over such a path would require it to exist, and would make the program fail when it renames a file onto it. So each
- * writable directory that leads to a preserved path is replaced by a private directory, called a view, in which:
+ * Keeps chosen paths (`Sandbox.preserved`) unchanged, although they are inside a directory that a sandboxed program may write to.
  *
- * - a preserved file is a copy and a preserved directory an overlay, and neither is written back
+ * Simply mounting over such a path has two problems: the path must exist, and the program would fail when it renames a file onto
+ * it. So each writable directory that leads to a preserved path is replaced by a private directory, called a view. In a view:
+ *
+ * - a preserved file is a copy and a preserved directory is an overlay, and neither is written back
  * - every other subdirectory is the real one
  * - every other file is a copy, synchronized in both directions while the program runs (see `state-view.ts`)
  *
@@ -62,6 +63,7 @@ export function preserve(sandbox: Sandbox, store: string, layers: boolean): Pres
     removeAll(viewRoot);
     throw error;
   }
+  // Start synchronizing each view with its real directory.
   for (const view of views) view.follow();
   return {
     mounts,

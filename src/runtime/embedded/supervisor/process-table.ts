@@ -79,9 +79,9 @@ export function signalMembers(leader: number, signal: NodeJS.Signals): void {
 }
 
 /**
- * Returns the number that marks all processes of an execution. On Linux it is stored as the soft limit on file locks, which
- * kernels since 2.4 ignore. Children inherit it even if they change their environment, session or parent. It always has 15
- * digits, which distinguishes it from a real limit.
+ * Returns the number that marks all processes of an execution. On Linux it is stored as the process's soft limit on file locks, a
+ * limit that kernels since 2.4 ignore. Children inherit it even if they change their environment, session or parent. It always
+ * has 15 digits, which distinguishes it from a real limit.
  */
 function executionMark(execution: string): string {
   return String(2 ** 48 + createHash('sha256').update(execution).digest().readUIntBE(0, 6));
@@ -157,8 +157,10 @@ async function listProcesses(withMarks: boolean): Promise<ProcessRow[]> {
 }
 
 /**
- * Returns the processes that belong to one of `marks`, each with that mark as its `owner`. A process belongs to a mark if it or
- * one of its ancestors carries the mark, or is in a process group that `leaders` maps to the mark.
+ * Returns the processes that belong to one of `marks`, each with that mark as its `owner`. A process belongs to a mark if either
+ * of these is true of it or of one of its ancestors:
+ * - It carries the mark.
+ * - It is in a process group that `leaders` maps to the mark.
  */
 async function findMarkedProcesses(
   marks: ReadonlySet<string>,
@@ -262,9 +264,9 @@ const NICE_MAX = 19;
 const NICE_STEP = 5;
 
 /**
- * Sets the priority of process `pid` (0 for this process) one step below that of this process. The step is relative, so host,
- * supervisor and programs stay in that order even when Skein runs under `nice`. No process ever needs to raise its priority,
- * which would require root.
+ * Sets the priority of process `pid` (0 for this process) one step below this process's own. The step is relative, so the host
+ * stays above the supervisor, and the supervisor above the programs, even when Skein runs under `nice`. No process ever needs to
+ * raise its priority, which would require root.
  */
 export function lowerPriority(pid: number): void {
   try {

@@ -67,8 +67,8 @@ export async function loadSandboxRuntime(): Promise<RuntimeBackend> {
 }
 
 /**
- * Builds the package's configuration. `defaults` are the paths that the package makes writable on its own. Writing to those is
- * denied again unless the sandbox asked for it.
+ * Builds the package's configuration. `defaults` are the paths that the package makes writable on its own. They are made
+ * read-only again, unless the sandbox lists them as writable.
  */
 function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): SandboxRuntimeConfig {
   const existing = (paths: readonly string[] = []): string[] => paths.flatMap((path) => realPath(path) ?? []);
@@ -105,7 +105,8 @@ function buildRuntimeConfig(sandbox: Sandbox, defaults: readonly string[]): Sand
     allowPty: true,
     allowGitConfig: true,
     enableWeakerNetworkIsolation: sandbox.network, // allows the service that verifies TLS certificates
-    ripgrep: { command: 'true' }, // skips its search of the working directory, where nothing is writable anyway
+    // A no-op in place of ripgrep, with which the package searches the working directory; nothing there is writable anyway.
+    ripgrep: { command: 'true' },
   };
   // The type requires `allowedDomains`, but leaving it out is the only way to ask for an unrestricted network.
   return config as SandboxRuntimeConfig;

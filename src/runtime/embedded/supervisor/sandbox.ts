@@ -73,9 +73,11 @@ export async function layersOnDisk(directory: string): Promise<boolean> {
 const WRITE_THEN_START = '{ mkdir -p "${1%/*}" && printf %s "$2" >"$1"; } 2>/dev/null; shift 2; exec "$@"';
 
 /**
- * Returns the command line that runs the program inside `sandbox`, and prepares what it needs: a relay for the ports that it may
- * reach, private copies of the `preserved` paths that it must not change, and directories for its caches. Fails if this machine
- * cannot provide the sandbox's mode. Pass false for `layers` to avoid overlays.
+ * Returns the command line that runs the program inside `sandbox`. Fails if this machine cannot provide the sandbox's mode. Pass
+ * false for `layers` to avoid overlays. It also prepares what the program needs:
+ * - a relay for the machine's ports that it may reach
+ * - private copies of the `preserved` paths, which it must not change
+ * - directories for its caches
  */
 export async function sandboxed(
   argv: readonly string[],
@@ -230,9 +232,12 @@ const RUNTIME_LIMITS =
   'through sandbox-runtime: HOME and /tmp are read-only, dependencies are copied, and your own build caches are not used';
 
 /**
- * Finds the strongest backend that passes its self-test. On Linux it tries `unshare` as root (`plain`), `unshare` in a user
- * namespace (`user`) and bubblewrap, each with overlays and then without. If none supports `full`, it tries `network only`.
- * `SKEIN_SANDBOX_BACKEND` restricts the choice.
+ * Finds the strongest backend that passes its self-test. On Linux it tries these for `full`, each with overlays and then without:
+ * 1. `plain`: `unshare` as root.
+ * 2. `user`: `unshare` in a user namespace.
+ * 3. `bwrap`: bubblewrap.
+ *
+ * If none passes, it tries the first two for `network only`. `SKEIN_SANDBOX_BACKEND` restricts the choice.
  */
 async function probeBackends(): Promise<ProbeResult> {
   const requestedBackend = process.env.SKEIN_SANDBOX_BACKEND ?? '';

@@ -57,7 +57,8 @@ export async function holdInShell(command: ShellCommand, directory: string): Pro
     shell.report = (exitCode, signalName) => {
       shell.report = () => undefined;
       closeWriters(pipes);
-      // A shell reports a signal as 128 + its number; git itself uses 128 and 129.
+      // A shell reports a signal as 128 plus its number. Git itself exits with 128 and 129, so only higher codes count as
+      // signals.
       const signal = exitCode !== null && exitCode > 129 ? SIGNAL_NAMES.get(exitCode) : undefined;
       resolve(signal === undefined ? [exitCode, signalName] : [null, signal]);
     };
@@ -109,9 +110,10 @@ function isElfBinary(path: string): boolean {
 }
 
 /**
- * Builds the line that makes a shell run one command and print its exit status. The braces keep a truncated line from running.
- * `markCommand` tags the processes with the execution's id, so that the supervisor can find them. `kill -TERM 0` ends any
- * processes left by a git filter or hook, and the shell survives because it traps that signal.
+ * Builds the line that makes a shell run one command and print its exit status.
+ * - The braces keep a truncated line from running.
+ * - `markCommand` tags the processes with the id of this execution (one run of a program), so that the supervisor can find them.
+ * - `kill -TERM 0` ends any processes left by a git filter or hook. The shell survives because it traps that signal.
  */
 function buildShellLine({ argv, cwd, env, stdin, execution }: ShellCommand, [out, err]: readonly string[]): string {
   const variables = Object.entries(env).map(([name, value]) => singleQuoted(`${name}=${value}`));

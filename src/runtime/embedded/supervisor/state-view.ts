@@ -1,11 +1,12 @@
 /**
- * A sandboxed agent CLI's private copy (the "view") of the real directory in which it keeps its settings and login.
- * `preserved.ts` mounts the view in place of that directory, so that the program cannot change certain "guarded" entries.
+ * Gives a sandboxed agent CLI a private copy of the directory that holds its settings and login. The copy is the `view`, and the
+ * original is `real`. `preserved.ts` mounts the view in place of the real directory, so that the program cannot change certain
+ * "guarded" entries.
  *
  * - Guarded files are copied into the view, and never written back.
  * - Subdirectories and SQLite databases are mounted from the real directory.
- * - Other files are synchronized in both directions as soon as the kernel reports a change, so that the program, other agents and
- * the user's own session share one login.
+ * - Other files are synchronized in both directions as soon as the kernel reports a change. So the program, other agents and the
+ * user's own CLI share one login.
  */
 import * as fs from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -19,8 +20,8 @@ const POLL_MS = 250; // polling catches changes that the kernel does not report
 /** Files that are never copied: locks, lock owner files and temporary files. */
 const NEVER_COPIED = /\.lock(?:$|\.)|\.tmp\.|^\.skein-incoming-/;
 /**
- * Logs and large files are shared by a hard link instead of being copied. Other files are not, because the Codex CLI refuses to
- * save a login file that has a second link.
+ * Logs (this pattern) and files above `COPY_BYTES_MAX` are shared by a hard link. Other files are copied, because the Codex CLI
+ * refuses to save a login file that has a second link.
  */
 const LOG = /\.(?:jsonl|log)$|history$/;
 const COPY_BYTES_MAX = 1024 * 1024;
@@ -69,6 +70,8 @@ export class StateView {
       const [real, view] = [join(this.real, name), join(this.view, name)];
       const entry = entryAt(real);
       if (entry?.isSymbolicLink() === true) {
+        // A link to a guarded file becomes a copy. A link to a login file is synchronized with its target. Any other link stays a
+        // link.
         if (this.#guarded.has(name) && entryAt(realPath(real) ?? real)?.isFile() === true) fs.copyFileSync(real, view);
         else if (containsLogin(readLoginEntries(realPath(real) ?? real))) this.#loginLinkTargets.set(name, realPath(real)!);
         else fs.symlinkSync(fs.readlinkSync(real), view);
@@ -125,7 +128,8 @@ export class StateView {
    */
   #sync(isFinal: boolean): string[] {
     const list = (): string[] => [...new Set([...namesIn(this.real), ...namesIn(this.view)])];
-    // Locks on guarded files are not mirrored, because they protect only a private copy.
+    // Hold the programs' locks on both sides while copying. Locks on guarded files are left out, because they protect only a
+    // private copy.
     const release = this.#locks.take(
       list().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
     );
@@ -170,7 +174,7 @@ export class StateView {
   }
 
   /**
-   * Merges a login file. Returns false if the file should be synchronized like any other, because it is not a login or the user
+   * Merges a login file. Returns false if the file should instead be synchronized like any other: it is not a login, or the user
    * has removed it.
    */
   #syncLogin(name: string, paths: Readonly<Record<Side, string>>, versions: Readonly<Record<Side, string | null>>): boolean {
@@ -211,6 +215,7 @@ export const isNewer = (path: string, other: string): boolean => (entryAt(path)?
 function usesWriteAheadLog(path: string): boolean {
   const header = Buffer.alloc(20);
   collectErrors(() => withFile(path, (fd) => fs.readSync(fd, header)));
+  // Byte 18 of the header is 2 in WAL mode.
   return header.toString('latin1', 0, 15) === 'SQLite format 3' && header[18] === 2;
 }
 

@@ -1,8 +1,11 @@
 /**
- * The protocol between a host and its process supervisor, over one socket. A frame is `length u32 | kind u8 | body`. Kind 0 is a
- * JSON message, whose `verb` field is its type. The other kinds carry the output of an execution (one run of a program) as
- * `id u32 | bytes`. `live` and `liveErrors` stream stdout and stderr as they arrive, and `stdout` and `stderr` carry the
- * collected output at the end. The protocol is unversioned, because both ends are always the same build.
+ * The protocol between a host and its process supervisor, over one socket. It is unversioned, because both ends are always the
+ * same build. A frame is `length u32 | kind u8 | body`, and `FRAME` has the kinds:
+ * - `json` is a message, whose `verb` field is its type.
+ * - `live` and `liveErrors` stream a program's stdout and stderr as they arrive.
+ * - `stdout` and `stderr` carry the collected output at the end.
+ *
+ * The body of an output frame is `id u32 | bytes`, where `id` identifies the execution (one run of a program).
  */
 import type { Account, ExecOptions, ExecResult, Sandbox } from '../exec.ts';
 
@@ -21,8 +24,8 @@ export const CREDIT_BYTES: number = 128 * 1024;
 const PIECE_BYTES = 64 * 1024;
 
 /**
- * Starts a program. `live` and `liveErrors` ask for its stdout and stderr to be streamed. The options after `argv` are otherwise
- * those of `ExecOptions` in `exec.ts`.
+ * Starts a program. `live` and `liveErrors` ask for its stdout and stderr to be streamed. The other options are documented on
+ * `ExecOptions` in `exec.ts`.
  */
 export interface StartRequest {
   readonly verb: 'start';
