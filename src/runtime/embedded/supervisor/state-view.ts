@@ -128,8 +128,8 @@ export class StateView {
    */
   #sync(isFinal: boolean): string[] {
     const list = (): string[] => [...new Set([...namesIn(this.real), ...namesIn(this.view)])];
-    // Hold the programs' locks on both sides while copying. Locks on guarded files are left out, because they protect only a
-    // private copy.
+    // Mirror each held lock to the other side. `release` removes the mirrors of locks that are no longer held, so it is called
+    // only after the files are synchronized. Locks on guarded files are not mirrored, because they protect only a private copy.
     const release = this.#locks.take(
       list().filter((name) => name.endsWith('.lock') && !this.#guarded.has(basename(name, '.lock'))),
     );
