@@ -21,7 +21,9 @@ const [BATCH_ROWS, BATCH_BYTES] = [2000, 4 * 2 ** 20];
 type Cell = number | string | Uint8Array | null;
 interface Table {
   readonly name: string;
-  /** The columns that follow `host`. */
+  /**
+   * The name and SQL type of each column, in row order. The first column, `host`, is left out, because `copyTable` fills it in.
+   */
   readonly columns: Readonly<Record<string, 'bigint' | 'text' | 'bytea'>>;
   readonly rows: Iterable<readonly Cell[]>;
 }
@@ -39,8 +41,8 @@ export function storeFingerprint({ incarnation, commit_sequence: sequence, ledge
 }
 
 /**
- * Copies the store at `path` into the database as the host of the fleet `name`, which also becomes the owner of its blobs. No
- * process may write to the store during the import. Fails if the host already exists.
+ * Copies the SQLite store at `path` into the database, as a new host named after the fleet `name`. That fleet also becomes the
+ * owner of the copied blobs. No process may write to the store during the import. Fails if the host already exists.
  */
 export async function importStore(database: Database, path: string, name: string): Promise<ImportedStore> {
   if (isEncrypted(dirname(path)))
@@ -48,12 +50,14 @@ export async function importStore(database: Database, path: string, name: string
   const source = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
   try {
     return await database.transaction(async (transaction) => {
-      // Disabling the timeout is safe, because the import locks only rows that it creates.
+      // The idle timeout keeps a stalled transaction from holding locks. Disabling it is safe here, because the import locks only
+      // rows that it creates.
       await transaction.query('SET LOCAL idle_in_transaction_session_timeout = 0');
       const host = await createHost(transaction, source, name);
       const counts = new Map<string, number>();
       for (const table of sourceTables(source, path)) counts.set(table.name, await copyTable(transaction, host, table));
       await copyBlobs(transaction, join(dirname(path), 'blobs'), name);
+      // `kept` is for checkpoints that were saved outside the database. An import has none.
       const ledger = await verifyLedger(transaction, (await readLedgerHead(transaction, host))!, { kept: [] });
       const { blobs, findings } = await verifyBlobs(transaction, name);
       const problem = ledger.findings[0]?.detail ?? findings[0];
@@ -79,6 +83,8 @@ async function createHost(transaction: Queryable, source: DatabaseSync, name: st
   if (created === undefined) throw new StoreError('failed', `the database already holds the fleet ${name}: use another database`);
   await transaction.query('INSERT INTO skein.history_import VALUES ($1, $2)', [created.id, storeFingerprint(row)]);
   const cutoff = prunedBefore(source);
+  // The values are the host, the ledger index of the last applied pruning (-1 for none), the cutoff time, and the ledger index at
+  // which the next pruning starts.
   if (cutoff > 0) await transaction.query('INSERT INTO skein.history_pruning VALUES ($1, -1, $2, 0)', [created.id, cutoff]);
   return { id: created.id, realm, host, name };
 }
@@ -114,8 +120,9 @@ function* sourceTables(source: DatabaseSync, path: string): Generator<Table> {
 }
 
 /**
- * Yields the journal's rows. Wherever the source dropped a block of its journal, it left a marker row, which has sequence 0 and
- * class 1. The primary key in PostgreSQL allows one such row per incarnation, so only the last is copied.
+ * Yields the journal's rows. When an embedded store drops old journal rows, it leaves marker rows in their place, identified by
+ * sequence 0 and class 1. An incarnation can have several markers, but the primary key in PostgreSQL allows only one, so only the
+ * last is copied.
  */
 function* journalCells(source: DatabaseSync): Generator<Cell[]> {
   const markers = new Map<number, Cell[]>();
@@ -180,7 +187,8 @@ function hashRow(row: readonly Cell[]): bigint {
 
 async function copyBlobs(transaction: Queryable, directory: string, owner: string): Promise<void> {
   for (const file of existsSync(directory) ? readdirSync(directory, { recursive: true, encoding: 'utf8' }) : []) {
-    // An interrupted garbage collection may have left a blob with the suffix `.pruned.new`.
+    // A blob's path is its hash, split into a directory (`head`) and a file name (`tail`). An interrupted garbage collection may
+    // have left a blob with the suffix `.pruned.new`.
     const [, head, tail] = /^([0-9a-f]{2})\/([0-9a-f]{62})(?:\.pruned\.new)?$/.exec(file) ?? [];
     if (head === undefined) continue;
     const content = readFileSync(join(directory, file));

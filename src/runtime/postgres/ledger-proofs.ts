@@ -40,9 +40,11 @@ export function openCheckpoint(note: string, host: StoredHost, keys: readonly No
 }
 
 /**
- * Signs a checkpoint of the ledger's current length and root, and stores it with the signer's public key. It replaces earlier
- * checkpoints in the same span of `CHECKPOINT_EVERY` entries. It has no timestamp, because the nodes that run the host one after
- * another have different clocks, which could not order their checkpoints.
+ * Signs a checkpoint of the ledger's current length and root, and stores it with the signer's public key. Only one checkpoint is
+ * kept per `CHECKPOINT_EVERY` entries, so earlier ones in the same interval are deleted.
+ *
+ * The checkpoint has no timestamp. A host moves between nodes, whose clocks differ, so timestamps could not order its
+ * checkpoints.
  */
 export async function signHead(database: Queryable, head: LedgerHead, signer: NoteSigner): Promise<string> {
   const note = signNote(checkpointText({ origin: hostLedgerOrigin(head), size: head.length, root: head.root }), signer, sha256);
@@ -126,19 +128,20 @@ async function entryAt(from: Queryable, host: StoredHost, index: number): Promis
 }
 
 /**
- * Runs a synchronous Merkle computation on tree nodes that are in the database. `compute` runs once on placeholders to learn
- * which tree nodes it reads, and again once they are fetched. A tree node is stored with the last entry of its subtree. Returns
- * null if any are missing.
+ * Runs a synchronous Merkle computation whose tree nodes have to be fetched from the database. `compute` runs twice: first on
+ * placeholders, to learn which tree nodes it reads, and then on the fetched ones. Returns null if any are missing.
  */
 async function withNodes<T>(from: Queryable, { id }: StoredHost, compute: (nodes: ReadMerkleNode) => T): Promise<T | null> {
   try {
     const needed: number[] = [];
+    // A tree node is stored in the row of the last entry of its subtree. This computes that entry's index.
     compute((level, index) => (needed.push((index + 1) * 2 ** level - 1), PLACEHOLDER_NODE));
     const query = 'SELECT index, leaf, nodes FROM skein.ledger_entry WHERE host = $1 AND index = ANY($2)';
     const rows = await from.query<LedgerProofData & { index: string }>(query, [id, needed]);
     const rowsByIndex = new Map(rows.map((row) => [Number(row.index), row]));
     return needed.every((index) => rowsByIndex.has(index)) ? compute(ledgerNodes((index) => rowsByIndex.get(index)!)) : null;
   } catch (error) {
+    // `ledgerNodes` throws this error if a row lacks a tree node that it should have.
     if (error instanceof InvariantError) return null;
     throw error;
   }

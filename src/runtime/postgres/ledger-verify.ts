@@ -35,14 +35,19 @@ export interface LedgerEvidence {
   readonly kept: readonly KeptNote[];
   /** The public keys that may sign checkpoints. Default: the keys in the database. */
   readonly keys?: readonly NoteKey[] | undefined;
-  /** `no-key` means that the journal and records are encrypted with an unavailable key, so they are not checked. */
+  /**
+   * Decrypts the journal and the records. `no-key` means that they are encrypted but the key is unavailable, so they are not
+   * checked.
+   */
   readonly cipher?: StoreCipher | 'no-key' | null;
 }
 
 /**
- * Verifies one ledger: recomputes its Merkle tree entry by entry, and compares the root at each checkpoint's size. Ledgers of
- * fleets and flows (`DIGESTED_REALM`) also contain a digest of each commit, so their journal and records are checked too. `head`,
- * the ledger's committed length and root, must come from the same snapshot.
+ * Verifies one ledger: recomputes its Merkle tree entry by entry, and compares the root with each checkpoint on reaching that
+ * checkpoint's size. `head` has the ledger's committed length and root, and must have been read from `snapshot`.
+ *
+ * The ledgers of fleets and flows (`DIGESTED_REALM`) also contain a digest of each commit, so their journal and records are
+ * checked too.
  */
 export async function verifyLedger(
   snapshot: Queryable,
@@ -55,10 +60,12 @@ export async function verifyLedger(
   const openedCheckpoints: DueCheckpoint[] = [];
   for (const { note, what } of [...evidence.kept, ...(await snapshot.query<KeptNote>(query, [head.id]))]) {
     const opened = openCheckpoint(note, head, keys);
+    // `check.find` records a finding (a problem) at a ledger index.
     if (!opened.ok) check.find(0, 'checkpoint', `${what}: ${opened.detail}`);
     else openedCheckpoints.push({ note, what, ...opened.checkpoint });
   }
   const checkpoints = new CheckpointCheck(openedCheckpoints, check.find);
+  // Starts below index 0, so that even a row with a negative index is checked.
   for await (const entry of entriesIn(snapshot, head, { ...WHOLE_LOG, after: [0, Number.MIN_SAFE_INTEGER] })) {
     check.next(entry);
     checkpoints.reached(check.range, null);
@@ -71,7 +78,10 @@ export async function verifyLedger(
   return withJournal(verdict, await checkJournal(snapshot, head, cipher));
 }
 
-/** Checks the journal and the records against the commit digests in the ledger, and that the blobs in the journal exist. */
+/**
+ * Checks the journal and the records against the commit digests in the ledger. Also checks that every blob that the journal
+ * refers to exists.
+ */
 async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: StoreCipher | null): Promise<JournalCheck> {
   const check = new JournalCheck(cipher);
   // Tampered ciphertext is passed on undecrypted, so that it is reported as a digest mismatch.
@@ -84,7 +94,8 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
   };
   const rows = journalIn(snapshot, { ...head, cipher: null }, WHOLE_LOG);
   let row = await rows.next();
-  // Passes `check` the journal rows up to the commit whose digest it has just read from the ledger.
+  // The ledger and the journal are read side by side. After `check` has read a commit's digest from the ledger, this feeds it the
+  // journal rows up to that commit.
   const checkRowsUpToDigest = async (): Promise<void> => {
     for (; row.done !== true && check.isDue(row.value); row = await rows.next())
       check.row(
@@ -102,6 +113,7 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
   const missingBlobsQuery = `SELECT named FROM unnest($2::text[]) AS named
     WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;
   for (const { named } of await snapshot.query<{ named: string }>(missingBlobsQuery, [
+    // A host's name is `<fleet>/<partition>`, and blobs belong to the fleet.
     head.name.split('/')[0],
     [...check.blobs.keys()],
   ])) {
@@ -115,7 +127,7 @@ export interface BlobVerdict {
   readonly blobs: number;
   /** The number of encrypted blobs for which this process has no key. */
   readonly unchecked: number;
-  /** Descriptions of the problems found, at most `FINDINGS_MAX` from each of the two checks. */
+  /** Descriptions of the problems found: at most `FINDINGS_MAX` changed blobs, and as many missing ones. */
   readonly findings: readonly string[];
 }
 
@@ -136,6 +148,7 @@ export async function verifyBlobs(
   };
   const blobHashesQuery = `SELECT sha256, encode(sha256(content), 'hex') AS found FROM skein.blob WHERE owner = $1`;
   for await (const { sha256, found } of streamRows<{ sha256: string; found: string }>(snapshot, blobHashesQuery, [fleet])) {
+    // A blob is named by the hash of its plaintext, so a mismatch means that it is either encrypted or changed.
     if (found !== sha256 && cipher === 'no-key') unchecked += 1;
     else blobs += 1;
     if (found === sha256 || cipher === 'no-key' || findings.length === FINDINGS_MAX) continue;

@@ -1,7 +1,9 @@
 /**
- * Tracks which of a database's servers is the primary. A machine that vanishes closes no connections, so all servers are probed
- * whenever a reply is overdue. A promotion starts a new PostgreSQL timeline, which distinguishes a failover from a primary that
- * is merely slow.
+ * Tracks which of a database's servers is the primary. A machine that vanishes closes no connections, so the only sign is an
+ * overdue reply, after which all servers are probed.
+ *
+ * PostgreSQL increments a server's *timeline* id when it promotes that server from standby to primary. A higher timeline thus
+ * distinguishes a failover from a primary that is merely slow.
  */
 import type * as Pg from 'pg';
 import type { ServerAddress } from './address.ts';
@@ -70,6 +72,7 @@ export class Primary {
 
   async #probe(server: number): Promise<void> {
     try {
+      // `negotiate` may connect a second time, with or without TLS, if the server rejects the first choice.
       const probe = await this.#connector.negotiate(async () => {
         const client = this.#connector.client(server);
         this.#probes.set(server, client);
@@ -90,8 +93,9 @@ export class Primary {
   }
 
   /**
-   * Makes `server` current, unless a newer timeline is known. Closes the connections to older primaries, and the unconfirmed
-   * connections to other servers.
+   * Makes `server` current, unless a newer timeline is known. Then closes two kinds of connection:
+   * - those confirmed on an older timeline, which lead to a former primary;
+   * - those to other servers that have not reported a timeline yet.
    */
   #adoptPrimary(server: number, timeline: number): void {
     if (timeline < this.#timeline) return;
@@ -111,6 +115,7 @@ async function readTimeline(client: Pg.Client): Promise<number | null> {
   const { rows } = await client.query<{ standby: boolean }>('SELECT pg_is_in_recovery() AS standby');
   if (rows[0]!.standby) return null;
   return client.query<{ file: string }>('SELECT pg_walfile_name(pg_current_wal_lsn()) AS file').then(
+    // The name of a write-ahead log file starts with the timeline id, in eight hexadecimal digits.
     (result) => Number.parseInt(result.rows[0]!.file.slice(0, 8), 16),
     () => 0,
   );

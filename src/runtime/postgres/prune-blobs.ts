@@ -24,8 +24,10 @@ import { openKeys } from './prune.ts';
 
 const STATEMENT_ROWS = 200;
 /**
- * An SQL condition for blobs old enough to delete. A blob of an erasure (`$3`) must not have been stored since the erasure, `$4`
- * ms ago. Any other blob must be older than both the time `$2` and the minimum age. Storing a blob again updates its `used_at`.
+ * An SQL condition for blobs that are old enough to delete. `used_at` is when a blob was last stored.
+ * - A blob that an erasure removes (one of `$3`) qualifies if it was not stored again since the erasure, `$4` ms ago.
+ * - Any other blob must be older than both the time `$2` and the minimum age. That age protects a new blob that no record refers
+ * to yet.
  */
 const IS_OLD = `used_at < CASE WHEN sha256 = ANY($3) THEN now() - $4 * interval '1 millisecond'
   ELSE least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds') END`;
@@ -39,9 +41,12 @@ export interface FleetSweep {
    * stored again after the time `since`.
    */
   readonly erased?: { readonly names: readonly string[]; readonly since: number };
-  /** The source of the cipher, because references are searched for in decrypted text. */
+  /** Provides the decryption keys, which are needed to find references in encrypted data. */
   readonly keys: CipherSource | null;
-  /** For a dry run: nothing is deleted, and these prunings, keyed by host id, are assumed to have been applied. */
+  /**
+   * Makes this a dry run, which deletes nothing. It holds the planned pruning of each host, by host id. The sweep counts what it
+   * would delete if those prunings had been applied.
+   */
   readonly assume?: ReadonlyMap<number, PruneRecord> | undefined;
   readonly signal?: AbortSignal;
 }
@@ -60,14 +65,17 @@ export async function sweepBlobs(database: Database, sweep: FleetSweep): Promise
   return swept;
 }
 
-/** Returns the parameters of `IS_OLD`. An erasure's time is passed as an age, because the database's clock may differ. */
+/**
+ * Returns the SQL parameters `$1` (the fleet) to `$4` for `IS_OLD`. An erasure's time is passed as an age, because the database's
+ * clock may differ.
+ */
 function ageValues({ fleet, before, erased }: FleetSweep): unknown[] {
   return [fleet, before, erased?.names ?? [], Date.now() - (erased?.since ?? 0)];
 }
 
 /**
- * Returns the hashes of the blobs to delete. All old blobs start as `unused`. Each reference that is found moves a blob to
- * `kept`, and the contents of those blobs are then searched for further references.
+ * Returns the hashes of the blobs to delete. Old blobs start in `unused`, and the others in `kept`. Each reference that is found
+ * moves a blob to `kept`. The contents of all kept blobs are then searched for further references.
  */
 async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<readonly string[]> {
   const { fleet, keys, assume, signal } = sweep;
@@ -91,6 +99,7 @@ async function unusedBlobs(snapshot: Queryable, sweep: FleetSweep): Promise<read
     if (unused.size === 0) break;
     const query = 'SELECT content FROM skein.blob WHERE owner = $1 AND sha256 = $2';
     for (const { content } of await snapshot.query<{ content: Buffer }>(query, [fleet, name])) {
+      // A blob is named by the hash of its plaintext, so a mismatch means that it is encrypted.
       const plain = hash('sha256', content) === name ? content : ((await hosts[0]?.cipher?.decryptBytes(content)) ?? content);
       mark(plain.toString('latin1'));
     }
@@ -111,6 +120,7 @@ async function* referencingTexts(snapshot: Queryable, host: StoredHost, assume: 
   const open = assume === undefined ? new Set<string>() : await openKeys(snapshot, host);
   let time = 0;
   for await (const row of journalIn(snapshot, host, WHOLE_LOG)) {
+    // Skips a row that the planned pruning would remove. A row without a time takes that of the previous row.
     if (assume !== undefined && keptRows([row], (time = journalRowTime(row) ?? time), assume.before, open).removed > 0) continue;
     yield* [row.inputs, row.writes].map((bytes) => asBuffer(bytes).toString('latin1'));
     if (cipher != null) for (const { value } of unpackWrites(row.writes)) yield cipher.decrypt(value ?? '');

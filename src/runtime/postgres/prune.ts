@@ -1,7 +1,9 @@
 /**
- * Plans the pruning (deletion of old history) of a host in PostgreSQL, and applies the prunings that its ledger records. A
- * pruning deletes journal rows from before the time `before`, and reduces ledger entries to their hashes. It keeps the history of
- * unfinished work. It is first recorded as a ledger entry of kind `erasure`, and then applied in idempotent steps.
+ * Prunes the history of a host in PostgreSQL. A pruning deletes the journal rows from before the time `before`, and reduces old
+ * ledger entries to their hashes. It keeps the history of unfinished work.
+ *
+ * A pruning is planned (`planPrune`), recorded in the ledger by the caller, and then applied in idempotent steps
+ * (`applyPrunings`). Its ledger entry has the kind `erasure`, which prunings share with erasures of user data.
  */
 import type { PrunePlan, PruneRecord } from '../../core/ports/history.ts';
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
@@ -56,7 +58,7 @@ export async function readPruningState(from: Queryable, { id }: StoredHost): Pro
 export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
   const { settled } = await readPruningState(snapshot, host);
-  // Ledger entries are kept for unfinished work, and for the commits whose journal rows are kept.
+  // Identifies what keeps its ledger entries: unfinished work, and the old commits whose journal rows are kept.
   const kept = new Set(open);
   const onKept = (row: JournalRow): void => addKeptCommits([row], host.host, before, kept);
   const journal = { commits: 0, bytes: 0 };
@@ -68,6 +70,7 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
     freedBytes: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
     decrypt: (entry) => readableEntry(host, entry),
   });
+  // The scan starts at the ledger index `settled`.
   for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] }))
     if (!entry.pruned && !pruning.next(entry, findEntryDefect(entry) !== null)) break;
   return pruning.finish(journal);
@@ -82,8 +85,10 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
   ])) {
     const isSound = row.body !== null && findEntryDefect(storedEntry(host, row)) === null;
     const record = isSound ? parsePruneRecord(row.body, row.index) : null;
+    // The entry is damaged, or does not record a pruning.
     if (record === null) continue;
-    await postgresSearch(database, host).prune(record.before); // first, or the search indexer could skip over the pruned commits
+    // The search index is pruned first, or its indexer could skip over the pruned commits.
+    await postgresSearch(database, host).prune(record.before);
     await pruneLedger(database, host, record, signal);
     await pruneJournal(database, host, record, signal);
     await recordPruningDone(database, host, (lastApplied = row.index), record);
@@ -108,9 +113,11 @@ export async function openKeys(snapshot: Queryable, { realm, name, cipher }: Sto
 }
 
 /**
- * Yields the journal rows that a pruning removes: those from before the time `before` that do not concern the `open` keys of
- * unfinished work. `onKept` gets the old rows that stay. A row without a time takes the time of the previous row or, at the start
- * of the journal, of the next row that has one.
+ * Yields the journal rows that a pruning removes: those older than `before`, unless they mention one of the `open` keys of
+ * unfinished work. `onKept` is called with the old rows that stay.
+ *
+ * Some rows have no time. Such a row takes the time of the previous row. At the start of the journal, it waits for the first row
+ * that has a time, and takes that.
  */
 export async function* expiredRows(
   snapshot: Queryable,
@@ -162,9 +169,12 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
 }
 
 /**
- * Records that the pruning at ledger index `entry` is done, and advances `settled` to the first entry that could still be pruned.
- * Also deletes the blocks of the history index (`history_block`) whose rows are gone. The last block of the ledger and of the
- * journal stay, to mark how far the index reaches.
+ * Records that the pruning at ledger index `entry` is done. The statement has three parts:
+ * - `next` finds the new value of `settled`: the first entry that could still be pruned. A header's second byte is the entry's
+ * kind.
+ * - `emptied` cleans up `history_block`, an index over ranges of ledger or journal rows. It deletes the blocks whose rows are
+ * gone, except the last block of each log, which marks how far the index reaches.
+ * - The INSERT stores the new `PruningState`.
  */
 async function recordPruningDone(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
   const { settled } = await readPruningState(database, host);

@@ -1,11 +1,13 @@
 /**
- * The message search index of a host in PostgreSQL, whose tables are defined in `history-tables.ts`. It is an inverted index:
+ * The message search index of a host in PostgreSQL. It is an inverted index, which a separate indexer builds from the journal.
+ * Its tables are defined in `history-tables.ts`:
  *
- * - `search_message` has a row per message. `position` is its time in units of 1/`POSITIONS_PER_MS` ms, plus `OPEN_POSITION`
- * while it is unfinished. `letter` is the key of its dead letter, if any. `terms` are the hashes by which it can be found.
+ * - `search_message` has a row per message. `terms` are the hashes by which it can be found, and `letter` is the key of its dead
+ * letter, if any. `position` is a unique sort key: the message's time in ms, times `POSITIONS_PER_MS`. While a message is
+ * unfinished, `OPEN_POSITION` is added, so that it is listed before all finished ones.
  * - `search_term` has the postings: a row per term and message.
- * - `search_head` (the head) has the indexer's progress. `at` is the time of the last indexed commit, and a write succeeds only
- * if `revision` is still the one that the indexer read.
+ * - `search_head` (the head) has the indexer's progress. `at` is the time of the last indexed commit. `revision` is for
+ * optimistic locking: a write succeeds only if it is still the one that the indexer read.
  */
 import type { IndexHead, IndexQuery, IndexRow, SearchTables } from '../embedded/store/search-tables.ts';
 import { OPEN_POSITION, POSITIONS_PER_MS } from '../embedded/store/search-tables.ts';
@@ -19,9 +21,10 @@ const SAMPLE = 200; // postings sampled per term to choose the rarest
 
 export function postgresSearch(database: Database, host: StoredHost): SearchTables {
   const { id, cipher } = host;
-  // Encrypts the whole value, even if the store encrypts only certain fields, because a message attribute may have the same name
-  // as one of those fields.
+  // A cipher may be configured to encrypt only certain fields. The index encrypts the whole value regardless, because a message's
+  // search attribute may have the same name as one of those fields.
   const encryptValue = (json: string): string => cipher?.encryptBytes(Buffer.from(json)).toString('base64') ?? json;
+  // A value that starts with `{` is unencrypted JSON. Any other is ciphertext in base64.
   const decryptValue = async (text: string): Promise<string> =>
     text.startsWith('{') ? text : (await cipher!.decryptBytes(Buffer.from(text, 'base64'))).toString();
   const select = async (query: string, ...values: unknown[]): Promise<IndexRow[]> => {
@@ -30,7 +33,10 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
   };
   return {
     name: `${database.name} ${host.name}`,
-    /** Returns the next block of journal rows for the indexer. */
+    /**
+     * Returns the next block of journal rows for the indexer. `cursor` is the incarnation and sequence of the last row read, as
+     * JSON.
+     */
     async journal(cursor) {
       const after = cursor === null ? WHOLE_LOG.after : (JSON.parse(cursor) as Place);
       const [probe] = await database.query<{ cutoff: number | null; next: string | null }>(
@@ -58,7 +64,8 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
       const range = (table: string): string =>
         `${table}.host = $1 AND ${table}.position >= $2 AND ${table}.position < $3 ORDER BY ${table}.position DESC LIMIT $4`;
       if (terms.length === 0) return select(`FROM skein.search_message m WHERE ${range('m')}`, from, below, limit);
-      // OFFSET 0 keeps the planner from scanning the messages first.
+      // Scans the postings of the rarest term (`$5`), and keeps the messages that have all terms (`$6`). OFFSET 0 keeps the query
+      // planner from scanning the messages first.
       const matching = `FROM skein.search_term t,
         LATERAL (SELECT * FROM skein.search_message WHERE host = $1 AND position = t.position OFFSET 0) m
         WHERE t.term = $5 AND m.terms @> $6::bigint[] AND ${range('t')}`;
@@ -89,8 +96,9 @@ export function postgresSearch(database: Database, host: StoredHost): SearchTabl
       }),
     prune: (before) =>
       database.transaction(async (transaction) => {
-        // If the indexer has not reached `before`, the commits that it would read next are about to be pruned. The index is then
-        // emptied and starts again. Otherwise only old messages without a dead letter are removed.
+        // Normally, only finished messages that are older than `before` and have no dead letter are removed. But if the indexer
+        // has not reached `before`, the commits that it would read next are about to be pruned. The whole index is then emptied,
+        // and starts again.
         const isBehind = (await lockHead(transaction, id)) < before;
         const expired = `position < $2 ${isBehind ? '' : 'AND letter IS NULL'} ORDER BY position LIMIT ${DELETES_MAX}`;
         const below = isBehind ? 2 * OPEN_POSITION - 1 : before * POSITIONS_PER_MS;

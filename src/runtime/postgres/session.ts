@@ -1,15 +1,19 @@
 /**
- * Runs statements on one connection. A direct connection keeps session settings and prepared statements. Behind a pooler, the
- * next statement may reach another server process, which other programs share, so no state may outlast a transaction.
+ * Runs statements on one connection, which is either direct or goes through a connection pooler such as PgBouncer. A direct
+ * connection keeps session settings and prepared statements. Behind a pooler, each transaction may reach another server process,
+ * which other programs share, so no state may outlast a transaction.
  */
 import { randomBytes } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type * as Pg from 'pg';
 import { DEFAULT_SCHEMA, type StoreAddress } from './address.ts';
 
-const IDLE_TRANSACTION_MS = 5000; // a paused process must not hold locks that its successor needs
-// Sequential scans are off, so that a plan cached while a table is small still uses the index once it has grown. JIT compilation
-// is off because PostgreSQL adds a huge cost to a plan that needs a sequential scan anyway, and that cost would trigger it.
+// A transaction that is idle for this long is aborted, so that a paused process cannot hold locks that its successor needs.
+const IDLE_TRANSACTION_MS = 5000;
+// The session settings of a direct connection.
+// - Sequential scans are off, so that a plan cached while a table is small still uses the index once the table has grown.
+// - JIT compilation is off as a consequence. If a query has no alternative to a sequential scan, PostgreSQL now gives it a huge
+// cost, which would trigger JIT compilation.
 const DIRECT_SETTINGS = "SET enable_seqscan = off; SET jit = off; SET default_transaction_isolation = 'read committed'";
 
 /** A statement that each direct connection parses and plans once. */
@@ -55,8 +59,8 @@ export class Session {
     const [server] = await this.query<{ pid: number; isolation: string }>(
       "SELECT pg_backend_pid() AS pid, current_setting('default_transaction_isolation') AS isolation",
     );
-    // A pooler gives the client a fake process id at startup, because it must route cancellations itself. That id then differs
-    // from the real one.
+    // At startup, a pooler gives the client a fake process id, so that it can route cancellations itself. A difference from the
+    // server's real process id thus reveals a pooler.
     this.#isPooled = server!.pid !== (this.client as Pg.PoolClient & { readonly processID: number }).processID;
     if (this.#isPooled) this.needsTransaction = server!.isolation !== 'read committed';
     else await this.query(DIRECT_SETTINGS);

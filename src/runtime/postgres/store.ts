@@ -1,8 +1,10 @@
 /**
- * The `Store` port for one host in PostgreSQL. The host is not tied to a process: any process can take it over, and is its
- * *holder* until another does. A `Tenure` identifies one such period by incarnation and holder, and the database rejects writes
- * from earlier ones. Consecutive commits are written together as a `CommitGroup`. While the database is unavailable, commits and
- * reads wait instead of failing.
+ * The `Store` port for one host in PostgreSQL. The host is not tied to a process: any process can take it over, and is then its
+ * *holder* until the next takeover. A `Tenure` identifies that period by incarnation and holder, and the database rejects writes
+ * from earlier tenures.
+ *
+ * Consecutive commits are written together as a `CommitGroup`. While the database is unavailable, commits and reads wait instead
+ * of failing.
  */
 import { hash, randomUUID } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
@@ -38,7 +40,7 @@ const CLOSING_MS = 5000; // how long `close` waits for an unavailable database
 
 type CommitDone = (error: StoreError | null, sequence: number) => void;
 
-/** The state of one opening of the store. */
+/** The state of the store from one call of `open` until it is closed or reopened. */
 interface Session {
   readonly tenure: Tenure;
   /** Inputs that will be journaled with the next commit. */
@@ -101,6 +103,7 @@ export class PostgresStore implements Store, Ledger, Journal {
       `commit ${commit.sequence} to ${this.#name}, expected ${session.nextSequence}`,
     );
     session.nextSequence += 1;
+    // Starts a new group if none is waiting, or if the last one is full.
     if (waiting.at(-1)?.group.isFull !== false) waiting.push({ group: new CommitGroup(tenure, commit.sequence), dones: [] });
     const { group, dones } = waiting.at(-1)!;
     const { cipher, journal, realm, host } = this.#options;
@@ -162,7 +165,10 @@ export class PostgresStore implements Store, Ledger, Journal {
     return retryDuringOutage(() => read(session.tenure.id), session.ended.signal);
   }
 
-  /** Calls back outside the promise chain, which would swallow the caller's exceptions. */
+  /**
+   * Passes the result of `work` to `done`, or `fallback` with the error. The call is made outside the promise chain, which would
+   * swallow exceptions thrown by `done`.
+   */
   #callBack<T, F>(work: Promise<T>, done: (error: StoreError | null, value: T | F) => void, fallback: F): Promise<void> {
     return work.then(
       (value) => process.nextTick(done, null, value),
@@ -194,7 +200,9 @@ export class PostgresStore implements Store, Ledger, Journal {
   async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
     const { database } = this.#options;
     const sealed = group.seal();
-    let attempts = 0; // only the first attempt shares a statement with other hosts, in case this host caused the failure
+    // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write this group alone, in case it
+    // caused the failure.
+    let attempts = 0;
     const attempt = async (): Promise<StoreError | null> =>
       (await ((attempts += 1) === 1 ? writeShared : writeGroup)(database, sealed))
         ? null
@@ -203,11 +211,14 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   /**
-   * Determines why a statement wrote nothing. Returns null if an earlier attempt had committed and only its reply was lost.
-   * Otherwise another process has taken the host over, or the database has lost acknowledged commits.
+   * Determines why a write statement changed nothing. There are three cases:
+   * - An earlier attempt had committed, and only its reply was lost. This is a success, so it returns null.
+   * - Another process has taken the host over.
+   * - The database has lost commits that it had acknowledged.
    */
   async #diagnoseUnwritten({ id, incarnation, holder }: Tenure, { first, last }: CommitGroup): Promise<StoreError | null> {
-    // The no-op UPDATE is used instead of a SELECT, so that the answer comes only once a synchronous standby has this row too.
+    // Reads the host's row with a no-op UPDATE instead of a SELECT. An UPDATE waits for a synchronous standby, so the commit that
+    // it finds is known to be replicated.
     const [row] = await this.#options.database.query<{ incarnation: string; holder: string | null; commit_sequence: string }>(
       'UPDATE skein.host SET holder = holder WHERE id = $1 RETURNING incarnation, holder, commit_sequence',
       [id],

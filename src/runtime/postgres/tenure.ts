@@ -23,7 +23,10 @@ export interface LogicalHost {
   readonly host: string;
   /** The host's display name. */
   readonly name: string;
-  /** Enables the journal of inputs and writes. `full` keeps all inputs, and `contracts` follows each contract's setting. */
+  /**
+   * Enables the journal of inputs and writes. `full` keeps all inputs. With `contracts`, each message's contract decides whether
+   * it is kept.
+   */
   readonly journal?: 'contracts' | 'full';
   /**
    * Decides, in the opening transaction, whether this process may take the host, for example by checking its lease. It is called
@@ -77,13 +80,15 @@ export async function takeOver(transaction: Queryable, options: LogicalHost, hol
 }
 
 /**
- * Restores the peaks of the ledger's Merkle tree (the roots of its complete subtrees), each from the last entry of its subtree.
- * The length and root must match the host's row, since appending to a truncated ledger would hide the damage.
+ * Restores the peaks of the ledger's Merkle tree: the roots of its complete subtrees, which are all that is needed to append.
+ * Each peak is stored with the last entry of its subtree. The length and root must match the host's row, since appending to a
+ * truncated ledger would hide the damage.
  */
 async function restoreMerkleRange(from: Queryable, row: HostRow, name: string): Promise<MerkleRange> {
   const length = Number(row.ledger_length);
   const needed: number[] = [];
-  // A first pass only collects the indexes of the entries to read. The entry at `length` is requested too, and must not exist.
+  // A first pass only collects the indexes of the entries to read. The query also asks for the entry at `length`, to check that
+  // the ledger has none beyond its committed end.
   merklePeaks(length, (level, index) => {
     needed.push((index + 1) * 2 ** level - 1);
     return new Uint8Array(0);

@@ -1,6 +1,6 @@
 /**
- * The SQL views documented in docs/reference/sql-views.md. This text is a released migration step, so change a view in a new
- * step.
+ * The SQL views documented in docs/reference/sql-views.md. This SQL is a released migration step and must not change. To change a
+ * view, add a new step.
  */
 import { LEDGER_KINDS } from '../../core/protocol/ledger.ts';
 
@@ -11,17 +11,21 @@ const headerNumber = (from: number, bytes: number): string =>
 /** SQL that splits a host's name, `<fleet>/<partition>`, into two columns. */
 const FLEET_AND_PARTITION = `split_part(h.name, '/', 1) AS fleet, coalesce(substring(h.name FROM '/([0-9]{1,9})$'), '0')::integer AS partition`;
 
-// `STORABLE` is SQL that makes the JSON text `given` acceptable to jsonb, which cannot contain U+0000 or a lone surrogate. Their
-// escapes become U+FFFD. (JSON.stringify escapes a surrogate only if it is alone.) Escaped backslashes are rewritten first, so
-// that every remaining backslash starts an escape.
+// `STORABLE` is an SQL expression that makes the JSON text in the parameter `given` acceptable to jsonb. jsonb cannot contain
+// U+0000 or a lone surrogate, so their escapes are replaced by U+FFFD. (JSON.stringify escapes a surrogate only if it is alone.)
+// Escaped backslashes are rewritten first, so that every remaining backslash starts an escape.
 const BACKSLASH = 'chr(92)';
 const STORABLE = `regexp_replace(
   replace(given, ${BACKSLASH} || ${BACKSLASH}, ${BACKSLASH} || 'u005c'),
   ${BACKSLASH} || ${BACKSLASH} || 'u(0000|d[89a-f][0-9a-f]{2})', ${BACKSLASH} || ${BACKSLASH} || 'ufffd', 'gi')`;
 
 /**
- * In the body of a decision, `took` is the message's type, `said` marks a completed message and `gave_up` a failed one. Agents
- * named `skein-*` are system agents, which `skein.messages` leaves out.
+ * Creates the views. They read these stored formats:
+ * - A flow records each handled message in a ledger entry of kind `decision`. In its body, `took` is the message's type. `said`
+ * is present if the message completed, and `gave_up` if it failed.
+ * - An `item` record is an unfinished message at one agent. Its key is the agent's name, a separator and the 32-digit message id.
+ * `remote` is set if another partition handles it.
+ * - Agents named `skein-*` are system agents, which `skein.messages` leaves out.
  */
 export const VIEWS: string = `
   CREATE FUNCTION skein.json_of(given text) RETURNS jsonb LANGUAGE plpgsql IMMUTABLE STRICT AS $$

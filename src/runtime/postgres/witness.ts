@@ -1,7 +1,7 @@
 /**
- * One cluster node's part in making a fleet's ledgers tamper-evident. It signs checkpoints of the ledgers that it owns, and
- * countersigns those of all ledgers in a witness file on its own disk. It never signs a ledger that does not extend what it has
- * already seen, so that file preserves the evidence of a rewrite.
+ * One cluster node's part in making a fleet's ledgers tamper-evident. The node signs checkpoints of the ledgers that it owns. It
+ * also acts as a witness for all ledgers: it countersigns their checkpoints, and stores them in a witness file on its own disk.
+ * It signs a ledger only if that extends what the node has already seen, so the file preserves the evidence of a rewrite.
  */
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -28,7 +28,8 @@ export function nodeSigner(path: string, name: string): NoteSigner {
 
 /**
  * Makes one pass over the ledgers that the node can reach, and returns the problems found. `path` is the node's witness file, and
- * `maySign` tells whether the node owns a ledger. Ledgers in `unreached` regions are not reported as missing.
+ * `maySign` tells whether the node owns a ledger. `unreached` lists the regions whose database cannot be reached. Their ledgers
+ * are not reported as missing.
  */
 export async function witnessLedgers(
   { databases, unreached }: FleetStores,
@@ -37,6 +38,8 @@ export async function witnessLedgers(
   maySign: (head: LedgerHead) => boolean,
 ): Promise<readonly string[]> {
   const unreachable = unreachedLedgers(unreached);
+  // The ledgers that this node has countersigned before. `origin` is a ledger's name in checkpoints, and `note` a signed
+  // checkpoint.
   const logs = (readWitness(path)?.logs ?? []).filter(({ name }) => !unreachable.has(name));
   const heads = await locatedHeads(databases, fleet, null);
   const problems = logs
@@ -72,6 +75,7 @@ async function witnessLedger(
   if (known !== null && !(await ledgerExtends(known)))
     return `does not continue the ${known.size} entries that this node has seen`;
   let newest: { readonly note: string; readonly checkpoint: Checkpoint } | null = null;
+  // Verifies the newest stored checkpoint, unless it has the size that this node has already countersigned.
   if (head.note !== null && parseNote(head.note)?.checkpoint.size !== known?.size) {
     const opened = openCheckpoint(head.note, head, await recordedKeys(database, head));
     if (!opened.ok) return `has an invalid checkpoint: ${opened.detail}`;
@@ -83,6 +87,7 @@ async function witnessLedger(
   }
   if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
   const proof = known === null ? [] : await consistencyProof(database, head, known, newest.checkpoint);
+  // The witness file uses `prove` to check that the new checkpoint extends its previous one, which had `before` entries.
   const seen = file.countersignOffer(
     { name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) },
     Date.now(),

@@ -1,15 +1,19 @@
 /**
- * Versioned rows through which memory replicas synchronize, stored in four Redis keys: a hash with the head (the store's id and
- * latest version), a hash of the rows, a sorted set of their versions, and a hash of claims (write-once keys). Lua scripts make
- * each call atomic.
+ * Versioned rows through which memory replicas synchronize. Lua scripts make each call atomic. The data is in four Redis keys,
+ * which both scripts receive as `KEYS` in this order:
+ *
+ * 1. The head: a hash with the store's id and latest version.
+ * 2. The rows: a hash of their bytes.
+ * 3. The versions: a sorted set of the row keys, scored by version.
+ * 4. The claims: a hash of names that are reserved for good, each with a value. Only the first write can claim a name.
  */
 import { randomUUID } from 'node:crypto';
 import type { RowsPage, RowsWrite, SharedRow } from '../../core/contracts/memory-rows.ts';
 import type { RedisServer } from './server.ts';
 
 /**
- * Returns the store's id and version, then the key, version and bytes of at most `ARGV[2]` rows that are newer than the version
- * `ARGV[1]`. In both scripts, `KEYS` are the head, the rows, the versions and the claims.
+ * Returns the store's id and version, followed by the key, version and bytes of each row that is newer than the version
+ * `ARGV[1]`. `ARGV[2]` limits the number of rows.
  */
 const READ = `
 local head = redis.call('HMGET', KEYS[1], 'id', 'version')
@@ -25,11 +29,16 @@ end
 return answer`;
 
 /**
- * Writes rows and claims if every expected value matches and none of the claims exists yet. Otherwise returns 0.
+ * Writes rows and claims if every expected value matches and none of the claims exists yet. Otherwise returns 0. The arguments
+ * are:
  *
- * Arguments: the store's expected id and version, an id to use if the store is new, and the number of rows. Then follow the key,
- * expected version and bytes of each row, and the key and value of each claim. An empty expected version matches any, and empty
- * bytes delete the row.
+ * - `ARGV[1]` and `ARGV[2]`: the store's expected id and version.
+ * - `ARGV[3]`: the id to use if the store is new.
+ * - `ARGV[4]`: the number of rows.
+ * - Three per row: its key, expected version and bytes. Empty bytes delete the row.
+ * - Two per claim: its key and value. They start at the index `claims`.
+ *
+ * An empty expected version matches any.
  */
 const WRITE = `
 local head = redis.call('HMGET', KEYS[1], 'id', 'version')

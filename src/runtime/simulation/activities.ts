@@ -1,7 +1,9 @@
 /**
- * Simulated activities in virtual time. An activity is a generator, and each `yield` names a point between two of its effects at
- * which a crash, a cancellation or a deadline can strike. While the host lives, each start has exactly one outcome. If the host
- * crashes, the outcome is lost, and the activity either stops or continues for some steps as an orphan.
+ * Simulated activities in virtual time. An activity is a generator. Each `yield` is a named point between two of its effects,
+ * where a crash, a cancellation or a deadline can strike.
+ *
+ * While the host lives, each start has exactly one outcome. If the host crashes, the outcome is lost. The activity then either
+ * stops, or continues for some steps as an *orphan*.
  */
 import { type Millis, HighChurnMap, type Random } from '../../core/kernel/index.ts';
 import type { Activities, ActivityRequest, Outcome } from '../../core/ports/index.ts';
@@ -34,8 +36,9 @@ export interface SimActivitiesOptions {
   readonly random: Random;
   /** The activities by name. */
   readonly table: ReadonlyMap<string, SimActivity>;
-  /** Host time, in which deadlines are given. Default: virtual time. */
+  /** The host's clock, against which deadlines are measured. Default: the simulation's virtual time. */
   readonly now?: () => Millis;
+  /** The longest delay between an activity's end and the delivery of its outcome. */
   readonly resultDelayMax?: () => Millis;
   /** The probability that a started activity gets an injected failure. */
   readonly activityFailed?: () => number;
@@ -73,8 +76,8 @@ export class SimActivities implements Activities {
   readonly #survivesPoint: (request: ActivityRequest, step: string) => boolean;
   readonly #running = new HighChurnMap<Running, true>();
   /**
-   * How often each idempotency key was started. The key and count seed the start's random stream, which is thus independent of
-   * other activities.
+   * How often each idempotency key was started. The key and the count seed the random stream of each start, so that other
+   * activities cannot affect that stream.
    */
   readonly #starts = new Map<string, number>();
 
@@ -180,6 +183,7 @@ export class SimActivities implements Activities {
       return;
     }
     running.next = this.#timeline.after(step.value.wait, () => this.#advance(running));
+    // The host may crash here. The result is not needed, because `crash` deals with this activity.
     this.#survivesPoint(running.request, step.value.at);
   }
 

@@ -1,7 +1,8 @@
 /**
- * A simulated bus between hosts and their callers. Delivery is at least once, and in order per *lane*: a sender, receiver and
- * priority. Each message gets a seeded delay and is sometimes duplicated. A group message goes to the members at the time of
- * sending, and each copy travels independently. A message without a receiver waits until it expires.
+ * A simulated bus between hosts and their callers. Delivery is at least once. Messages with the same sender, receiver and
+ * priority form a *lane*, and arrive in order. Each message gets a seeded delay and is sometimes duplicated. A message to a group
+ * goes to those who are members when it is sent, and each copy travels independently. A message without a receiver waits until it
+ * expires.
  *
  * This class simulates only the transit. An `Exchange` queues the messages that have arrived and hands them to their receivers.
  */
@@ -36,8 +37,9 @@ export class SimBus implements Bus, Membership {
   readonly #duplicate: () => number;
   readonly #now: () => Millis;
   readonly #exchange: Exchange;
+  /** The number of messages in transit, by receiver. */
   readonly #inFlight = new Map<string, number>();
-  /** The arrival time of the latest message per sender, receiver and priority. The next one arrives no earlier. */
+  /** The arrival time of each lane's latest message. The next one arrives no earlier. */
   readonly #lastAt = new Map<string, Millis>();
   #arriving = false;
   #scheduledDelivery: Scheduled | null = null;

@@ -1,8 +1,11 @@
 /**
- * A host's simulated clock. *Virtual time* is the simulation's true time, and *host time* is what the clock shows. The
- * `Oscillator` models the machine's clock, which outlives its processes: it has a constant offset, drifts by some parts per
- * million (ppm), and is sometimes set. Readings never go backwards: a clock that is set back is slewed, which means that it runs
- * 500 ppm slower until it has lost the difference. A clock set forward jumps. Timers may fire late, but never early.
+ * A host's simulated clock. *Virtual time* is the simulation's true time, and *host time* is what the clock shows.
+ *
+ * The `Oscillator` models the machine's clock, which outlives its processes. It has a constant offset, drifts by some parts per
+ * million (ppm), and is sometimes set. A clock that is set forward jumps. A clock that is set back is *slewed* instead, so that
+ * readings never go backwards: it runs 500 ppm slower until it has lost the difference.
+ *
+ * `SimClock` is the `Clock` port of one process. Its timer may fire late, but never early.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Clock } from '../../core/ports/index.ts';
@@ -19,6 +22,7 @@ export class Oscillator {
   /** Host time was `#baseHostTime` at virtual time `#baseVirtualTime`, and has drifted by `#rate` parts per million since. */
   #baseHostTime: Millis;
   #baseVirtualTime: Millis = 0;
+  /** The current drift: `#ppm`, less `SLEW_PPM` while the clock is slewing. */
   #rate: number;
   /** The virtual time at which slewing ends, or 0 if the clock is not slewing. */
   #slewUntil: Millis = 0;
@@ -44,12 +48,13 @@ export class Oscillator {
 
   /** Returns the virtual time, rounded up, at which this clock will show the given host time if its rate stays the same. */
   reaches(host: Millis): Millis {
+    // Called for its side effect: it ends a slew that is over.
     const ahead = host - this.now();
     if (ahead <= 0) return this.#timeline.now;
     return this.#timeline.now + Math.ceil((ahead * 1_000_000) / (1_000_000 + this.#rate));
   }
 
-  /** Simulates setting the clock by `delta` ms. */
+  /** Simulates setting the clock forward by `delta` ms, or back if `delta` is negative. */
   step(delta: Millis): void {
     this.now();
     this.#rebase(this.#timeline.now);
@@ -89,6 +94,7 @@ export interface SimClockOptions {
   readonly oscillator?: Oscillator;
   /** The initial error of the default oscillator, in milliseconds. */
   readonly offset?: Millis;
+  /** The longest time by which a timer fires late. */
   readonly wakeDelayMax?: () => Millis;
 }
 
@@ -133,6 +139,7 @@ export class SimClock implements Clock {
   wakeAt(at: Millis | null): void {
     this.#armed?.cancel();
     this.#armed = null;
+    // Listens for clock changes only while a timer is set, because a change moves the timer's virtual time.
     if ((at === null) !== (this.#wakeTime === null)) {
       if (at === null) this.#oscillator.offStep(this.#onClockStep);
       else this.#oscillator.onStep(this.#onClockStep);

@@ -1,11 +1,11 @@
 /**
- * Runs the real wire codec on the simulated network, whose default is to pass envelopes as objects without encoding them. The
- * codec is much slower, so only a few seeds use it, to show that both behave alike.
+ * Runs the real wire codec on the simulated network. By default, that network passes envelopes as objects without encoding them.
+ * The codec is much slower, so only a few seeds use it, to show that both behave alike.
  *
- * A frame is a batch of messages. Between two hosts, frames travel in a session that a handshake sets up. The session
- * authenticates each frame with a MAC, rejects replays, and ends when either process crashes. Frames to or from a caller that is
- * not a host are signed instead. The `crypto` argument decides whether keys and signatures are real too. Handshakes take no
- * virtual time.
+ * A *frame* is a batch of messages. Between two hosts, frames travel in a cryptographic *session* that a handshake sets up. The
+ * session authenticates each frame with a MAC, rejects replays, and ends when either process crashes. Frames to or from a caller
+ * that is not a host are signed instead. The `crypto` argument decides whether keys and signatures are real or simulated.
+ * Handshakes take no virtual time.
  */
 import { assert, hex, type Millis, type Random, utf8 } from '../../core/kernel/index.ts';
 import {
@@ -63,7 +63,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
     keys.set(hex(key.id), key);
     return peer;
   };
-  /** Both ends are configured with each other's public key. */
+  /** Returns the identity with which `address` enters a handshake with `other`. It trusts the public keys of both ends. */
   const handshakeIdentity = (address: string, other: string): HandshakeSelf => {
     const authorities = [address, other].map((name) => ({ name, publicKey: getPeer(name).key.publicKey }));
     const ring = new KeyRing(authorities, crypto);
@@ -134,6 +134,7 @@ export function codecWire(crypto: Crypto, contracts: readonly Contract[]): Wire 
       }
       const frame = encodeFrame(header, envelopes, table, tag);
       assert(frame.ok, `a frame of ${from} cannot be written: ${frame.ok ? '' : frame.refusal.detail}`);
+      // This `tag` field is unused here: the encoded bytes contain their own MAC or signature.
       return { tag: 0, content: frame.value };
     },
     open({ content }, at) {

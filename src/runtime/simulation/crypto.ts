@@ -72,8 +72,11 @@ function signature(publicKey: Uint8Array, bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * A 32-byte hash expanded from two 32-bit lanes. Every step is a bijection on its lane, so inputs of equal length that differ in
- * one byte never collide. Other inputs collide with probability 2^-64.
+ * A 32-byte hash, expanded from two 32-bit accumulators, `a` and `b`. `purpose` is an arbitrary number that differs for each use
+ * of the hash, so that different uses give unrelated results.
+ *
+ * Every step is a bijection on its accumulator, so inputs of equal length that differ in one byte never collide. Other inputs
+ * collide with probability 2^-64.
  */
 function digest(purpose: number, key: Uint8Array, bytes: Uint8Array): Uint8Array {
   let a = 0x9e3779b9 ^ purpose;

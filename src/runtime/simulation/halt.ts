@@ -1,8 +1,10 @@
 /**
  * Simulates halts. `SimHaltRegister` is the fleet's shared log of halt orders (`HaltRecord`), and `SimHalt` is one host's view of
  * it. An order becomes durable after one delay and reaches each host after another, unless a network partition has cut that host
- * off. A host starts effects only while it has a permission lease, so a host that is cut off soon stops. Leases renew twice a
- * second, but are computed on demand, so an idle fleet generates no events.
+ * off.
+ *
+ * A host starts effects only while it has a permission lease, so a host that is cut off soon stops. Leases renew twice a second.
+ * No renewal event is scheduled, however: `lease` computes the last one on demand, so that an idle fleet generates no events.
  */
 import type { Millis, MonotonicMillis, Random } from '../../core/kernel/index.ts';
 import type { Halt, HaltRecord, PermissionLease } from '../../core/ports/index.ts';
@@ -75,7 +77,7 @@ export class SimHalt implements Halt {
     this.#monotonic = monotonic;
   }
 
-  /** Partitions the host, so that it receives no records and no lease renewals until `heal`. */
+  /** Cuts the host off, as a network partition would. It receives no halt orders and no lease renewals until `heal`. */
   partition(): void {
     this.#partitionedAt ??= this.#timeline.now;
   }

@@ -1,6 +1,8 @@
 /**
- * A simulated host process that can crash: the real `Host` on simulated ports, with a crash point (a *step*) at every boundary
- * between them. A crash disables all ports of that process lifetime (a *life*) and loses whatever was not durable. Its activities
+ * A simulated host process that can crash: the real `Host` on simulated ports. Each call or callback between the host and a port
+ * passes a crash point, called a *step*.
+ *
+ * A *life* is one lifetime of the process. A crash ends it, disables its ports and loses whatever was not durable. Its activities
  * are killed, or run on as orphans. After a delay, a new life opens the same store. Callers resend each message until it is
  * acknowledged. A *violation* is a broken invariant, which is reported to the `Simulation`.
  *
@@ -48,19 +50,27 @@ export interface SimHostOptions {
   readonly gate?: Gate;
   /** The host's halt port. Its leases are measured in virtual time. */
   readonly halt?: Halt;
+  /** The worst kind of crash that the store's acknowledged commits survive. */
   readonly survives?: Survives;
-  /** Default: a new, empty one. */
+  /** The disk behind the host's store. Default: a new, empty one. */
   readonly disk?: SimDisk;
   /**
-   * How many idempotency keys the host remembers. The default is only 24,576, because their table is reallocated at every start.
+   * How many idempotency keys the host remembers. The default is kept low, at 24,576, because the table of keys is allocated
+   * again at every restart.
    */
   readonly idempotencyKeysMax?: number;
   /** The machine's clock. Default: one without drift, offset by `clockOffset`. */
   readonly oscillator?: Oscillator;
   readonly clockOffset?: Millis;
-  /** The host's port on a simulated network. If set, senders do their own resending, instead of this class. */
+  /**
+   * The host's port on a simulated network. If it is set, senders must resend their own messages. Otherwise this class resends
+   * those passed to `send`.
+   */
   readonly bus?: Bus;
-  /** Leaves the host's writes out of the hash by which two simulations are compared. This is about 10% faster. */
+  /**
+   * Leaves the host's writes out of the simulation's event hash, which shows whether two runs were identical. This is about 10%
+   * faster.
+   */
   readonly unhashed?: true;
   /** Whether the host restarts after a crash. Default: true. */
   readonly restarts?: boolean;
@@ -101,6 +111,7 @@ export class SimHost {
   readonly #simulation: Simulation;
   readonly #random: Random;
   readonly #address: string;
+  /** Identifies this host in the simulation's events. */
   readonly #number: number;
   /** Messages from callers that have not been acknowledged, in order. */
   readonly #unacknowledged = new Map<string, Envelope>();
@@ -240,6 +251,7 @@ export class SimHost {
 
   #receive(life: Life | null, envelope: Envelope): boolean {
     if (life === null) return false;
+    // If the host crashes here, the message counts as taken and is lost with the process.
     if (!this.#survivesStep(life, 'message', envelope.type)) return true;
     try {
       this.#deliver(life.host, envelope);
@@ -250,8 +262,8 @@ export class SimHost {
   }
 
   #deliver(host: Host, envelope: Envelope): void {
-    // On a simulated network, a sending host gets its acknowledgement as a message, as on a real bus. Other senders get a
-    // callback.
+    // On a simulated network, a sending host gets its acknowledgement as a message, as on a real bus, so it needs no callback.
+    // Other senders do.
     const toHost = this.#networked && envelope.source.startsWith('host:');
     const delivered = host.deliver(envelope, toHost ? null : this.#acknowledgeCallback(envelope));
     if (delivered.ok) return;
@@ -286,7 +298,7 @@ export class SimHost {
 
   /**
    * Passes a crash point, at which the simulation may crash the host. Returns true if `life` is the current one and survives.
-   * `subject`, `sequence` and `digest` describe the step in the simulation's record of events.
+   * `subject`, `sequence` and `digest` only describe the step in the simulation's event trace and hash.
    */
   #survivesStep(life: Life | null, step: string, subject = '', sequence = -1, digest = 0): boolean {
     if (life === null || life !== this.#life) return false;

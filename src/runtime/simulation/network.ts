@@ -1,10 +1,10 @@
 /**
- * The network between simulated hosts. It drops, duplicates, delays and reorders messages according to the seed, and individual
- * links can be cut (in one or both directions) or clogged (stalled). Without faults, it keeps order per sender, receiver and
+ * The network between simulated hosts. It drops, duplicates, delays and reorders messages according to the seed. Individual links
+ * can also be cut (in one or both directions) or clogged (stalled). Without faults, it keeps order per sender, receiver and
  * priority. A message to an address without a listener is lost, as on a closed port, so senders must retry.
  *
- * Messages with the same sender, receiver and priority in one turn travel as one frame. A link acts as a connection: frames in
- * flight are lost if the receiver crashes.
+ * Messages that are sent in one turn, with the same sender, receiver and priority, travel together as a *frame*. A link acts as a
+ * connection: frames in flight are lost if the receiver crashes.
  *
  *   send ─▶ frame ─▶ encode (`Wire`) ─▶ link faults ─▶ decode or reject ─▶ receive
  */
@@ -48,13 +48,16 @@ export interface SimNetworkOptions {
   readonly random: Random;
   readonly faults: () => NetworkFaults;
   readonly wire?: Wire;
-  /** Called for everything that was sent but did not arrive. */
+  /**
+   * Called for everything that was sent but did not arrive. `from` and `to` are endpoint indexes, and `to` is -1 for an unknown
+   * address.
+   */
   readonly onLost?: (why: LossReason, from: number, to: number) => void;
 }
 
 export type LossReason = 'cut' | 'dropped' | 'damaged' | 'closed' | 'unknown' | 'overflow';
 
-const ENDPOINTS_MAX = 128; // hosts plus callers; the link tables have its square as their size
+const ENDPOINTS_MAX = 128; // hosts plus callers; the per-link tables have an entry for each pair
 const WAITING_MAX = 4096; // messages queued for a receiver that is full
 const BACKPRESSURE_THRESHOLD = 1024; // a receiver with more pending messages than this causes backpressure
 const PRIORITIES = 4;
@@ -69,9 +72,9 @@ interface Endpoint {
    */
   readonly waiting: [Envelope[], Envelope[], Envelope[], Envelope[]];
   inFlight: number;
-  /** Incremented on every crash. */
+  /** Incremented on every crash, so that frames sent before the crash can be recognized and dropped. */
   life: number;
-  /** The frames being filled in this turn, by receiver and priority. */
+  /** The outgoing frames being filled in this turn, indexed by `receiver * PRIORITIES + priority`. */
   readonly filling: (Frame | null)[];
   /** The receiver declined a message, and gets no more until it calls `resume`. */
   full: boolean;
@@ -109,7 +112,10 @@ export class SimNetwork {
   /** Per link: the number of active cuts, and the time until which it is clogged. */
   readonly #cuts = new Uint8Array(ENDPOINTS_MAX * ENDPOINTS_MAX);
   readonly #clogged = new Float64Array(ENDPOINTS_MAX * ENDPOINTS_MAX);
-  /** The arrival time of the latest frame per link and priority. The next one arrives no earlier. */
+  /**
+   * The arrival time of the latest frame, so that the next one arrives no earlier. Each sender has an array with `PRIORITIES + 1`
+   * slots per receiver: one for each priority, and one for the signals of `carry`.
+   */
   readonly #lastAt: Float64Array[] = [];
   #healings = 0;
   readonly #onFrameArrival = (carried: InFlightFrame): void => this.#arrived(carried);
@@ -151,8 +157,8 @@ export class SimNetwork {
   }
 
   /**
-   * Calls `run(argument)` as if it had travelled over the link, for signals that are not messages, such as acknowledgements.
-   * Signals can be dropped or delayed like messages. They are ordered among themselves, but not relative to messages.
+   * Simulates a signal that is not a message, such as an acknowledgement: calls `run(argument)` when the signal would arrive over
+   * the link. Signals can be dropped or delayed like messages. They are ordered among themselves, but not relative to messages.
    */
   carry<T>(from: string, to: string, run: (argument: T) => void, argument: T): void {
     const [sender, receiver] = [this.#endpoint(from), this.#endpoint(to)];
@@ -177,7 +183,9 @@ export class SimNetwork {
     this.#clogged[link] = Math.max(this.#clogged[link]!, until);
   }
 
-  /** The number of calls to `heal`. A caller that made a cut uses it to tell whether the cut is already gone. */
+  /**
+   * The number of calls to `heal`. If it has changed since a caller made a cut, that cut is already gone and must not be mended.
+   */
   get healings(): number {
     return this.#healings;
   }
@@ -316,7 +324,10 @@ function waitingAt({ waiting }: Endpoint): number {
   return waiting[0].length + waiting[1].length + waiting[2].length + waiting[3].length;
 }
 
-/** The default encoding, which serializes nothing. It passes the envelopes frozen, with a tag that imitates a MAC. */
+/**
+ * The default `Wire`, which serializes nothing and passes the envelopes as frozen objects. The tag imitates a MAC: it is the
+ * number of envelopes, so a tag with a flipped bit fails to match.
+ */
 export const FROZEN: Wire = {
   seal(envelopes) {
     for (const envelope of envelopes) {

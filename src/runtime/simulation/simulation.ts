@@ -76,6 +76,7 @@ export class Simulation {
   readonly details: string[] = [];
   readonly violations: Violation[] = [];
   readonly trace: string[] = [];
+  /** The fault rates during the storm. */
   readonly #storm: Faults;
   readonly #crashAtStep: number | null;
   readonly #crashWhen: ((step: string) => boolean) | null;
@@ -152,6 +153,7 @@ export class Simulation {
     const time = this.timeline.now | 0;
     const eventDigest = this.#eventDigests.get(event);
     const subjectDigest = subject === '' ? 0 : this.#subjectDigests.get(subject);
+    // Packs two small numbers into one word of the hash.
     const where = (host << 16) ^ second;
     this.#hashLow = mixLow(mixLow(mixLow(mixLow(mixLow(this.#hashLow, time), eventDigest), subjectDigest), first | 0), where);
     this.#hashHigh = mixHigh(
@@ -189,7 +191,7 @@ export class Simulation {
   }
 }
 
-/** Caches the digests of texts. A digest depends only on the characters, and not on the order in which texts appear. */
+/** Caches the digests of event names and subjects. The text used last has a fast path in `#text` and `#digest`. */
 class Digests {
   readonly #known = new Map<string, number>();
   #text = '';
@@ -227,8 +229,8 @@ export function hashText(text: string, before = 0x811c9dc5): number {
 }
 
 /**
- * Mixes a word into the low half of the run's 64-bit hash, as `mixHigh` does for the high half. Both follow MurmurHash3, which is
- * strong enough to tell runs apart and cheap enough for every event.
+ * Mixes a word into `lane`, the low half of the run's 64-bit hash, as `mixHigh` does for the high half. Both follow MurmurHash3,
+ * which is strong enough to tell runs apart and cheap enough for every event.
  */
 function mixLow(lane: number, word: number): number {
   const mixed = Math.imul(word, 0xcc9e2d51);
@@ -244,6 +246,7 @@ function mixHigh(lane: number, word: number): number {
 
 /** Runs a scenario to its end. Throws only for a bug in the scenario itself. Findings are returned in `violations`. */
 export function simulate(options: SimulationOptions, prepare: (simulation: Simulation) => Scenario): SimulationResult {
+  // `withoutAmbient` makes real clocks and random sources throw while the scenario runs.
   return withoutAmbient(() => {
     const simulation = new Simulation(options);
     const scenario = prepare(simulation);

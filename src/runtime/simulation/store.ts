@@ -62,6 +62,7 @@ export class SimDisk {
   /** Indexes of ledger entries whose body was erased. */
   erased: Set<number> = new Set();
   incarnation = 0;
+  /** The store that has the disk open. */
   holder: SimStore | null = null;
   /** A torn write: the first part of a commit, with the checksum of the whole. */
   torn: { readonly commit: Commit; readonly incarnation: number; readonly sum: number } | null = null;
@@ -70,8 +71,8 @@ export class SimDisk {
   /** Counts of the damage detected on opening. */
   found: { torn: number; flipped: number } = { torn: 0, flipped: 0 };
   /**
-   * All commits, kept so that a crash more severe than the store's `survives` level can lose the latest ones. Null if no such
-   * crash is simulated.
+   * A log of all commits, from which `cut` rebuilds the disk without the latest ones. That simulates a crash worse than the store
+   * can survive. Null if no such crash is simulated.
    */
   log: { readonly commit: Commit; readonly incarnation: number }[] | null;
 
@@ -127,6 +128,7 @@ export class SimDisk {
   check(): boolean {
     if (this.torn !== null) {
       const { commit, incarnation, sum } = this.torn;
+      // The torn write may happen to include the whole commit, which then counts as written.
       if (checksum(commit.writes) === sum) this.apply(commit, incarnation);
       else this.found.torn += 1;
       this.torn = null;
@@ -169,8 +171,9 @@ export interface SimStoreOptions {
   readonly realm: string;
   /** 12 hexadecimal digits. */
   readonly host: string;
-  /** Default: a new, empty one. */
+  /** The disk that holds the data. Default: a new, empty one. */
   readonly disk?: SimDisk;
+  /** The worst kind of crash that acknowledged commits survive. */
   readonly survives?: Survives;
   readonly commitDelayMax?: () => Millis;
   /** Probability that a commit fails. */
@@ -212,6 +215,7 @@ export class SimStore implements Store, Ledger {
   #generation = 0;
   #sequence = 0;
   #durable = 0;
+  /** When the newest commit becomes durable. The next one does so no earlier. */
   #lastDurableAt: Millis = 0;
   readonly #onCommitDue = (generation: number): void => {
     if (generation === this.#generation && this.#pending.length > 0) this.#completeOldestCommit();
@@ -270,6 +274,7 @@ export class SimStore implements Store, Ledger {
       this.#sequence = 0;
       this.#durable = 0;
       this.#open = true;
+      // Records in `cold` tables are not loaded. The host reads them by key.
       const records = this.records().filter(({ room, table }) => !cold.some((name) => name[0] === room && name[1] === table));
       done(null, { incarnation: disk.incarnation, records });
     });
@@ -363,7 +368,10 @@ export class SimStore implements Store, Ledger {
     this.#disk.restore();
   }
 
-  /** Drops the pending commits, after applying a random prefix of them. With the probability `torn`, the next one is torn. */
+  /**
+   * Discards the pending commits without calling them back. A random prefix of them still reaches the disk. With the probability
+   * `torn`, the commit after that prefix is torn.
+   */
   #dropPending(torn = 0): void {
     const writtenCount = this.#failure === null ? this.#random.below(this.#pending.length + 1) : 0;
     for (const { commit, incarnation } of this.#pending.slice(0, writtenCount)) this.#disk.apply(commit, incarnation);

@@ -2,9 +2,12 @@
  * The event queue for virtual time. Events are kept in one-millisecond FIFO buckets, so they run in order of time and then of
  * insertion, without a comparator that could break ties wrongly.
  *
- * The near future is a ring of 8,192 buckets, with a bitmap for finding the next non-empty one. Later events wait in a heap of
- * distinct times, and move into the ring as soon as it reaches them, before any other event can be added to their bucket. An
- * event is a slot in parallel arrays, reused through a free list, so posting one allocates nothing.
+ * The near future is a ring of 8,192 buckets, with a bitmap for finding the next non-empty one. Buckets further ahead wait in
+ * `#later`. Each moves into the ring as soon as its time is within range, before newer events can be added, which keeps the
+ * order.
+ *
+ * An event is a *slot*: an index into parallel arrays. Slots are reused through a free list, so posting an event allocates
+ * nothing. A bucket is a linked list of slots.
  */
 import { assert, type Millis } from '../../core/kernel/index.ts';
 
@@ -27,6 +30,7 @@ const INITIAL_SLOTS = 256;
 export class Timeline {
   #now: Millis = 0;
   #pending = 0;
+  /** The first and last slot of each bucket in the ring. A head of -1 means that the bucket is empty. */
   readonly #heads = new Int32Array(RING_SIZE).fill(-1);
   readonly #tails = new Int32Array(RING_SIZE);
   /** One bit for each non-empty bucket. */
@@ -92,6 +96,7 @@ export class Timeline {
       this.#generations[slot]! += 1;
       this.#next[slot] = this.#firstFreeSlot;
       this.#firstFreeSlot = slot;
+      // The event was cancelled.
       if (run === null) continue;
       this.#pending -= 1;
       run(argument);

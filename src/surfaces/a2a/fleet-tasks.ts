@@ -11,8 +11,8 @@ import { sha256Hex, SkeinError } from '../../core/kernel/index.ts';
 type Sdk = typeof import('@a2a-js/sdk') & typeof import('@a2a-js/sdk/errors');
 
 /**
- * The request's headers and abort signal. They travel in the user object, the only part of a request that the SDK passes to its
- * handler.
+ * The request's headers and abort signal. They are attached to the A2A SDK's `User` object, because that is the only part of a
+ * request that the SDK passes to its handler.
  */
 export interface Caller extends User {
   readonly headers: IncomingHttpHeaders;
@@ -54,8 +54,8 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     if (error.code === 'not-found') throw new sdk.TaskNotFoundError(error.message);
     throw new (/^(?:invalid-|payload-too-large)/.test(error.code) ? sdk.RequestMalformedError : sdk.A2AError)(error.message);
   };
-  // A task id is the fleet's message id (32 hexadecimal digits), optionally followed by a dot and the A2A context id in
-  // base64url.
+  // Extracts the fleet's message id from a task id. A task id is the message id (32 hexadecimal digits), optionally followed by a
+  // dot and the A2A context id in base64url. The context id thus needs no storage.
   const messageIdFromTask = (task: string): string => {
     if (/^[0-9a-f]{32}(?:\.[\w-]+)?$/.test(task)) return task.slice(0, 32);
     throw new sdk.TaskNotFoundError('the fleet has no task with this id');
@@ -69,7 +69,8 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
     if (message.taskId)
       throw new sdk.UnsupportedOperationError('a client cannot change or approve a task: cancel it, or send a new one');
     const [type, data] = parseContent(message, message.metadata?.['skill'] ?? metadata?.['skill']);
-    // `token` makes the send idempotent, so a client that repeats its `messageId` gets the same task.
+    // `token` is the idempotency key, so a client that repeats its `messageId` gets the same task. `trace` passes on the client's
+    // tracing headers.
     const options = { token: sha256Hex(`a2a ${JSON.stringify(message.messageId)}`), trace: (user as Caller).headers };
     const id = await client.send(type, data, options).catch(throwAsA2aError);
     return message.contextId ? `${id}.${Buffer.from(message.contextId).toString('base64url')}` : id;
@@ -139,9 +140,11 @@ export function fleetHandler(sdk: Sdk, client: MessageClient, card: AgentCard): 
       let last: MessageState = { id: messageIdFromTask(id), state: 'pending' };
       const waitMs = request.configuration?.returnImmediately === true ? 0 : Infinity;
       try {
+        // Waits until the message has ended or is held for approval.
         for await (last of client.watch(last.id, requestSignal(context), waitMs)) if (last.state === 'held') break;
       } catch (error) {
-        // After any error but `not-found`, the message is still stored, so return the task: the client needs its id.
+        // Only `not-found` is reported. After any other error the message is still stored, so the task is returned, because the
+        // client needs its id.
         if (error instanceof SkeinError && error.code === 'not-found') throwAsA2aError(error);
       }
       return toTask(id, last);

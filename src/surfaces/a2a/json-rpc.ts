@@ -1,4 +1,7 @@
-/** Carries A2A's JSON-RPC binding over HTTP. The SDK's transport handler parses the calls, and streams become server-sent events. */
+/**
+ * Serves the JSON-RPC calls of the Agent2Agent (A2A) protocol over HTTP. The A2A SDK's transport handler parses the calls, and
+ * streamed answers become server-sent events.
+ */
 import type { IncomingMessage } from 'node:http';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import type { HttpBindings } from '@hono/node-server';
@@ -64,7 +67,7 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
       sdk.validateVersion(context.requestedVersion, await handler.getAgentCard(), 'JSONRPC');
       const answer = await transport.handle(call, context);
       if (!(Symbol.asyncIterator in answer)) return http.json(answer);
-      // An error before the first event is an ordinary response.
+      // The first event is awaited before the stream starts, so that an early error is returned as an ordinary JSON response.
       return http.body(eventStream(call['id'], await answer.next(), answer), 200, sdk.SSE_HEADERS);
     } catch (error) {
       return http.json(failed(call['id'], error));
@@ -90,7 +93,10 @@ function errorResponse(
   return { jsonrpc: '2.0', id: id ?? null, error };
 }
 
-/** Builds the caller for the SDK. All clients share one token, so none has a name. */
+/**
+ * Builds the SDK's user object, which carries the request's headers and a disconnect signal. All clients share one token, so none
+ * has a name.
+ */
 function buildCaller({ incoming, outgoing }: HttpBindings): Caller {
   const disconnected = new AbortController();
   if (outgoing.destroyed) disconnected.abort();

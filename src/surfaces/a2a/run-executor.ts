@@ -1,13 +1,15 @@
 /**
- * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. `Calls` starts such `skein` commands,
- * and a `Call` is one of them, whose `document` is its JSON output. Every status is stored before it is sent to the client. After
- * a restart or a crash, queued tasks keep their order, and the active one continues with its run.
+ * Executes Agent2Agent (A2A) tasks one at a time, each as a `skein run` in a child process. `Calls` starts such `skein` commands.
+ * A `Call` is one of them, and its `document` is the command's JSON output.
  *
  *   submitted ──▶ working (began) ──▶ working (run 12) ──▶ completed | failed | canceled
  *
- * Recovery depends on the task's stored metadata. If it has a `run` number, the server waits for that run or resumes it. If it
- * has only `began`, a child process was started, and the server searches for that child's run while the child is alive. Any other
- * unfinished task is queued again.
+ * Every status is stored before it is sent to the client, so unfinished tasks survive a restart or a crash, in order. A task's
+ * stored metadata decides how it recovers:
+ * - With a `run` number, the server waits for that run or resumes it.
+ * - With only `began`, a child process was started, but its run is unknown. The server looks for that run while the child is
+ * alive.
+ * - With neither, the task is queued again.
  */
 import { execFile } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
@@ -44,12 +46,14 @@ export class DurableTaskStore implements TaskStore {
   constructor(records: SurfaceRecords, sdk: Sdk) {
     this.#records = records;
     this.#sdk = sdk;
-    this.#memory = new sdk.InMemoryTaskStore(() => ''); // one shared scope: any client with the token sees all tasks
+    // The callback names a task's owner. All tasks get the same one, so any client with the token sees them all.
+    this.#memory = new sdk.InMemoryTaskStore(() => '');
   }
 
   /** Loads the stored tasks, deletes the expired ones, and returns the unfinished ones in order of arrival (`metadata.came`). */
   async unfinished(): Promise<readonly Task[]> {
     const unfinishedTasks: Task[] = [];
+    // `before` has the records that were already stored when this process opened them.
     for (const [key, value] of this.#records.before) {
       const task = this.#sdk.Task.fromJSON(value);
       const at = Date.parse(task.status?.timestamp ?? '');
@@ -69,7 +73,7 @@ export class DurableTaskStore implements TaskStore {
   readonly save: TaskStore['save'] = async (task, context) => {
     const value = this.#sdk.Task.toJSON(task) as Parameters<SurfaceRecords['put']>[1];
     const written = JSON.stringify(value);
-    // Skips repeats, because every listener saves each event.
+    // Skips an unchanged task. Each listener to a task saves every event, so the same state arrives several times.
     if (this.#written.get(task.id) !== written) await this.#records.put(task.id, value);
     this.#written.set(task.id, written);
     await this.#memory.save(task, context);
@@ -103,11 +107,12 @@ export class RunExecutor implements AgentExecutor {
   async execute({ taskId, contextId, userMessage, task: known }: RequestContext, bus: ExecutionEventBus): Promise<void> {
     const { AgentEvent, TaskState } = this.#options.sdk;
     const publisher = new TaskPublisher(this.#options, { taskId, contextId }, bus);
+    // The message is a follow-up to an existing task, which is not supported.
     if (known?.status !== undefined) {
       const statusText = 'a task cannot be changed after it is submitted: cancel it, or send a new task';
       await publisher.status(known.status.state, statusText);
-      // Wait for the task to end. Once `execute` returns, the SDK considers the task finished: it disconnects the task's
-      // listeners, and would mark it as cancelled without calling `cancelTask`.
+      // Waits for the existing task to end. If `execute` returned now, the SDK would consider that task finished. It would
+      // disconnect the task's listeners, and a later cancellation would mark the task as cancelled without calling `cancelTask`.
       return this.#tasks.get(taskId)?.done;
     }
     const timestamp = new Date().toISOString();
@@ -208,8 +213,8 @@ export class RunExecutor implements AgentExecutor {
   async #start(id: string, taskText: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
     const at = new Date().toISOString();
-    // The child reads its task from stdin, and gets it only after the child's identity is stored. So a server crash before that
-    // point leaves no run, and after it `#findStartedRun` can find the run.
+    // The child waits for its task on stdin, and gets it only after the child's process identity is stored. If the server crashes
+    // before that, no run starts. If it crashes afterwards, `#findStartedRun` can find the run.
     const taskInput = async (by: ProcessIdentity | null): Promise<string> => {
       await publisher.working('', { began: { at, by } });
       return encodeTasks([taskText], [runTaskId(id)]);
@@ -241,7 +246,7 @@ export class RunExecutor implements AgentExecutor {
   /** Continues an existing run: waits while it is live, then reads its result or resumes it. */
   async #continueRun(run: string, publisher: TaskPublisher): Promise<Call> {
     const { calls, flags } = this.#options;
-    // Passed again on a resume; a run stores its other limits itself.
+    // A run stores its own limits, but not the daily budget, so that flag is passed again on a resume.
     const dailyLimitFlags = flags.filter((flag) => flag.startsWith('--max-cost-day='));
     await publisher.working(`resuming run ${run}`, { run });
     for (;;) {
@@ -280,10 +285,12 @@ function stop(by: ProcessIdentity | null): void {
   }
 }
 
-/** The reasons for a stopped run after which it is resumed, instead of being reported as the task's result. */
+/**
+ * Stop reasons that mean that a run was only interrupted. Such a run is resumed, instead of being reported as the task's result.
+ */
 const INTERRUPTED: ReadonlySet<string> = new Set(['drained', 'killed']);
 
-/** The id of the single task in the run for this A2A task. */
+/** Each A2A task becomes a run with a single task. Returns the id of that task, by which the run can be found again. */
 function runTaskId(id: string): string {
   return `a2a-${id.replace(/[^0-9A-Za-z]/g, '').slice(0, 12)}`;
 }

@@ -59,9 +59,10 @@ export class FleetAuthority {
   }
 
   /**
-   * Checks an effect that is starting on a host. `received` has the halt orders that the host has received, by scope. A host that
-   * has not received an order may still act until its permission lease expires, at most `LEASE_MS` after the order became
-   * durable.
+   * Reports a violation if an effect starts on a host although it should not. There are three cases:
+   * - The policy denies it.
+   * - The host has received a halt. `received` has its halt orders, by scope.
+   * - A halt has been durable for `LEASE_MS`. Until then, a host that has not received it may still act on its permission lease.
    */
   checkEffect(host: number, what: string, input: PolicyInput, received: ReadonlyMap<string, HaltRecord>): void {
     if (this.#denies(input)) this.#report('gate', `${what} while it is denied`);

@@ -39,7 +39,7 @@ const REPLY_TIMEOUT_MS: Millis = 2500; // after this timeout, the operation's re
 const LINEARIZABILITY_STEPS_MAX = 400_000;
 
 interface Write {
-  /** The index in `Writer.writes` of the newest acknowledged write when this one was made, or -1. */
+  /** The value of `Writer.seen` when this write was made. */
   readonly seen: number;
   answered: boolean;
 }
@@ -47,7 +47,7 @@ interface Write {
 interface Writer {
   readonly key: string;
   readonly writes: Write[];
-  /** The version of the last acknowledged write: a logical counter, and the host that made the write. */
+  /** The version of the last acknowledged write: a logical counter (`round`), and the host that made the write (`by`). */
   version: { readonly round: number; readonly by: number };
   seen: number;
 }
@@ -68,6 +68,7 @@ export class Callers {
   readonly #writers: Writer[];
   readonly submitted: Set<string> = new Set();
   readonly acknowledged: Set<string> = new Set();
+  /** The number of increments sent, by counter. */
   readonly added: Map<string, number> = new Map();
   /** The number of scheduled or unfinished operations. */
   #pendingOperations = 0;
@@ -104,7 +105,10 @@ export class Callers {
     return this.#pendingOperations === 0 && this.#unacknowledged.size === 0;
   }
 
-  /** Called when a host reports a message as durable or as a duplicate. */
+  /**
+   * Called when a host reports a message as durable or as a duplicate. If a client sent it (its source starts with `agent:`), the
+   * acknowledgement travels back over the simulated network, where it may be lost.
+   */
   onAcknowledged(envelope: Envelope): void {
     if (!envelope.source.startsWith('agent:')) return;
     this.#network.carry(envelope.audience, sourceAddress(envelope), (id) => this.#onAck(id), envelope.id);
@@ -131,7 +135,10 @@ export class Callers {
     );
   }
 
-  /** Checks the final cell values and the linearizability of the registers against the replies that the clients received. */
+  /**
+   * Checks the final state against the replies that the clients received: each cell must have a possible value, and the history
+   * of each register must be linearizable.
+   */
   end(cells: ReadonlyMap<string, number>): void {
     for (const { key, writes } of this.#writers) this.#checkCell(key, writes, cells.get(key) ?? 0);
     const verdict = checkLinearizability(REGISTER_MODEL, this.#history, LINEARIZABILITY_STEPS_MAX);
@@ -141,8 +148,9 @@ export class Callers {
   }
 
   /**
-   * Checks that a cell contains the last acknowledged write, a later one, or an unacknowledged one, which may take effect at any
-   * time. `found` is the cell's final value, which is the number of a write counted from 1, or 0 if it is unset.
+   * Checks a cell's final value, `found`. Write n stores the value n, counted from 1, and 0 means unset. The cell may hold:
+   * - the last acknowledged write, or a later one;
+   * - an earlier write that was never acknowledged, because such a write may take effect at any time.
    */
   #checkCell(key: string, writes: readonly Write[], found: number): void {
     const last = writes.findLastIndex(({ answered }) => answered) + 1;
@@ -258,7 +266,8 @@ export class Callers {
     if (remaining === 0) return;
     const random = this.#random.stream(`${writer.key} ${remaining}`);
     this.#pendingOperations += 1;
-    // Every second write follows almost at once, so that it may reach a host whose clock is behind.
+    // Every second write follows the previous one almost at once. It may then reach a host whose clock is behind, which must
+    // still treat it as newer.
     const pause = remaining % 2 === 0 ? 20 + random.below(100) : 100 + random.below(2500);
     this.#simulation.timeline.after(pause, () => {
       const write: Write = { seen: writer.seen, answered: false };
@@ -294,8 +303,9 @@ export class Callers {
 }
 
 /**
- * How a register behaves without concurrency. `step` returns the next value, or undefined if `answer` is impossible in this
- * state. A reply has the value before the operation, and is null after a timeout.
+ * How a register behaves without concurrency, for the linearizability check. `part` lets each register be checked separately.
+ * `step` returns the register's next value, or undefined if `answer` is impossible in this state. `answer` has the value from
+ * before the operation, and is null after a timeout.
  */
 const REGISTER_MODEL: SequentialModel<number, RegisterOperation, RegisterReply> = {
   initial: 0,

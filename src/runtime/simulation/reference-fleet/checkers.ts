@@ -1,11 +1,13 @@
 /**
- * Invariant checkers for the reference fleet, a sample application on which the simulation tests the runtime. They observe two
- * boundaries, between an actor and its host and between the host and its ports, and report violations as they happen. They treat
- * the host as a black box.
+ * Invariant checkers for the reference fleet, a sample application on which the simulation tests the runtime. They treat the host
+ * as a black box, and report violations as they happen. `watchActor` observes what passes between an actor and its host, and
+ * `watchPorts` what passes between the host and its ports.
  *
- * In that application, a worker pool (the actor `crew`) runs each task as an `APPLY` activity, under a lease with a fencing token
- * (`fence`). Each host also sends the next host a stream of numbered entries (`Step` messages). The receiver counts the entries
- * that it has processed in its table `taken`, by sender.
+ * The checkers rely on three parts of that application:
+ * - A worker pool (the actor `crew`) runs each task as an `APPLY` activity, under a lease with a fencing token (`fence`).
+ * - A finished task causes a payment (a `Pay` message). Tasks and payments can be marked `risky`, and the policy may deny those.
+ * - Each host sends the next host a stream of numbered entries (`Step` messages). The receiver counts the entries that it has
+ * processed in its table `taken`, by sender.
  */
 import { type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects, Halt, HaltRecord, Actor, ActorInput } from '../../../core/ports/index.ts';
@@ -41,9 +43,12 @@ export type ReportViolation = (checker: Checker, detail: string) => void;
 export type EffectObserver = (what: string, input: { readonly risky: boolean }) => void;
 
 /**
- * Wraps one incarnation of an actor in three checks: a timer fires only if it is set and due, an activity's result belongs to the
- * same attempt, and stream entries are processed in order. `now` is the host's clock. `onEffect` is told of each payment that the
- * actor receives.
+ * Wraps one incarnation of an actor in three checks:
+ * - A timer fires only if it is set and due. `now` is the host's clock.
+ * - An activity's result has the fencing token of the attempt for which it is delivered.
+ * - Stream entries are processed in order.
+ *
+ * It also calls `onEffect` for each payment that the actor receives.
  */
 export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObserver, report: ReportViolation): Actor {
   const timers = new HighChurnMap<string, Millis>();
@@ -105,6 +110,7 @@ export function watchActor(actor: Actor, now: () => Millis, onEffect: EffectObse
 
 /** The checkers' state for one host, which survives its restarts. */
 export interface HostWatch {
+  /** Checks the records of a reopened store against the commits that were issued and acknowledged. */
   readonly disk: DiskWatch;
   /** Null unless this run verifies ledgers. */
   readonly ledger: LedgerWatch | null;
@@ -142,8 +148,8 @@ export function watchPorts(
     bus: {
       ...ports.bus,
       send: (envelope) => {
-        // `dependsOn` is the commit that must be durable before the message leaves. Only messages of this incarnation, which is
-        // in digits 12 to 19 of the id, are checked. Older ones were read from disk, so they are durable.
+        // `dependsOn` is the commit that must be durable before the message leaves. Only messages created in this incarnation are
+        // checked: older ones were read from disk, so they are durable. Digits 12 to 19 of a message's id are its incarnation.
         const early = envelope.dependsOn > store.durable;
         if (early && Number.parseInt(envelope.id.slice(12, 20), 16) === store.incarnation)
           report('durable-first', `${envelope.type} needs commit ${envelope.dependsOn}, ${store.durable} is on disk`);

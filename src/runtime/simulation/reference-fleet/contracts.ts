@@ -1,7 +1,7 @@
 /**
- * The message contracts of the simulated reference fleet. A dispatcher (`desk`) leases tasks to each host's worker pool (`crew`),
- * and clients use counters, registers and a replicated board of cells. These contracts exist only in the simulation, and their
- * types start with `spine.`.
+ * The message contracts of the reference fleet, a sample application on which the simulation tests the runtime. A dispatcher
+ * (`desk`) leases tasks to each host's worker pool (`crew`), and clients use counters, registers and a replicated board of cells.
+ * These contracts exist only in the simulation, and their types start with `spine.`.
  */
 import { host } from '../../../core/contracts/index.ts';
 import { type Contract, type ContractTerms, defineContract, Type } from '../../../core/protocol/index.ts';
@@ -13,7 +13,7 @@ const EPHEMERAL: Partial<ContractTerms> = { durability: 'ephemeral', journal: 'n
 
 export interface Task {
   readonly task: string;
-  /** The id of the resource that the task changes. */
+  /** The id of the external resource that the task changes. It is unrelated to the board's `Cell`. */
   readonly cell: number;
   /** Whether the policy may deny the task. */
   readonly risky: boolean;
@@ -71,6 +71,7 @@ export const Pay: Contract<Payment> = defineContract('spine.intent.pay.v1', Type
 /** An operator retries a task that became a dead letter. */
 export const Retry: Contract<{ readonly task: string }> = defineContract('spine.intent.retry.v1', Type.Object({ task: Text }));
 
+/** A worker pool's host number, its number of agents, and how many of them are free. */
 export interface HeartbeatData {
   readonly host: number;
   readonly agents: number;
@@ -101,9 +102,10 @@ const operate = Type.Object({ op: Text, register: Text, does, value: Count, expe
 export const Change: Contract<RegisterOperation> = defineContract('spine.intent.change.v1', operate);
 export const Read: Contract<RegisterOperation> = defineContract('spine.intent.read.v1', operate, EPHEMERAL);
 
+/** The reply to the request `op`. `value` is the register's value before the operation. */
 export interface RegisterReply {
   readonly op: string;
-  /** Whether a compare-and-set found the expected value. */
+  /** False if a compare-and-set did not find the expected value. */
   readonly ok: boolean;
   readonly value: number;
 }

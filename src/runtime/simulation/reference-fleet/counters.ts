@@ -28,7 +28,8 @@ import type { FleetShape } from './dispatcher.ts';
 
 const STREAM = 'stream';
 const STREAM_EVERY: Millis = 1500;
-const WINDOW = 8; // the most unacknowledged entries; with several in flight, losing one makes the rest arrive out of order
+// The most unacknowledged entries in flight. It is above 1, so that losing one entry makes the rest arrive out of order.
+const WINDOW = 8;
 
 export interface CountersView {
   readonly tallies: ReadonlyMap<string, number>;
@@ -136,6 +137,7 @@ export class Counters implements Actor {
       this.#taken.set(from, number);
       out.put('taken', String(from), number);
     }
+    // Acknowledges the last entry processed in order. A repeated or early entry was ignored above.
     const data = { from, number: Math.max(taken, number === taken + 1 ? number : 0) };
     out.send({ contract: Stepped, data, audience: this.#shape.hosts[from]!, subject: STREAM, priority: 2, ttl: 5000 });
   }

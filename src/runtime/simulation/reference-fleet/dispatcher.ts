@@ -1,7 +1,8 @@
 /**
- * The dispatcher actor (`desk`) of the simulated reference fleet. It accepts tasks, leases each to a host's worker pool (`crew`)
- * under a fencing token, and reclaims it when the lease expires. A task that is denied or fails too often becomes a dead letter,
- * which an operator can retry. A finished task triggers a payment message, which the policy must allow.
+ * The dispatcher actor (`desk`) of the reference fleet, a sample application on which the simulation tests the runtime. It
+ * accepts tasks, leases each to a host's worker pool (`crew`) under a fencing token, and reclaims it when the lease expires. A
+ * task that is denied or fails too often becomes a dead letter, which an operator can retry. A finished task triggers a payment
+ * message, which the policy must allow.
  *
  * Durable table: `task`. The pools' last heartbeats and free agents are kept only in memory.
  */
@@ -44,7 +45,7 @@ export interface FleetShape {
   readonly beatEvery: Millis;
 }
 
-const FAILURES_MAX = 5; // the same as the bus's redeliveries before a dead letter
+const FAILURES_MAX = 5; // matches how often the bus resends a message before it becomes a dead letter
 const RETRY_BASE: Millis = 100;
 const RETRY_CAP: Millis = 2000;
 const NO_CAPACITY_RETRY_MS: Millis = 500; // how long to wait for heartbeats when no agent is free

@@ -37,14 +37,14 @@ import { type HostWatch, type ReportViolation, type EffectObserver, watchPorts, 
 
 /** Hooks through which a test injects a bug, to prove that a checker finds it. They are never set otherwise. */
 export interface FleetBugInjection {
-  /** Wraps an actor inside its checker, to simulate a bug in the actor. */
+  /** Wraps an actor before the checker wraps it. The checker then sees the injected behaviour as a bug in the actor. */
   room?(actor: Actor, host: number): Actor;
-  /** Wraps an actor outside its checker, to simulate a bug in the host. */
+  /** Wraps an actor after the checker has wrapped it. The checker then sees the injected behaviour as a bug in the host. */
   around?(actor: Actor, host: number): Actor;
   tamper?(ports: SimPorts, simulation: Simulation): SimPorts;
   gate?(gate: Gate): Gate;
   admits?(admits: FenceCheck): FenceCheck;
-  /** The worst crash that the disks really survive, when that is less than the fleet expects. */
+  /** Makes the disks survive only a killed process, although the fleet expects them to survive a power failure too. */
   readonly survives?: 'process-kill';
   /** Creates a faulty disk for each host. */
   disk?(): SimDisk;
@@ -56,7 +56,8 @@ export interface FleetBugInjection {
 export type FenceCheck = (task: string, fence: number) => boolean;
 
 /**
- * The time that work gets to finish after the faults stop. It exceeds leases, retries and the recovery of a lost stream entry.
+ * The time that work gets to finish after the faults stop. It is long enough for leases to expire, for retries, and for a lost
+ * stream entry to be resent.
  */
 const QUIET: Millis = 120_000;
 /** How long the simulation continues after all work has finished, to catch late effects. */
@@ -65,14 +66,14 @@ const SETTLE_CHECK_MS: Millis = 500;
 const OPERATOR_RETRY_INTERVAL: Millis = 3000;
 const RETRIES_MAX = 3;
 const REALM = 'fleet';
-const IDEMPOTENCY_KEYS_MIN = 1024; // enough for a small fleet; a host reallocates the table at every start
+const IDEMPOTENCY_KEYS_MIN = 1024; // the floor is low, because a host allocates the table again at every restart
 
 export function runFleet(
   options: FleetOptions,
   injection: FleetBugInjection = {},
   more: { trace?: boolean; crypto?: Crypto } = {},
 ): SimulationResult {
-  validatorLibrary(); // fail now if the schema library is missing, or its errors would look like injected faults
+  validatorLibrary(); // Loads the schema library now. If it is missing, later errors would look like injected faults.
   const { seed, storm, faults } = options;
   return simulate(
     { seed, storm, faults, quiet: QUIET, afterglow: AFTERGLOW, eventsMax: 4_000_000, trace: more.trace === true },
@@ -172,6 +173,7 @@ export class FleetWorld implements Scenario {
     );
     for (const host of this.hosts) host.start();
     for (const [index, incident] of options.incidents.entries())
+      // A negative time marks an incident that is left out of this run.
       if (incident.at >= 0) timeline.at(incident.at, () => this.#injectIncident(incident, index));
     timeline.after(OPERATOR_RETRY_INTERVAL, () => this.#retryDeadLetters());
     timeline.after(SETTLE_CHECK_MS, () => this.#checkSettled());
@@ -207,6 +209,7 @@ export class FleetWorld implements Scenario {
       const tally = views[0]!.tallies.get(key) ?? 0;
       if (tally !== times) this.#report('twice', `${key} was counted ${tally} times, not ${times}`);
     }
+    // `paid` counts a host's payments by task, and `taken` the stream entries that it has processed, by sending host.
     for (const [n, { taken, paid }] of views.entries()) {
       for (const [task, times] of paid) if (times !== 1) this.#report('twice', `${task} was paid ${times} times`);
       const from = (n + views.length - 1) % views.length;
@@ -324,7 +327,7 @@ export class FleetWorld implements Scenario {
     return null;
   }
 
-  /** Plays the operator, who retries dead letters: denied ones a few times, and all others until they succeed. */
+  /** Acts as the operator, who retries dead letters: denied ones a few times, and all others until they succeed. */
   #retryDeadLetters(): void {
     for (const { task, state, reason } of this.#tasks.values()) {
       if (state !== 'dead') continue;
@@ -396,6 +399,7 @@ export class FleetWorld implements Scenario {
     const healings = this.#network.healings;
     this.simulation.timeline.after(lasts, () => {
       for (const host of inside) this.#authority.halts[host]!.heal();
+      // If the whole network was healed in the meantime, these cuts are already gone.
       if (this.#network.healings === healings) for (const [from, to] of links) this.#network.mend(from, to);
     });
   }

@@ -1,7 +1,7 @@
 /**
- * Verifies a simulated host's ledger at the end of a run. It recomputes the whole Merkle log, and compares it with checkpoints
- * signed when the faults stopped and at the end, including the proofs between them. It also checks that every activity seen to
- * start has a ledger entry. It trusts nothing that the store computed, and always uses real SHA-256.
+ * Verifies a simulated host's ledger at the end of a simulation. It recomputes the whole Merkle log, and compares it with two
+ * checkpoints: one signed when the faults stopped, and one at the end. It also checks the proofs between them, and that every
+ * activity seen to start has a ledger entry. It trusts nothing that the store computed, and always uses real SHA-256.
  */
 import { concat, equalBytes, fromUtf8, sha256, utf8 } from '../../../core/kernel/index.ts';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
@@ -101,6 +101,7 @@ export class LedgerWatch {
   }
 }
 
+/** Appends the entry's leaf to the tree, and checks that the inner nodes stored with the entry are those that this creates. */
 function checkNodes({ leaf, nodes }: LedgerEntry, range: MerkleRange): string | null {
   return equalBytes(concat(...range.append(leaf)), nodes) ? null : 'its inner nodes are not those of its leaves';
 }

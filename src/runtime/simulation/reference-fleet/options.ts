@@ -1,11 +1,11 @@
 /**
- * Draws from a seed the parameters of one run of the reference fleet, a sample application on which the simulation tests the
- * runtime: its size, its workload and its faults.
+ * Uses a seed to choose the size, workload and faults of one simulation of the reference fleet, a sample application on which the
+ * simulation tests the runtime.
  *
- * Fault rates are drawn too, and each class of fault is often absent, because a fixed mild rate finds some bugs ten times more
- * slowly. Incidents (a partition, a crash, a clock step) are drawn up front as a list, so that one can be left out without
- * changing the others. No fault breaks the guarantees of the ports: clocks stay within the accepted skew, and every partition
- * ends.
+ * Fault rates vary with the seed too, and each class of fault is often absent. (With one fixed, mild rate, some bugs take ten
+ * times longer to find.) Incidents (a partition, a crash, a clock change) are drawn up front as a list, so that one can be left
+ * out without changing the others. No fault breaks the guarantees of the ports: clocks stay within the accepted skew, and every
+ * partition ends.
  */
 import { type Millis, type Random, seededRandom } from '../../../core/kernel/index.ts';
 import { type Faults, NO_FAULTS } from '../faults.ts';
@@ -68,6 +68,7 @@ export interface FleetOptions {
   readonly riskyShare: number;
   /** The start and end of the window in which the policy denies risky work. */
   readonly denied: readonly [Millis, Millis];
+  /** Each host's initial clock error, and its drift in parts per million. */
   readonly clocks: readonly { readonly offset: Millis; readonly ppm: number }[];
   readonly faults: Faults;
   readonly incidents: readonly Incident[];
@@ -76,7 +77,8 @@ export interface FleetOptions {
 export const HOSTS_MAX = 32;
 export const AGENTS_MAX = 100_000; // with more agents, a heartbeat would exceed the time limit of one input
 const DEFAULT_STORM_MS: Millis = 36_000; // with the settling time, a run lasts 40 s of virtual time on average
-// The largest initial clock error; even doubled on both clocks, it stays below the accepted skew of 2 s.
+// The largest initial clock error. Even if two clocks are off by twice this in opposite directions, they stay within the accepted
+// skew of 2 s.
 const CLOCK_OFFSET_MAX: Millis = 450;
 
 export function drawFleet(request: FleetRequest): FleetOptions {

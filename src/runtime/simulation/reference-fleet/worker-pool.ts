@@ -1,10 +1,11 @@
 /**
  * The worker pool actor (`crew`) of the reference fleet, a sample application on which the simulation tests the runtime. It
- * represents one host's agents by their indexes in arrays. A dispatcher leases it a task with a `Grant`. The pool runs the task
- * as an activity, under the lease's fencing token (`fence`) and deadline (`until`), and resends the result to the dispatcher's
- * host (`desk`) until it is acknowledged. It sends one heartbeat for all its agents.
+ * stands for all agents of one host, each of which is just an array index, and sends one heartbeat for them all.
  *
- * Durable table: `lease`. Which agents are busy is rebuilt from it after a restart.
+ * A dispatcher leases a task to the pool with a `Grant`. The pool runs the task as an activity, under the lease's fencing token
+ * (`fence`) and deadline (`until`). It then resends the result to the dispatcher's host (`desk`) until that is acknowledged.
+ *
+ * Durable table: `lease`. After a restart, it shows which agents are busy.
  */
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
@@ -18,7 +19,10 @@ export interface LeaseRecord extends Grant {
   readonly stage: 'doing' | Finish['status'];
 }
 
-/** The input of the agent's activity. Its result reports the fencing token under which it ran. */
+/**
+ * The input of the activity that performs a task. `cell` is the resource that the task changes, and `risky` means that the policy
+ * may deny it. The activity's result reports the fencing token under which it ran.
+ */
 export interface ApplyPayload {
   readonly task: string;
   readonly cell: number;
