@@ -48,7 +48,7 @@ export class Oscillator {
 
   /** Returns the virtual time, rounded up, at which this clock will show the given host time if its rate stays the same. */
   reaches(host: Millis): Millis {
-    // Called for its side effect: it ends a slew that is over.
+    // The distance in host time, which is converted to virtual time below.
     const ahead = host - this.now();
     if (ahead <= 0) return this.#timeline.now;
     return this.#timeline.now + Math.ceil((ahead * 1_000_000) / (1_000_000 + this.#rate));
@@ -57,6 +57,7 @@ export class Oscillator {
   /** Simulates setting the clock forward by `delta` ms, or back if `delta` is negative. */
   step(delta: Millis): void {
     this.now();
+    // `now` was called above for its side effect: it ends a slew that is over.
     this.#rebase(this.#timeline.now);
     if (delta >= 0) {
       this.#baseHostTime += delta;

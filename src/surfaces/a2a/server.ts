@@ -1,6 +1,6 @@
 /**
  * The Agent2Agent (A2A) server: the agent card (the document that describes the server to clients), bearer authentication and the
- * JSON-RPC endpoint. Its tasks become runs, or messages of a fleet.
+ * JSON-RPC endpoint. Each A2A task becomes either a run in a repository or a message to a fleet, depending on the options.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -19,7 +19,7 @@ import { DurableTaskStore, RunExecutor } from './run-executor.ts';
 interface RunOptions {
   readonly repository: string;
   readonly cwd: string;
-  /** The flags of every run. */
+  /** The command-line flags that are passed to every `skein run`. */
   readonly runFlags: readonly string[];
 }
 
@@ -34,7 +34,7 @@ export type A2aOptions = (RunOptions | { readonly fleet: MessageClient }) & {
 
 type Sdk = NonNullable<Awaited<ReturnType<typeof loadSdk>>>;
 
-/** Executes the tasks. `start` returns the number of unfinished tasks that it resumes. */
+/** Executes the A2A tasks. `start` resumes those that an earlier process left unfinished, and returns their number. */
 interface Backend {
   readonly handler: A2ARequestHandler;
   start(): Promise<number>;
@@ -116,6 +116,7 @@ export function reachedAt({ headers, socket }: IncomingMessage): string {
 async function openRunBackend(sdk: Sdk, { repository, cwd, runFlags }: RunOptions, card: AgentCard): Promise<Outcome<Backend>> {
   const records = await openSurfaceRecords(repository, 'a2a');
   if (!records.ok) return records;
+  // `Calls` starts `skein` commands as child processes.
   const calls = new Calls(cwd);
   const tasks = new DurableTaskStore(records.value, sdk);
   const buses = new sdk.DefaultExecutionEventBusManager();

@@ -1,7 +1,9 @@
 /**
  * One invocation of `skein`: finds the command, validates its flags, and only then loads and runs it. `Surface` provides the
- * streams, environment and signals. A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that
- * sets the exit code. `fail` prints a problem, and `conclude` prints whatever a command returned or the problem that it threw.
+ * streams, environment and signals.
+ *
+ * A `Problem` is an error for the user: `what` failed, what to do `next`, and a `kind` that sets the exit code. `fail` prints a
+ * problem. `conclude` prints a command's result, or the problem that it threw.
  */
 import { hint } from '../../core/kernel/edit-distance.ts';
 import { parseFlags } from '../shared/flags.ts';
@@ -47,7 +49,7 @@ function unknownCommand(name: string): Problem {
   return { kind: 'usage', what: `unknown command "${name}"${suggestion}`, details: [], next: 'skein help --all' };
 }
 
-/** Converts the error for data that a newer version of Skein wrote. Returns null for any other error. */
+/** If the error says that data was written by a newer version of Skein, returns it as a problem. Otherwise returns null. */
 function newerFormatProblem(error: Error): Problem | null {
   const isNewer = [error, error.cause].some((one) => (one as Error | undefined)?.name === 'NewerFormatError');
   return isNewer ? { kind: 'missing', what: error.message, details: [], next: 'upgrade Skein' } : null;
@@ -66,7 +68,10 @@ const REMEDIES: Readonly<Record<string, string>> = {
   ENOTDIR: OCCUPIED,
 };
 
-/** Converts a file system error that the user can fix. Returns null for any other error, which may be a bug in Skein. */
+/**
+ * If the user can fix this file system error, returns it as a problem. Returns null for any other error, which may be a bug in
+ * Skein.
+ */
 function fileSystemProblem({ code = '', path, message }: NodeJS.ErrnoException): Problem | null {
   const next = REMEDIES[code];
   if (next === undefined || path === undefined) return null;

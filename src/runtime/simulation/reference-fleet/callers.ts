@@ -39,11 +39,12 @@ const REPLY_TIMEOUT_MS: Millis = 2500; // after this timeout, the operation's re
 const LINEARIZABILITY_STEPS_MAX = 400_000;
 
 interface Write {
-  /** The value of `Writer.seen` when this write was made. */
+  /** The index in `Writer.writes` of the newest acknowledged write when this one was made, or -1. */
   readonly seen: number;
   answered: boolean;
 }
 
+/** The only writer of one cell. `seen` is the index in `writes` of its newest acknowledged write, or -1. */
 interface Writer {
   readonly key: string;
   readonly writes: Write[];

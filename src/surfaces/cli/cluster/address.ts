@@ -1,4 +1,7 @@
-/** Reads the flags and variables that name a cluster. No message quotes a URL, which may hold a password. */
+/**
+ * Reads the command-line flags and environment variables that locate a cluster. Error messages never quote a URL, because it may
+ * contain a password.
+ */
 import type { ClusterOptions } from '../../../features/fleet/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import type { Pair } from '../../shared/flag-types.ts';
@@ -46,8 +49,8 @@ export function readRegionStores(flags: Parsed, surface: Surface): Outcome<Reado
 }
 
 /**
- * Reads the options of `skein up` that make the process a cluster node. Without a store, only the encryption key source is
- * allowed.
+ * Reads the options of `skein up` that make the process a cluster node. Without `--store` or `SKEIN_STORE`, the fleet is not
+ * clustered, and each of these options is an error. The exception is the encryption key source, which applies either way.
  */
 export function nodeOptions(flags: Parsed, surface: Surface): Outcome<ClusterOptions> {
   const address = readClusterAddress(flags, surface);

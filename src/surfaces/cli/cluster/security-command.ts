@@ -14,7 +14,7 @@ import { operateOnHistory, clusterAddress } from '../deployment.ts';
 
 const ACTIONS = ['members', 'token', 'revoke', 'unlock', 'rotate-key'];
 
-/** The result of an action: its JSON fields, and its text for a terminal. */
+/** The result of a subcommand: its JSON fields, and its text for a terminal. */
 type Report = readonly [document: object, lines: readonly string[]];
 
 export async function clusterCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
@@ -34,6 +34,8 @@ export async function clusterCommand(flags: Parsed, surface: Surface): Promise<E
     if (action === 'rotate-key') return rotate(link, keySource, to ?? undefined);
     return action === 'unlock' ? unlock(link) : members(link);
   };
+  // Opens the selected deployment, which is either a cluster or a local state directory. `withoutRuns` avoids starting git, and
+  // with `create` the state directory need not exist.
   return operateOnHistory(
     flags,
     surface,
@@ -63,6 +65,7 @@ async function members({ database, fleet }: ClusterLink): Promise<Report> {
 
 async function token({ database, fleet }: ClusterLink, seconds: number): Promise<Report> {
   const created = await createToken(database, fleet.name, seconds * 1000);
+  // Creating a token locks a fleet that was open.
   const locked = created.hasLocked ? [`The fleet ${fleet.name} is now locked: only the nodes that are up need no token.`] : [];
   return [
     created,
@@ -86,7 +89,10 @@ async function unlock({ database, fleet }: ClusterLink): Promise<Report> {
   return [{ locked: false }, [`The fleet ${fleet.name} is open: a new node needs no join token.`]];
 }
 
-/** Creates a new data key or, if `to` is given, changes the master key from `source` to `to`. */
+/**
+ * Without `to`, creates a new data key. With `to`, changes the master key from `source` to `to`. Both say where a master key
+ * comes from, and are not the key itself.
+ */
 async function rotate({ database, fleet }: ClusterLink, source: string | undefined, to: string | undefined): Promise<Report> {
   const dataKey = await rotateKeys(database, fleet.name, source, to);
   const line =

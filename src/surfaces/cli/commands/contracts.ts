@@ -1,7 +1,9 @@
 /**
- * `skein contracts`: lists and shows message contracts, and checks whether a change is compatible. It reads only the built-in
- * catalogue and files, so it needs no repository. `check` exits with 1 if the change needs a new version, or if that cannot be
- * decided. A contract's `terms` are its settings apart from the schema, such as durability and time to live.
+ * `skein contracts`: lists and shows message contracts, checks whether a change is compatible, and prints AsyncAPI documents. It
+ * reads only the built-in catalogue and the files that it is given, so it needs no repository. `check` exits with 1 if the change
+ * needs a new version, or if that cannot be decided.
+ *
+ * A contract's `terms` are its settings apart from the schema, such as durability and time to live.
  */
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
@@ -133,6 +135,7 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
     const next = 'pass a contract name (see skein contracts list) or a JSON Schema file';
     return { ok: false, problem: { kind: 'missing', what, details: [], next } };
   };
+  // A word that does not look like a path is reported as an unknown contract.
   if (!/[./\\]json$|[/\\]/.test(word)) return known;
   let read: unknown;
   try {
@@ -145,14 +148,13 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
   const document = read as { schema?: unknown; jsonSchema?: unknown; asyncapi?: unknown } | null;
   if (document?.schema === 'skein.contract.v1' && document.jsonSchema !== undefined)
     return { ok: true, value: { name: word, schema: document.jsonSchema, terms: document as Partial<ContractTerms> } };
-  // Reject other Skein documents and AsyncAPI files. Read as JSON Schemas they would allow everything, so any two would seem
-  // compatible.
+  // Rejects Skein's other JSON documents and AsyncAPI files. Read as JSON Schemas, they would allow every value, so any two would
+  // seem compatible.
   if (document === null || document.schema !== undefined || document.asyncapi !== undefined)
     return missing(`${word} is neither a contract nor a JSON Schema`);
   return { ok: true, value: { name: word, schema: read } };
 }
 
-// Terminal output
 
 function listText(contracts: readonly Description[], style: Style): string[] {
   const rows = contracts.map((each): Cell[] => [
@@ -178,8 +180,8 @@ function showText(document: Description & { readonly jsonSchema: unknown }, styl
 type Checked = Evolution & { readonly before: string; readonly after: string };
 
 /**
- * Renders a comparison. `bump` is the version change that it needs. `live` is the compatibility between running hosts, and
- * `strict` the compatibility under strict validation.
+ * Renders a comparison. `bump` is the version change that it needs, and `terms` lists the settings that differ. Compatibility is
+ * shown twice: `live` for running hosts, which ignore unknown fields, and `strict` for validators that do not.
  */
 function checkText({ before, after, live, strict, bump, terms }: Checked, style: Style): string[] {
   const needs = {
@@ -205,6 +207,7 @@ function compatibilityLines(title: string, { backward, forward }: Compatibility,
 }
 
 function directionLines(title: string, answer: CompatibilityAnswer, style: Style): string[] {
+  // `symbol` names its glyphs after the task states of a run. Here they only mean passed, failed and undecided.
   if (answer.answer === 'yes') return [`  ${symbol(style, 'landed')} ${title}`];
   const mark = style.paint('alarm', symbol(style, answer.answer === 'no' ? 'refused' : 'unavailable'));
   const why = `${answer.path} ${answer.rule}`;

@@ -1,6 +1,9 @@
 /**
- * The parts of `skein dlq` that cover many dead letters: filters, groups of letters with the same cause, and `--all`. A
- * `LetterStore` has the dead letters of one run or host. To *settle* a dead letter is to retry or drop it.
+ * The parts of `skein dlq` that cover many dead letters: filters, groups of letters with the same cause, and `--all`. To *settle*
+ * a dead letter is to retry or drop it.
+ *
+ * A `LetterStore` has the dead letters of one owner: a run or another host. In `LetterStores`, `main` is the store that the user
+ * named or else the newest run's, `hosts` are the others, and `unreadable` describes those that could not be read.
  */
 import {
   allStores,
@@ -75,7 +78,8 @@ export async function settleAll(
   }
   const result = await settleLetters({ stores, unreadable }, plan.letters, action);
   const retried = new Set(action === 'retry' ? result.settled.map(({ key }) => key) : []);
-  // Warnings for the retried letters whose work is repeated.
+  // The plan's `effects` group the letters by what a retry does, and `repeats` means that it may run finished steps again. Each
+  // such letter that was retried gets a warning.
   const repeating = plan.effects.flatMap(({ repeats, keys, summary }) =>
     keys.filter((key) => repeats && retried.has(key)).map((key) => `${key}: ${summary}`),
   );
@@ -99,8 +103,8 @@ export async function settleAll(
 }
 
 /**
- * Completes the sentence "it will be retried when ..." for an owner that is not running. Here and below, `run` is a run's number,
- * or `host/...` for any other host.
+ * Completes the sentence "it will be retried when ..." for a letter whose owner is not running. Here and below, `run` names the
+ * owner: a run's number, or `host/...` for any other host.
  */
 export function describeNextStart(run: string): string {
   return run.startsWith('host/') ? `${displayName(run)} is opened again` : `the run resumes: skein resume ${run}`;
@@ -120,6 +124,10 @@ function planLines({ letters, effects }: LetterPlan, action: Action): string[] {
   ];
 }
 
+/**
+ * Counts the settled letters by owner and outcome. `noted` means that the owner is stopped, so the retry waits for its next
+ * start. `gone` lists the letters that no longer existed.
+ */
 function countLines({ settled, gone }: SettledLetters): string[] {
   const counts = Array.from(Map.groupBy(settled, ({ host, done }) => `${host} ${done}`).values(), (group) => {
     const { host, done } = group[0]!;

@@ -28,8 +28,8 @@ const BYTES_SHOWN_MAX = 4000;
 export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [action = 'list', keySuffix] = flags.words;
   const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
-  // The first step of the handler that a retry repeats. An empty string repeats all steps, and undefined continues at the failed
-  // one.
+  // Where a retry starts in the handler. `--from` names a step, and `--restart` gives an empty string, which repeats all steps.
+  // Undefined continues at the step that failed.
   const from = flags.on('restart') ? '' : (flags.text('from') ?? undefined);
   if (!ACTIONS.includes(action))
     throw failure('usage', `unknown dlq action "${action}"${hint(action, ACTIONS)}`, `skein dlq [${ACTIONS.join('|')}] [letter]`);
@@ -45,6 +45,7 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
     throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
   if (isDryRun && action !== 'retry' && !isAll) throw failure('usage', '--dry-run is for retry and --all', 'skein help dlq');
   return operate(flags, surface, hostTarget(flags.text('run')), async (deployment) => {
+    // `isWord` marks `host` as a name that the user typed, which has to be resolved, instead of an exact name.
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });
     if (isAll) return settleAll(stores, filter, action === 'retry' ? 'retry' : 'drop', flags, surface);
     if (action === 'groups') return listGroups(stores, filter);
@@ -71,6 +72,10 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
   });
 }
 
+/**
+ * `main` is the store that `--run` names, or else the newest run's, and may be null. `hosts` are the other stores. The JSON lists
+ * the letters of `main` if there is one, and otherwise those of all `hosts`.
+ */
 function list({ main, hosts, unreadable }: LetterStores, isFiltered: boolean): Reply {
   const letters =
     main === null
@@ -110,12 +115,13 @@ function listText(run: string, letters: readonly host.DeadLetter[], style: Style
       { text: clean(letter.detail), tone: 'dim' },
     ]);
   const more = letters.length > SHOWN_MAX ? [`and ${letters.length - SHOWN_MAX} older; --json lists all`] : [];
+  // `[5, 1]` are the columns to narrow, in that order, if the table is too wide.
   return [`${letterOwnerName(run)}  ${plural(letters.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
 }
 
 /**
  * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept. A fixed length would be
- * ambiguous, because ids end in a counter that starts at 1 in every incarnation of every host.
+ * ambiguous: ids end in a counter that starts at 1 in every incarnation of every host, so many have the same ending.
  */
 function shortKey({ key, kind }: host.DeadLetter, all: readonly host.DeadLetter[]): string {
   let length = 12;

@@ -1,6 +1,7 @@
 /**
- * `skein doctor`: checks prerequisites and suggests fixes, without changing anything. Each check yields a finding whose state is
- * `fit` (passed), `less` (warning) or `missing` (failed).
+ * `skein doctor`: checks prerequisites and suggests fixes, without changing anything. Each check yields a *finding*, with a
+ * subject (`about`), a description (`what`) and a suggested fix (`next`). Its state is `fit` (passed), `less` (warning) or
+ * `missing` (failed).
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -20,8 +21,8 @@ import { beside, clean, pad, plural, type Style, symbol, wrap } from '../../shar
 
 const LINES_MAX = 6; // per finding; the JSON document has the full text
 /**
- * Terminal labels for a finding's `about` field, which names what was checked. The JSON output keeps the original values, because
- * programs match on them.
+ * Replaces some `about` values with clearer labels on a terminal. The JSON output keeps the original values, because programs
+ * match on them.
  */
 const LABELS: ReadonlyMap<string, string> = new Map([['at once', 'concurrency']]);
 const NO_REPOSITORY: Finding = {
@@ -47,11 +48,13 @@ export async function doctorCommand(flags: Parsed, surface: Surface): Promise<Ex
   if (clusterOnlyFlag !== undefined)
     throw failure('usage', `--${clusterOnlyFlag} is for a cluster`, 'pass --store postgres://..., without --local');
   if (!home.ok && isHomeNamed(flags, surface)) throw new ProblemError(home.problem);
+  // The state directory is not the `.skein` folder of a git repository.
   if (home.ok && !(basename(home.value) === '.skein' && existsSync(join(home.value, '..', '.git'))))
     return report(await examineWithoutGit(home.value, surface), null, json, surface);
   if (!home.ok && isOutsideGit(surface)) return report([NO_REPOSITORY, nodeVersion(surface)], null, json, surface);
   const cwd = home.ok && isHomeNamed(flags, surface) ? dirname(home.value) : surface.cwd;
   const { examineMachine, missing } = await import('../../../operations/repo/doctor.ts');
+  // Despite its name, `openFleet` opens the runs of the repository.
   const [machine, opened] = await Promise.all([examineMachine(cwd), surface.openFleet(cwd)]);
   // If git is missing, opening the repository fails for the same reason. Report that only once.
   const isAlreadyReported = !opened.ok && machine.some(({ state, next }) => state === 'missing' && next === opened.problem.next);
@@ -68,6 +71,7 @@ function report(findings: Finding[], repository: string | null, json: boolean, s
   const fit = findings.every(({ state }) => state !== 'missing');
   const document: DoctorDocument = { schema: 'skein.doctor.v1', fit, repository, versions: surface.versions, findings };
   emit(surface, json, document, (style) => reportLines(document, style));
+  // 4 is the exit code for a missing prerequisite.
   return fit ? 0 : 4;
 }
 
@@ -83,8 +87,8 @@ function nodeVersion({ versions }: Surface): Finding {
 }
 
 /**
- * Reports the hosts that need attention, and how many are running. Unreadable stores are left out, because `examineHome` reports
- * them.
+ * Reports the hosts that need attention, and how many are running. Unreadable stores and interrupted runs are left out, because
+ * they belong to the report of `examineHome`.
  */
 async function examineHosts(home: string): Promise<Finding[]> {
   const { hosts } = listHosts(home);

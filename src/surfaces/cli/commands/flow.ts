@@ -1,9 +1,11 @@
 /**
- * `skein flow`: lists and shows flows, running or stopped, replays and fuzzes their agents, and promotes or rolls back a canary.
+ * `skein flow`: lists and shows flows, whether running or stopped. It also replays and fuzzes their agents, and promotes or rolls
+ * back a canary. In a flow's status:
  *
- * In a flow's status, `release` is an agent's canary and `edition` is its version. The state `trying` means that the canary is in
- * progress. `whole` holds the flow's end-to-end figures, `slo` is a target for the p95 latency, and `letters` counts dead letters
- * by agent.
+ * - `release` is an agent's canary, and `edition` is the canary's version. The state `trying` means that it is still on trial.
+ * - `whole` has the end-to-end figures of the flow, as opposed to those of one agent.
+ * - `slo` is the target for the p95 latency.
+ * - `letters` counts dead letters by agent.
  */
 import { resolve } from 'node:path';
 import type { Agent } from '../../../features/flow/open.ts';
@@ -43,7 +45,8 @@ export async function flowCommand(flags: Parsed, surface: Surface): Promise<Exit
       `skein flow [${ACTIONS.join('|')}] [flow]`,
     );
   if (action === 'fuzz') return fuzz(name ?? undefined, flags, surface, json);
-  // `create` accepts a directory without state, so that the output can name it and say that it has no flows.
+  // With `create`, the state directory need not exist, so that the output can name it and say that it has no flows. `withoutRuns`
+  // avoids starting git.
   const target = { ...hostTarget(name), withoutRuns: true, create: true };
   return operate(flags, surface, target, (deployment) => runSubcommand(deployment, flags, surface, json));
 }
@@ -86,6 +89,7 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   const { release } = agent;
   if (to === 'promoted' && release.state !== 'promoted') {
     const consequence = `version ${versionLabel(release)} of ${agent.name} will receive all messages: ${formatCanaryState(release)}`;
+    // Asks the user to confirm a promotion. A rollback needs no confirmation.
     const refused = await confirmRelaxation(flags, surface, [consequence]);
     if (refused !== null) throw new ProblemError(refused);
   }
@@ -162,11 +166,13 @@ async function replay(
     throw failure('usage', 'replay requires a module that exports agents and does not open the flow', example);
   const chosen = unwrap(await chosenAgents(file, flags, surface, example));
   const { replayFlow } = await import('../../../features/flow/replay.ts');
+  // `--next` runs every message through its agent's canary version.
   const next = flags.on('next');
   const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
   if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
   const result = await replayFlow({ home, name, agents: chosen, next, ...range });
   const { messages, missing, first, prunedBefore, failing = [] } = result;
+  // `failing` lists the unfinished messages that would fail. `result.differing` includes them, but they are reported separately.
   const differing = result.differing - failing.length;
   const document = { schema: 'skein.flow-replay.v1', flow: name, agents: chosen.map(({ plan }) => plan.name), next, ...result };
   emit(surface, json, document, (style) => [
@@ -192,7 +198,6 @@ function runsOn({ pid, nodes = [] }: LocatedFlow): string | null {
   return pid !== null ? `process ${pid}` : nodes.length > 0 ? plural(nodes.length, 'node') : null;
 }
 
-// Terminal output
 
 const formatCount = (value: number): string => value.toLocaleString('en-US');
 const sum = (
@@ -208,7 +213,7 @@ function versionLabel({ edition }: Release): string {
   return edition.slice(0, edition.lastIndexOf(' '));
 }
 
-/** In a release, `next` counts the messages of the canary, and `now` those of the stable version. */
+/** Describes a canary's results. `next` has the message counts of the canary, and `now` those of the stable version. */
 function formatCanaryState({ state, share, next, now, why }: Release): string {
   const formatCounts = ({ tried, failed, late }: Release['now']): string =>
     `${formatCount(tried)} attempted, ${formatCount(failed)} failed, ${formatCount(late)} late`;
@@ -260,7 +265,7 @@ function listText(flows: readonly FlowSnapshot[], unreadable: readonly string[],
   return [...lines, ...flowTable(flows, style), '', `${style.paint('dim', 'next:')}  skein flow show ${flows[0]!.name}`];
 }
 
-/** `fleets` names the flows that are fleets. */
+/** Renders a table with a row per flow. `fleets` names the flows that are fleets, which the heading counts separately. */
 export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: readonly string[] = []): string[] {
   const rows = flows.map((flow): Cell[] => {
     const { agents, whole } = flow.status;
@@ -295,6 +300,7 @@ function flowText(flow: FlowSnapshot, style: Style): string[] {
   const attention = flowAttention(flow).map(({ what, next }) => style.paint('alarm', clean(`  ${what} (${next})`)));
   const releases = agents.flatMap(({ name, release }) => {
     if (release === null) return [];
+    // The glyphs are named after the task states of a run, and are only shapes here.
     const mark = release.state === 'rolled-back' ? 'refused' : release.state === 'promoted' ? 'landed' : 'working';
     const tone = release.state === 'rolled-back' ? 'alarm' : 'plain';
     return [

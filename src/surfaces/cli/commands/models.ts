@@ -72,7 +72,10 @@ export async function modelsCommand(flags: Parsed, surface: Surface): Promise<Re
   return { document, text: (outputStyle) => [modelsLine(models, outputStyle)] };
 }
 
-/** Reads `--kv-budget`, the number of tokens that may be reserved in a server's KV (attention) cache, and `--weight`. */
+/**
+ * Reads `--kv-budget` and `--weight`, which control when a request is admitted to a server. The budget is the number of tokens
+ * that may be reserved in a server's KV (attention) cache.
+ */
 function readAdmissionOptions(flags: Parsed, servers: number): Outcome<Pick<ModelsOptions, 'kvBudget' | 'weights'>> {
   const budgets = flags.values<number | 'auto'>('kv-budget');
   if (budgets.length === 0) return { ok: true, value: {} };
@@ -94,6 +97,10 @@ function nextSignal(surface: Surface): Promise<void> {
   });
 }
 
+/**
+ * The counters of all servers. `gone` counts the requests that found a server unreachable, and `uncounted` the responses without
+ * token counts.
+ */
 type Totals = Record<'done' | 'failed' | 'gone' | 'promptTokens' | 'cachedTokens' | 'expectedTokens' | 'uncounted', number>;
 
 function sumServerCounters(models: ModelServers): Totals {
@@ -105,8 +112,8 @@ function sumServerCounters(models: ModelServers): Totals {
 const formatCount = (count: number): string => count.toLocaleString('en');
 
 /**
- * A one-line summary of the servers' health, load and prompt caching. `cachedTokens` are reported by the servers, and
- * `expectedTokens` are estimated.
+ * A one-line summary of the servers' health, load and prompt caching. `cachedTokens` is what the servers reported as cached.
+ * `expectedTokens` is an estimate for the responses that did not report it.
  */
 export function modelsLine(models: ModelServers, style: Style): string {
   const servers = models.servers();

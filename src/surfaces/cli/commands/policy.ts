@@ -3,8 +3,9 @@
  * policies are in the repository's `policy` folder. The active policy is stored in `.skein/policy`, and changing it needs the
  * signatures of two reviewers.
  *
- * A *capability* is a signed grant of certain actions on certain resources, which expires. A *guardrail pack* is a named set of
- * rules with an owner, who must review it regularly. A *case* is a test: a request with its expected decision.
+ * - A *capability* here is a signed, expiring grant of certain actions on certain resources.
+ * - A *guardrail pack* is a named set of rules. Its owner must review it regularly.
+ * - A *case* is a test: a request with its expected decision.
  */
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
@@ -31,8 +32,8 @@ import { operate } from '../deployment.ts';
 const SUBCOMMANDS = ['check', 'test', 'shadow', 'activate', 'rollback', 'explain', 'grant', 'accept'];
 
 /**
- * `folder` has the source policies. From `StoredPolicy` come `files`, which locates the active policy, and `share`, which uploads
- * changes to the cluster, if there is one.
+ * `folder` has the source policies. Two fields are inherited: `files` locates the active policy, and `share()` uploads changes to
+ * the cluster, if there is one.
  */
 interface PolicyContext extends StoredPolicy {
   readonly folder: string;
@@ -51,11 +52,13 @@ export async function policyCommand(flags: Parsed, surface: Surface): Promise<Ex
     const what = `unknown policy command "${subcommand}"${hint(subcommand, SUBCOMMANDS)}`;
     throw failure('usage', what, 'skein policy --help');
   }
-  // `check` and `test` need no stored state. `shadow`, and `explain` of an effect or a message, read recorded decisions, which
-  // stay on the node that made them. So all of these use the local state directory, even in a cluster.
+  // Some subcommands use the local state directory even in a cluster:
+  // - `check` and `test` need no stored state.
+  // - `shadow` reads recorded decisions, which stay on the node that made them. So does `explain` for an effect or a message.
   const isLocal =
     ['check', 'test', 'shadow'].includes(subcommand) ||
     (subcommand === 'explain' && /^(?:effect|message)\//.test(argument ?? ''));
+  // These subcommands work even if the state directory does not exist yet.
   const create = ['check', 'test', 'activate'].includes(subcommand);
   try {
     return await operate(
@@ -206,8 +209,9 @@ async function activateOrRollBack(
 }
 
 /**
- * `grant` signs a capability for the key in `--to`, derived from the capability in `file` if one is given. `accept` records that
- * a principal holds the capability in `file`.
+ * Runs one of two subcommands:
+ * - `grant` signs a capability for the key in `--to`. If `file` is given, the new capability is derived from the one in it.
+ * - `accept` records that the principal in `--as` holds the capability in `file`.
  */
 async function grantOrAccept(
   context: PolicyContext,
@@ -241,6 +245,7 @@ async function grantOrAccept(
   if (actions.length === 0 || resources.length === 0)
     throw usageError('a capability requires at least one --action and one --resource');
   const terms = { actions, resources, limits, expires: surface.now() + (flags.number('hours') ?? 8) * 3_600_000 };
+  // `--to` is either a public key in hexadecimal or the path of a key file.
   const holder = /^[0-9a-f]{64}$/.test(to!) ? to! : resolve(surface.cwd, to!);
   const granted = unwrap(grantCapability({ ...common, to: holder, terms, from: givenCapability }));
   // Always JSON, even on a terminal: the recipient needs it as a file.
@@ -258,7 +263,10 @@ async function readCapability(path: string): Promise<CapabilityFile | 'none'> {
   }
 }
 
-/** Parses `FIELD=N` limits into integers in ten-thousandths. Returns null if one is malformed. */
+/**
+ * Parses `FIELD=N` limits into fixed-point integers with four decimal places, so 2.5 becomes 25000. Returns null if one is
+ * malformed.
+ */
 function parseLimits(texts: readonly string[]): Record<string, number> | null {
   const limits: Record<string, number> = {};
   for (const text of texts) {
@@ -270,8 +278,8 @@ function parseLimits(texts: readonly string[]): Record<string, number> | null {
 }
 
 /**
- * Without an argument, shows the active policy and its history. Otherwise explains the decision for the id of a recorded
- * decision, or for each case in a test file.
+ * Without an argument, shows the active policy and its history. An argument is either the id of a recorded decision, which is
+ * explained, or a test file, in which each case is explained.
  */
 async function explain({ files, folder, json, surface }: PolicyContext, argument: string | undefined): Promise<ExitCode> {
   const { findDecidedCase, explainCases, policyState } = await loadPlatform();
@@ -290,6 +298,7 @@ async function explain({ files, folder, json, surface }: PolicyContext, argument
     ]);
     return 0;
   }
+  // For a recorded decision, `deed` is its request in the form of a test case, and `policy` is the policy that decided it.
   const decided = findDecidedCase(files, argument);
   const cases = unwrap(decided === null ? await readTestCases(argument, surface) : { ok: true as const, value: [decided.deed] });
   const explained = unwrap(await explainCases(files, folder, cases, surface.now(), decided?.policy));
@@ -325,7 +334,7 @@ async function readTestCases(file: string, surface: Surface): Promise<Outcome<re
 
 /** Explanations for the decisions that no single policy accounts for. */
 const REASONS: Readonly<Record<string, string>> = {
-  // The policy checks the effects of runs too, but their standard operations are allowed without a matching rule.
+  // The policy also checks the effects of runs, but a run's standard operations are allowed without a matching rule.
   'no-permit': 'no policy matches: denied, unless it is one of the standard operations of a run',
   'bad-input': 'the input is nested more than 64 levels deep, or has an invalid __entity, __extn or __expr field',
   'needs-approval': 'a message of a fleet or flow waits for skein approve; anything else is denied',

@@ -1,13 +1,14 @@
 /**
  * Formats a post-mortem as Markdown. Its statements cite the ledger entries that support them, as `LEDGER#N`. A `Counted` value
- * is a number of entries with the first and the last of them. Recorded text is escaped, so that it stays text wherever the
- * document is rendered.
+ * says how many entries of some kind there are, and cites the first and the last. Recorded text is escaped, so that it stays text
+ * wherever the document is rendered.
  */
 import type { Citation, Counted, EventKind, HaltAccount, Postmortem } from '../../../operations/ledger/postmortem/types.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import { iso } from '../../shared/summary.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
+/** The rows of the Impact table: each kind of event with its label. `flag` is a change to a feature flag. */
 const IMPACT: readonly (readonly [EventKind, string])[] = [
   ['completed', 'Messages handled and changes landed'],
   ['failure', 'Failures'],

@@ -51,9 +51,11 @@ function readExpectedAnswer(flags: Parsed): Json | undefined {
 }
 
 /**
- * Verifies a proof, against the trusted public `keys` if given. `verdict.sound` means that the proof is valid, and `verdict.sent`
- * lists what it shows that agents sent. With `sender`, the check passes only if that agent sent something, which must match
- * `answer` if that is given too.
+ * Verifies a proof, against the trusted public `keys` if they are given. `verdict.sound` means that the proof is valid, and
+ * `verdict.sent` lists the agents' messages that it proves.
+ *
+ * With `sender`, the check passes only if one of those messages is from that agent. With `answer` too, that message must match
+ * the answer.
  */
 function checkProof(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
   const verdict = checkMessageProof(proof, keys);

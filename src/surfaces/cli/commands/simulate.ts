@@ -1,8 +1,9 @@
 /**
- * `skein simulate`: runs Skein's built-in test fleet in virtual time, under faults drawn from a random seed. *Checkers* watch
- * invariants and report *violations*. The first failing seed is shrunk to a minimal reproduction. Each simulation has a hash of
- * all its events, which shows whether two runs were identical. It reads and writes no state. A fleet file or `mesh` as the
- * argument selects another simulator.
+ * `skein simulate`: runs Skein's built-in test fleet in virtual time, under faults drawn from a random seed. It reads and writes
+ * no state. With a fleet file or `mesh` as its argument, the command is passed on to another simulator.
+ *
+ * *Checkers* watch invariants and report *violations*. The first failing seed is *shrunk* to a minimal reproduction. Each
+ * simulation has a hash of all its events, which shows whether two simulations were identical.
  */
 import { createHash } from 'node:crypto';
 import type { FaultClass, FleetRequest, SimulatedFailure, SimulatedSeed } from '../../../features/simulate/index.ts';
@@ -45,6 +46,7 @@ export async function simulateCommand(flags: Parsed, surface: Surface): Promise<
   for (let n = 0; n < seeds; n++) {
     // With `--seeds`, the seeds count up from the number in `--seed`. A single seed may be any text.
     const seed = seeds === 1 ? request.seed : String(Number(request.seed) + n);
+    // `{}` injects no deliberate bugs. That argument exists for tests of the checkers.
     const run = simulateSeed({ ...request, seed }, trace, {}, crypto);
     first ??= run;
     events += run.result.events;

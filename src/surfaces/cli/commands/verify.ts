@@ -1,7 +1,9 @@
 /**
  * `skein verify`: recomputes the hashes and signatures of one ledger, or of all in a state directory or cluster, and reports any
- * tampering. It can also print a checkpoint or an inclusion proof. In a report, `sound` means that verification passed, and
- * `witnessed` says how much of a ledger a witness has countersigned.
+ * tampering. It can also print a checkpoint or an inclusion proof.
+ *
+ * In a report, `sound` means that verification passed. `signed` is the number of entries that a checkpoint covers, and
+ * `witnessed` says how many a witness has countersigned.
  */
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
@@ -16,6 +18,7 @@ import { printCheckpoint, printProof, readFileOrObject, isLedgerSound } from './
 
 export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [ledger, all, entry] = [flags.words[0] ?? null, flags.on('all'), flags.text('proof')];
+  // Opens the selected deployment, which is either a state directory or a cluster.
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
@@ -38,6 +41,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
 
 function ledgerText(name: string, report: LedgerReport, style: Style): string[] {
   const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings, journal } = report;
+  // The headline if the ledger itself is intact, but verification failed on the data that it covers.
   const mismatch = findings.some(({ problem }) => problem === 'record')
     ? 'the stored records do not match the ledger'
     : 'stored files were changed or are missing';
@@ -87,12 +91,17 @@ function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: 
   ];
 }
 
+/**
+ * Renders the report for a cluster. `witnesses` says whether each witness could be compared with the ledgers. `unreached` lists
+ * the regions whose database could not be reached.
+ */
 function clusterText(
   fleet: string,
   { sound, ledgers, findings, blobs, uncheckedBlobs, witnesses, unreached }: ClusterLedgers,
   style: Style,
 ): readonly string[] {
   const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
+  // Used only if verification did not pass. If nothing was found wrong, some part could not be checked.
   const verdict =
     findings.length === 0 && ledgers.every((one) => one.sound)
       ? 'is incomplete'

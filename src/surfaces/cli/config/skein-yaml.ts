@@ -72,13 +72,14 @@ function checkLines({ name, command, directory, kind, timeout, source }: Prepare
     `  - name: ${scalar(name)}`,
     `    command: ${scalar(command)}`,
     ...(directory === '' ? [] : [`    directory: ${scalar(directory)}`]),
-    `    kind: ${kind}`, // `tests` yields test results, `findings` diagnostics, and `build` only an exit code
+    `    kind: ${kind}`, // `tests` yields test results, `findings` yields diagnostics, and `build` yields only an exit code.
     ...(timeout === CHECK_MINUTES * 60_000 ? [] : [`    minutes: ${timeout / 60_000}`]),
   ];
 }
 
 /**
- * Compares two files, ignoring comments and order. `+` marks lines only in the new text, and `-` lines only in the existing one.
+ * Compares the texts of two files, ignoring comments and line order. `+` marks lines that are only in `generated`, and `-` those
+ * that are only in `existing`.
  */
 export function changedLines(existing: string, generated: string): string[] {
   const significantLines = (text: string): string[] =>

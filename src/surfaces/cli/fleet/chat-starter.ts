@@ -18,7 +18,8 @@ type Manifest = Readonly<Record<'dependencies' | 'devDependencies', Versions>> &
 
 export async function writeChatStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const { cwd } = surface;
-  // The copies get the extension `.mts`, because the project's package.json may declare CommonJS.
+  // The copies get the extension `.mts`, because the project's package.json may declare CommonJS. The import of
+  // `scripted-model.ts` is renamed to match.
   const sources = await Promise.all(FILES.map((name) => readFile(join(SKEIN_ROOT, 'examples/chat', name), 'utf8')));
   const files = new Map(
     FILES.map((name, i) => [name.replace(/\.ts$/, '.mts'), sources[i]!.replace("-model.ts'", "-model.mts'")]),
@@ -36,6 +37,8 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
     devDependencies,
     ...manifest
   } = JSON.parse(await readFile(join(SKEIN_ROOT, 'package.json'), 'utf8')) as Manifest;
+  // The versions come from Skein's own package.json. `manifest` is what remains of that file, and becomes the vendored copy's
+  // package.json.
   const versions: Versions = { ...devDependencies, ...manifest.dependencies };
   const needed = Object.fromEntries(CHAT_DEPENDENCIES.map((name) => [name, `^${versions[name]!}`]));
   // A globally installed Skein cannot import the project's AI SDK (the package `ai`). So if the project has no Skein of its own,

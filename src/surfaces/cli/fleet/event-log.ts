@@ -143,7 +143,10 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
   }
 }
 
-/** The fleet's structure as JSON fields. `offers` are the contracts that its agents can be called with. */
+/**
+ * The fleet's structure as JSON fields. `offers` are the contracts that its agents answer for callers, and `timetables` are its
+ * cron schedules.
+ */
 function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: FleetDefinition): object {
   const types = (contracts: typeof inputs): string[] => contracts.map(({ type }) => type);
   return {
@@ -156,7 +159,10 @@ function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: Fle
   };
 }
 
-/** The table that is printed at startup. An agent's `takes` and `says` are the contracts that it receives and emits. */
+/**
+ * The table that is printed at startup. An agent's `takes` and `says` are the contracts that it receives and emits. `actions` are
+ * those that it performs as a member of a mesh.
+ */
 function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind: 'started' }>, style: Style): string[] {
   const { agents, inputs, offers, timetables } = definition;
   const names = (contracts: typeof inputs): string => contracts.map(({ name }) => name).join(', ');

@@ -1,4 +1,4 @@
-/** Imports a user's fleet file. Loading it again picks up changes to it, to the local files that it imports and to its environment files. */
+/** Imports a user's fleet file. A later load picks up changes to that file, to its local imports and to its environment files. */
 import { realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { isFleet } from '../../../features/fleet/brand.ts';
@@ -16,7 +16,7 @@ const DEFAULT_FILES = ['fleet.ts', 'fleet.mts', 'fleet.js', 'fleet.mjs', 'fleet.
 const loader = new ProjectLoader();
 let envPaths: readonly string[] = [];
 
-/** The files on which the fleets that were loaded so far depend. */
+/** The files to watch for changes: the source, tsconfig and environment files of all fleets loaded so far. */
 export function loadedFiles(): readonly string[] {
   return [...loader.localFiles, ...loader.configs.files, ...envPaths];
 }
@@ -53,7 +53,7 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
   );
 }
 
-/** The lines of a stack trace that are in the user's files. */
+/** The lines of a stack trace that are in the user's files, without the `?load=N` query that the loader adds on a reload. */
 function userStackFrames(error: unknown): string[] {
   const lines = error instanceof Error ? (error.stack ?? '').split('\n') : [];
   const own = lines.filter((line) =>
@@ -73,6 +73,7 @@ function adviceFor(error: unknown, file: string): string {
   const missing = /^Cannot find (?:package|module) '([^'./][^']*)'/.exec(errorMessage(error))?.[1];
   if (missing === undefined) return `correct ${file}`;
   const [problem] = loader.configs.problems;
+  // The package name at the start of the specifier. If it is not a valid name, as in `@/utils`, the specifier must be an alias.
   const name = /^(?:@\w[\w.-]*\/)?\w[\w.-]*(?=\/|$)/.exec(missing)?.[0];
   if (name !== undefined)
     return `npm install ${name}${problem === undefined ? '' : ', or correct the tsconfig if it is an alias'}`;

@@ -1,4 +1,7 @@
-/** What the commands that talk to a running fleet share: finding it, reading their arguments, and reporting its errors. */
+/**
+ * Helpers for the commands that talk to a running fleet. They find the fleet, read the command's arguments, and report the
+ * fleet's errors.
+ */
 import { isUtf8 } from 'node:buffer';
 import { buffer as readAll } from 'node:stream/consumers';
 import type { QueueingConnection } from '../../../features/fleet/backlog/client.ts';
@@ -36,6 +39,7 @@ export async function withFleet(
   const home = unwrap(resolveHome(flags, surface, { create: true }));
   const given = unwrap(readClusterAddress(flags, surface));
   const fleet = flags.text('fleet') ?? undefined;
+  // The command to suggest after a usage error. Until the fleet is found, the likely remedy is to name it.
   let next = given === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
   let link: RunningFleetLink | null = null;
   try {

@@ -1,4 +1,7 @@
-/** Manages the life cycle of one fleet under `skein up` or `skein watch`. Start, reload and stop are serialized in a queue. */
+/**
+ * Manages the life cycle of one fleet under `skein up` or `skein watch`. Start, reload and stop are serialized in a queue. This
+ * is unrelated to the process supervisor, which starts a host's programs.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ClusterOptions, FleetDefinition, Readiness, RunningFleet } from '../../../features/fleet/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -9,7 +12,8 @@ import type { EventLog } from './event-log.ts';
 import { loadedFiles } from './load.ts';
 import { FileWatcher } from './file-watcher.ts';
 
-const SAME_SIGNAL_MS = 50; // a signal this soon is a duplicate: npm forwards the Ctrl-C that its child has already received
+// A second signal within this time is a duplicate, because npm forwards a Ctrl-C that its child has already received.
+const SAME_SIGNAL_MS = 50;
 const CLOSE_MS = 1_000;
 // Opening is retried, because a command such as `skein approve` briefly locks a stopped fleet's store.
 const [OPEN_ATTEMPTS, OPEN_RETRY_MS] = [5, 200];
@@ -119,6 +123,8 @@ export class Supervisor {
     const before = this.#current?.definition;
     if (before === undefined || this.#stoppingSince !== null) return;
     const loaded = await load();
+    // After a failed load, other source files in the same directories are watched too, because a missing import may be about to
+    // be created.
     this.#watcher.follow(loadedFiles(), !loaded.ok);
     if (!loaded.ok) return log({ kind: 'reload-failed', problem: loaded.problem });
     await this.#drain();

@@ -25,8 +25,8 @@ const NAMES_MAX = 20; // keeps the line readable; the JSON document lists all
 export type Level = HaltReport['level'];
 
 /**
- * The private key file given with `--key`, or null to use the state directory's own key. This ignores `SKEIN_OPERATOR_KEY`,
- * because a command that relaxes a restriction may use a personal key only if the user names it explicitly.
+ * The private key file given with `--key`, or null to use the state directory's own key. Commands that relax a restriction use
+ * this. It ignores `SKEIN_OPERATOR_KEY`, because they may use a personal key only if the user names it explicitly.
  */
 export function operatorKeyPath(flags: Parsed, surface: Surface): string | null {
   const path = flags.text('key');
@@ -77,11 +77,11 @@ function localOnlyText(halt: OrderedHalt, deployment: Deployment, style: Style):
 }
 
 /**
- * Whether the halt's scope looks like a mistake, because it matches nothing that is running. The report then has the field
- * `unknown`, which lists the scopes that are running.
+ * Whether the halt's scope looks like a mistake, because it matches nothing that is running. If nothing matches, the report has
+ * the field `unknown`, which lists the scopes that are running.
  *
- * One case is not a mistake: a scope such as `venue/x` while nothing runs at all. Such a scope is a label that a program declares
- * only while it runs, so the name cannot be checked.
+ * The exception is a label scope, such as `venue/x`, while nothing runs at all. Programs declare such labels only while they run,
+ * so the name cannot be checked.
  */
 export function matchesNothing({ scope, unknown }: HaltReport): boolean {
   return unknown !== undefined && (unknown.length > 0 || !/^(?:venue|strategy|symbol|client)\//.test(scope));
@@ -162,6 +162,8 @@ export function haltReportLines(report: HaltReport, style: Style, nodes: string 
     for (const name of left) lines.push(`    ${style.paint('alarm', 'did not stop')}  ${clean(name)}`);
   }
   if (fenced > 0) lines.push(`killed ${plural(fenced, 'process group')} of hosts that did not answer`);
+  // `liftedBy` is the command that lifts this level of halt, or null if it is permanent. The operator who ordered a freeze may
+  // thaw it alone.
   const { liftedBy } = HALT_MODES[level];
   if (liftedBy === null) return [...lines, '--kill is permanent: this halt cannot be lifted'];
   const who = resumeNeeds === 1 ? `the key of ${roles.join(' or ')}` : `${resumeNeeds} operators from ${roles.join(', ')}`;

@@ -1,7 +1,9 @@
 /**
- * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a `ResumeReport`, `over` means that the
- * halt is lifted; it is false while other operators still have to confirm. `still` lists the other halts that cover the same
- * scope. Agents restart in stages, and `share` is the percentage of them in the first stage.
+ * The confirmation prompt and the report of `skein resume halt/N` and `skein thaw`. In a `ResumeReport`:
+ *
+ * - `over` means that the halt is lifted. It is false while other operators still have to confirm.
+ * - `still` lists the other halts that cover the same scope.
+ * - `share` is the percentage of agents that restart first, since they restart in stages.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,8 +22,8 @@ import { operate } from '../deployment.ts';
 import { operatorKeyPath, formatHaltRow } from './halting.ts';
 
 /**
- * Lifts the halt `id`. On a cluster node, the id may name a halt of the cluster's database or of the node's own state directory.
- * `operate` opens the database if there is one, and the directory is used instead if the halt turns out to be local.
+ * Lifts the halt `id`. On a cluster node, the halt may be stored in the cluster's database or in the node's own state directory.
+ * So this first opens the database, if there is one, and switches to the directory if the halt turns out to be local.
  */
 export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise<Reply> {
   const lift = async (deployment: Deployment): Promise<Reply> => {
@@ -90,8 +92,8 @@ async function effectLines(directory: DirectoryDeployment, halt: HaltRow): Promi
 }
 
 /**
- * Whether the state directory may contain runs or a mesh, which resume in stages. False if it has only flows, fleets or other
- * hosts, which resume by themselves and all at once.
+ * Whether the state directory may contain runs or a mesh, which resume in stages. False if it has only the `hosts` folder of
+ * flows, fleets and other hosts, which resume by themselves and all at once.
  */
 function mayHaveRuns({ home }: DirectoryDeployment): boolean {
   return ['runs', 'mesh'].some((entry) => existsSync(join(home, entry))) || !existsSync(join(home, 'hosts'));

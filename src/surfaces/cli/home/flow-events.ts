@@ -37,8 +37,9 @@ export interface FlowEvent {
 type Body = RecordedDecision['body'];
 
 /**
- * Returns null for a decision that is not shown: one of kind `other` that concerns no agent, or one of Skein's built-in agents
- * (named `skein-...`) that is not a failure.
+ * Converts a decision into an event. Returns null for the decisions that are not shown:
+ * - those of kind `other` that concern no agent;
+ * - those of Skein's built-in agents (named `skein-...`), except failures.
  */
 export function toFlowEvent(fleet: string, { entry, at, body }: RecordedDecision): FlowEvent | null {
   const [agent, message, type] = [stringOrNull(body['agent']), stringOrNull(body['message']), stringOrNull(body['took'])];
@@ -66,6 +67,7 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
   if (approval !== undefined)
     return ['approval', `${format(approval)}: ${formatFields(body, ['decision', 'verdict', 'by', 'comment'])}`];
   if (body['budget_exhausted'] !== undefined) return ['budget', `the budget of ${format(body['budget_exhausted'])} is exhausted`];
+  // A feature flag was changed.
   if (typeof body['flag'] === 'string') {
     const to = body['value'] === null ? 'reset' : `set to ${JSON.stringify(body['value'])} for ${format(body['percent'])} %`;
     return ['flag', `${body['flag']} ${to}, ${formatFields(body, ['by', 'reason'])}`];

@@ -25,7 +25,9 @@ interface Tail extends FlowLedger {
   next: number;
 }
 
-/** Prints the last events, and with `--follow` the new ones. `only` restricts them to an agent's name or a message id prefix. */
+/**
+ * Prints the last events, and with `--follow` the new ones too. `only` is an agent's name or a message id prefix to filter by.
+ */
 export async function printLogs(
   { ledgers, agents, unreadable }: FlowLogs,
   only: string | undefined,
@@ -107,7 +109,7 @@ async function follow(tails: readonly Tail[], print: (events: readonly FlowEvent
   const stopListening = surface.onSignal(() => ended.resolve());
   const poll = async (): Promise<void> => {
     for (const tail of tails) {
-      // Fixed before the loop, which a busy fleet would otherwise never let end.
+      // The end is read once, before the loop. Otherwise the loop would never catch up with a busy fleet.
       const end = (await tail.read(tail.next, 1)).length;
       for (; tail.next < end; tail.next = Math.min(end, tail.next + PAGE))
         print(await eventsIn(tail, tail.next, Math.min(PAGE, end - tail.next)));

@@ -96,8 +96,8 @@ export async function memoryCommand(flags: Parsed, surface: Surface): Promise<Ex
   // If a coding agent calls this command inside its private clone, the request goes to its run over a socket.
   const socket = isHomeNamed(flags, surface) ? null : attemptSocket(surface.env, surface.cwd);
   if (socket !== null) return runInAttempt(socket, flags, print);
-  // With `create`, a state directory that the user named need not exist yet, and then counts as having no memories. `forget`
-  // allows that only with `--all`.
+  // `create` means that the state directory need not exist yet, and then counts as having no memories. That applies only to a
+  // directory that the user named, and for `forget` only with `--all`.
   const home = unwrap(
     resolveHome(flags, surface, { create: isHomeNamed(flags, surface) && (action !== 'forget' || flags.on('all')) }),
   );
@@ -123,7 +123,7 @@ async function dispatch(
   const { surface, json, say: print } = output;
   if (action === 'group') return group(home, words, flags, print);
   const hostName = flags.text('host');
-  // The repository's default store also holds lessons from its runs. Add those of recent runs before using it.
+  // The repository's default store also holds what was learned from its runs. Add the lessons of recent runs before using it.
   const includesRuns = hostName === null && flags.text('home') === null;
   if (includesRuns && action !== 'forget') await learnFromRuns(home);
   const targets = selectMemories(home, hostName);
@@ -142,7 +142,8 @@ async function dispatch(
   const creates = !usesConsensus && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
   const target = chooseMemory(home, targets, action, creates && hostName === null);
   const { options } = target;
-  // These commands connect to the other members of the store's consensus group.
+  // These commands connect to the other members of the store's consensus group: the replicas that vote on each memory in the
+  // scope `universal`.
   if (usesConsensus) return runConsensusCommand(action, target, { words, flags, surface, say: print });
   if (action === 'rekey') await refuseIfOpen(target, action);
   if (action === 'serve') return done(await withTraceExport(surface, () => serve(options, flags)));
@@ -160,9 +161,10 @@ async function dispatch(
   }
   if (action === 'checkpoint') return done(await checkpoint(options, words, flags, print));
   const otherHosts = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
+  // Whether a write goes to the scope `universal`. Without `--scope`, that is the default in a fleet's store, except for `share`.
   const isUniversal = scope === null ? action !== 'share' && isFleetMemory(target) : scope === 'universal';
-  // In a consensus group, a write to the scope `universal` is only a proposal. `printWithHost` adds a note about that to the
-  // result, and names the stores that were not chosen.
+  // In a consensus group, a write to the scope `universal` is only a proposal until the group agrees. `printWithHost` adds a note
+  // about that to the result. It also names the other stores, which were not chosen.
   const destination = writeDestination(target, isUniversal && ['learn', 'import', 'share'].includes(action));
   const printWithHost: PrintResult = (document, lines) =>
     print({ ...document, ...destination }, (style) => [

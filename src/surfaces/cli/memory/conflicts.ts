@@ -1,7 +1,9 @@
 /**
  * `skein memory conflicts | resolve`: lists contradictions between memories, and resolves them. A conflict's `sides` are the
- * statements that contradict each other, each with a confidence from 0 to 1000. Here a *verdict* is the chosen resolution: a side
- * by its index, a named choice such as `newest`, or a corrected text.
+ * statements that contradict each other, each with a confidence from 0 to 1000.
+ *
+ * In this file, a *verdict* is the chosen resolution, not the result of a check. It is one of the sides (`side`), a named choice
+ * such as `newest` (`take`), or a corrected text (`text`).
  */
 import { spawnSync } from 'node:child_process';
 import { nearest } from '../../../core/kernel/index.ts';
@@ -23,7 +25,7 @@ export async function conflicts(
   print: PrintResult,
 ): Promise<Outcome<ExitCode>> {
   const scopeFilter = await findScope(opened, flags.text('scope'));
-  // `--scope` also selects the scopes whose names extend it after a `/` or `|`.
+  // `--scope` also selects nested scopes, whose names continue after a `/` or `|`.
   const open = (await opened.conflicts()).filter(
     ({ scope }) =>
       scopeFilter === null || scope === scopeFilter || scope.startsWith(`${scopeFilter}/`) || scope.startsWith(`${scopeFilter}|`),
@@ -76,8 +78,10 @@ export async function resolveConflict(
 ): Promise<Outcome<ExitCode>> {
   const [idPrefix = '', ...rest] = words;
   const text = flags.text('text');
-  // Find an argument that is not allowed. With `--text`, nothing may follow the id. Without it, nothing may follow a side number
-  // or a named choice. Any other words together form the corrected text.
+  // Find a surplus argument after the conflict's id:
+  // - With `--text`, any argument is surplus.
+  // - After a side number or a named choice, the next argument is.
+  // - Otherwise none is, because all the words together form the corrected text.
   const extra =
     text === null
       ? /^\d+$/.test(rest[0] ?? '') || parseNamedChoice(rest[0] ?? '') !== undefined
@@ -132,8 +136,8 @@ function parseNamedChoice(word: string): (typeof NAMED_CHOICES)[number] | undefi
 }
 
 /**
- * Resolves a conflict with the `--on-conflict` command. The command reads the conflict as JSON on stdin and prints a choice as
- * for `resolve`, or nothing to leave it open. Returns whether it was resolved.
+ * Resolves a conflict with the user's `--on-conflict` command. The command reads the conflict as JSON on stdin. It prints any
+ * choice that `skein memory resolve` accepts, or nothing to leave the conflict open. Returns whether it was resolved.
  */
 export async function resolveWithCommand(
   opened: Pick<MemoryAccess, 'resolve'>,

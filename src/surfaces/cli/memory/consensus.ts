@@ -1,7 +1,9 @@
 /**
  * `skein memory vote`, `agreement` and `learn --consensus`: the commands that connect to the other members of a consensus group.
- * Such a group is a set of replicas that vote on each memory of the scope `universal`. `learn --consensus` proposes a memory,
- * `agreement` waits for the outcome of a proposal, and `vote` keeps this replica running as a voter.
+ * Such a group is a set of replicas that vote on each memory of the scope `universal`.
+ *
+ * `learn --consensus` proposes a memory, `agreement` waits for the outcome of a proposal, and `vote` keeps this replica running
+ * as a voter. A `Target` is the memory store to use, not yet opened.
  */
 import { randomUUID } from 'node:crypto';
 import { type Agreement, type MemoryAccess, openMemory, personAgent, storedGroup } from '../../../features/memory/index.ts';

@@ -3,8 +3,11 @@
  * remove the local copy of another agent's private scope. Each of `targets` is one store: the unnamed default store comes first,
  * and the others are named by their `host` option.
  *
- * In an `Erasure`, `kept` is what could not be erased, `copies` counts the shared or derived copies that were erased too, and
- * `recipients` are the agents that were given a copy. `sameText` lists separate memories with the same text, which remain.
+ * An `Erasure` is the result from one store:
+ * - `kept` lists the memories that could not be erased.
+ * - `copies` counts the shared or derived copies that were erased too.
+ * - `recipients` are the agents that were given a copy.
+ * - `sameText` lists separate memories with the same text, which remain.
  */
 import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
@@ -46,6 +49,7 @@ export async function forget(
   const notErased = [...new Map(results.flatMap(({ kept }) => kept).map((each) => [each.id, each])).values()];
   const failed = outcomes.find((outcome) => !outcome.ok);
   if (failed !== undefined) {
+    // Report what was erased despite the failure. In this message, "memories" means stores.
     const details = erased.map((id) => {
       const count = results.filter((each) => each.erased.includes(id)).length;
       return `${id} was erased from ${plural(count, 'other memory', 'other memories')}`;
@@ -103,7 +107,8 @@ export function notErasedLine({ id, reason, message }: KeptMemory): string {
 
 /** Removes this replica's copy of another agent's private scope. */
 export async function forgetScope(targets: readonly Target[], scope: string, print: PrintResult): Promise<Outcome<ExitCode>> {
-  // Change only the first store, because a named store may belong to the agent that owns the scope.
+  // Change only the first store, because a named store may belong to the agent that owns the scope. If there is no default store
+  // and several named ones, the user must choose.
   const [target, ...others] = targets;
   const hosts = others.flatMap(({ options }) => options.host ?? []);
   if (target!.options.host !== undefined && hosts.length > 0) {

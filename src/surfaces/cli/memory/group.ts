@@ -52,8 +52,9 @@ export async function group(
   const members: string[] = [];
   const local: Target[] = [];
   /* oxlint-disable no-await-in-loop -- one memory is open at a time */
-  // Collect every member's card in `members`, and the members that are stored here in `local`. A card belongs to a local store if
-  // the store's folder is named after the card's host.
+  // Collect every member's card in `members`, and the members that are stored in this state directory in `local`. For a host
+  // name, the card is read from its store. For a card, the local store is the one whose folder is named after the card's host, if
+  // any.
   for (const each of given) {
     const card = readCard(each);
     const target =
@@ -67,7 +68,8 @@ export async function group(
   if (local.length === 0)
     return usage(`none of the members is a memory in ${home}`, 'add the card that skein memory card prints here');
   const consensus = { protocol, members, ...(requestedQuorum === null ? {} : { quorum: requestedQuorum }) };
-  // Opening a store with `consensus` saves the group in it. `brief` tells other processes that the store will soon be closed.
+  // Opening a store with the option `consensus` saves the group in it. `brief` tells other processes that the store will soon be
+  // closed.
   for (const target of local) await (await openMemory({ ...memoryOpenOptions(target), consensus, brief: true })).close();
   /* oxlint-enable no-await-in-loop */
   const { quorum } = storedGroup(local[0]!.options)!;
@@ -79,7 +81,10 @@ export async function group(
   );
 }
 
-/** The options for opening a store. An unencrypted named store gets an empty passphrase, because a real one would encrypt it. */
+/**
+ * The options for opening a store. An unencrypted named store gets an empty passphrase. Otherwise a passphrase from the
+ * environment would encrypt it.
+ */
 export function memoryOpenOptions({ options, stored }: Target): MemoryOptions {
   return options.host !== undefined && stored?.isEncrypted === false ? { ...options, passphrase: '' } : options;
 }

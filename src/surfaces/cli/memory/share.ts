@@ -36,6 +36,7 @@ export async function share(
   }
   const redact = flags.all('redact');
   if (redact.some((word) => word.trim() === '')) return usage('--redact requires a word', 'skein memory share ID --redact WORD');
+  // `personal` also redacts email addresses, telephone numbers, network addresses and card numbers.
   const transform = redact.length === 0 ? {} : { transform: { redact: [...redact], personal: true } };
   const answer =
     scope !== null
@@ -75,7 +76,7 @@ export async function accept(
   const percent = Number(flags.text('confidence') ?? 100);
   if (!(percent >= 0 && percent <= 100))
     return usage('--confidence must be from 0 to 100', 'skein memory accept 1 --confidence 80');
-  // The memory keeps confidence from 0 to 1000.
+  // A memory store measures confidence from 0 to 1000.
   await opened.accept(offer, Math.round(percent * 10));
   const { share: id, from } = offer;
   return done(

@@ -1,7 +1,10 @@
 /**
- * `skein memory stats | scopes`: shows what a memory contains and the state of its syncs. In the statistics, `engrams` counts
- * memories, `contested` counts open conflicts, `equalAt` is when a peer was last in sync, and `sealed` means end-to-end
- * encrypted.
+ * `skein memory stats | scopes`: shows what a memory store contains, and the state of its syncs. In the statistics:
+ *
+ * - `engrams` counts memories, and `contested` counts open conflicts.
+ * - `equalAt` is when a peer was last in sync.
+ * - `troubles` are problems with replication.
+ * - `sealed` means end-to-end encrypted.
  */
 import { isOtherAgentsScope, type MemoryAccess } from '../../../features/memory/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
@@ -52,6 +55,7 @@ export async function stats(
             { text: `${each.received} in, ${each.sent} out`, tone: 'dim' },
             { text: clean(each.detail), tone: 'alarm' },
           ]),
+          // The columns to narrow if the table is too wide, and then its indent.
           [4, 1],
           0,
         ),

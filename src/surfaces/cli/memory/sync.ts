@@ -1,7 +1,7 @@
 /**
- * `skein memory sync`: exchanges operations with another replica. The peer is either a directory, which this process then serves
- * itself, or a shell command that runs `skein memory serve`. In `syncOverStream`, the side that `asks` drives the sync, and the
- * side that `serves` answers.
+ * `skein memory sync`: exchanges operations with another replica. The peer is either a shell command that runs
+ * `skein memory serve`, or a directory. For a directory, this process plays both sides. In `syncOverStream`, the side that `asks`
+ * drives the sync, and the side that `serves` answers.
  */
 import { spawn } from 'node:child_process';
 import { existsSync, statSync } from 'node:fs';
@@ -45,11 +45,11 @@ export async function sync(
   if (localPeer?.ok === false) throw new ProblemError(localPeer.problem);
   const created = localPeer?.value.isNew === true ? localPeer.value.options.home : null;
   const scope = flags.text('scope');
-  // A `Sharing` is a function that returns the scopes to offer to a given peer. Its result's `only` limits the sync to those
-  // scopes.
+  // A `Sharing` is a function that returns the scopes to offer to a given peer. If its result has `only` set, the sync is limited
+  // to those scopes.
   const shared = sharing(options);
-  // Whether a full scope name matches a short `--scope`: `universal`, `agent`, or the name under which a shared scope was
-  // created. A shared scope's full name is `collective/NAME~SUFFIX`.
+  // `--scope` is either a full scope name, which contains a `/`, or a short one. This matches a full name against a short one,
+  // which is `universal`, `agent`, or the NAME of a federation's scope `collective/NAME~SUFFIX`.
   const matchesScope = (name: string): boolean => name.split(/[/|]/)[0] === scope || name.includes(`/${scope}~`);
   const requestedSharing: Sharing =
     scope === null || scope.includes('/')
@@ -63,7 +63,8 @@ export async function sync(
   const conflictCommand = flags.text('on-conflict');
   let peerStderr = '';
   let resolvedCount = 0;
-  // After the transfer, pass each conflict to the `--on-conflict` command. Returning true has the resolutions synced too.
+  // After the transfer, pass each conflict to the `--on-conflict` command. If it resolved any, return true, so that the
+  // resolutions are synced too.
   const onSynced: NonNullable<SyncHooks['onSynced']> = async (opened) => {
     const before = resolvedCount;
     // oxlint-disable-next-line no-await-in-loop -- one question after another
@@ -131,6 +132,7 @@ export async function sync(
           { text: each.conflicts === 0 ? '' : plural(each.conflicts, 'conflict'), tone: 'conflict' },
           { text: clean(each.detail), tone: 'alarm' },
         ]),
+        // The columns to narrow if the table is too wide, and then its indent.
         [4, 1],
         0,
       ),

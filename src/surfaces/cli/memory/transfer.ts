@@ -15,7 +15,7 @@ export interface Transfer {
   readonly flags: Parsed;
   readonly surface: Surface;
   readonly say: PrintResult;
-  /** The address of the user, on whose behalf the memories are read and written. */
+  /** The agent address that stands for the user, on whose behalf the memories are read and written. */
   readonly agent: string;
   /** The scope for imported entries that do not specify one. */
   readonly defaultScope: string;

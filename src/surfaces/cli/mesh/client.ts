@@ -1,9 +1,9 @@
 /**
  * The client that the commands for a numbered mesh share. A numbered mesh is the single process of numbered agents that
- * `skein mesh up` starts; the other kind of mesh consists of a fleet's named members (`members.ts`).
+ * `skein mesh up` starts. The other kind of mesh consists of a fleet's named members (`members.ts`).
  *
  * `callMesh` sends one request over the mesh's command socket. In the reply, `says` holds the lines of text to print, and `jobs`
- * lists work that continues in the background and can be polled.
+ * lists work that continues in the background and can be polled. `synthetic` means that the agents run none of the user's code.
  */
 import {
   callMesh,
@@ -27,7 +27,7 @@ import { clean, type Style, wrap } from '../../shared/terminal.ts';
 
 type Members = typeof import('./members.ts');
 
-/** Commands whose plan is shown before they are carried out. */
+/** Commands that first ask the mesh what they would do (`plan: true`), and show that before they are carried out. */
 const PLANNED_COMMANDS = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'exclude', 'include']);
 /** Commands that loosen a restriction, and so need the user's confirmation. */
 const RELAXING_COMMANDS = new Set(['thaw', 'add', 'include']);
@@ -40,6 +40,7 @@ const REFRESH_MS = 1_000;
  * if no mesh runs.
  */
 export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface: Surface): Promise<ExitCode | null> {
+  // `openFleet` opens the runs of a repository, so it succeeds only inside one.
   if ((await surface.openFleet(surface.cwd)).ok || !meshIsLive(findProjectRoot(surface.cwd))) return null;
   return askMesh({ verb, target: normalizeMeshTarget(flags.words[0]) ?? 'mesh' }, flags, surface);
 }
@@ -75,10 +76,10 @@ export async function askAgents(request: MeshCommandRequest, flags: Parsed, surf
 
 /**
  * Decides which kind of mesh a command addresses. Returns the module `members.ts` for a fleet's members, or null for a numbered
- * mesh. A fleet is meant if `--fleet` or `--store` is given, or if a fleet runs and no numbered mesh does.
- *
- * `isMember` says that the command's argument can only be a member's name. A running fleet is then chosen even if a numbered mesh
- * runs too.
+ * mesh. The first rule that applies decides:
+ * 1. With `--fleet` or `--store`, it is the fleet.
+ * 2. If a numbered mesh runs, it is that mesh, unless `isMember` says that the command's argument can only name a fleet's member.
+ * 3. If there is a fleet, it is the fleet.
  */
 export async function memberCommandsIfFleet(flags: Parsed, surface: Surface, isMember = false): Promise<Members | null> {
   const isNamed = flags.text('fleet') !== null || flags.text('store') !== null;
@@ -132,7 +133,10 @@ export async function watchMesh(surface: Surface, stopped: Promise<unknown>): Pr
   }
 }
 
-/** Polls the jobs and their later stages until all have ended. A signal stops the polling, and the jobs continue. */
+/**
+ * Polls background jobs until all have ended. A job can be one stage of several, and the next stage is then polled too. A signal
+ * stops the polling, but the jobs continue.
+ */
 async function followJobs(
   command: string,
   initial: MeshCommandReply,

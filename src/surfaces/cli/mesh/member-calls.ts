@@ -22,7 +22,10 @@ import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
 
 const SHOWN_MAX = 10;
-/** Matches the reason given for a single member that a halt, a policy or a budget stopped. */
+/**
+ * Matches the reason that a single member reports when a halt, a policy or a budget has stopped it. The capitalized words are
+ * halt levels.
+ */
 const MEMBER_VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
 /** Matches the reason given when the mesh refuses the whole action, because of its degraded mode or its circuit breaker. */
 const MESH_REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
@@ -52,6 +55,7 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
       const next = flags.text('key') === null ? flags.commandLine('--key', idempotencyKey) : flags.commandLine();
       return { kind: 'refused', what, details: ['repeat it with the same key to get its result'], next };
     }
+    // The result of a cascade.
     if ('phases' in result) {
       if (result.phases.length === 0) return noMember(`no available member acts on ${type}`);
       emit(surface, json, { schema: 'skein.mesh-cascade.v1', fleet: connection.fleet.name, ...result }, (style) =>
@@ -115,6 +119,8 @@ async function withCall<Options>(
   const data = await jsonArgument(text);
   if (!data.ok) throw toError(data.problem);
   return withFleet('mesh', flags, surface, async (connection, json) => {
+    // A name with a dot is a full contract type. A short name is looked up among the contracts that the members act on
+    // (`actions`) or answer (`offers`).
     const members = contractName.includes('.') ? null : await createMeshClient(connection).members();
     const known = members?.flatMap((member) => (command === 'act' ? member.actions : member.offers)) ?? [contractName];
     const role = `${command === 'act' ? 'an action' : 'an offer'} of a member of ${connection.fleet.name}`;
@@ -156,7 +162,7 @@ function cascadeLines({ phases, skipped, overBudget }: CascadeResult, style: Sty
 
 /**
  * Renders the totals, and the members that did not commit on time. `insideWindow` counts the members that committed within
- * `windowMs` of T, and `uncertain` those of them whose clocks are too imprecise to prove it.
+ * `windowMs` of T. `uncertain` counts those among them whose clocks are too imprecise to prove that.
  */
 function actLines({ decision, reason, at, windowMs, counts, members, unreachable }: ActResult, style: Style): string[] {
   const { invited, committed, insideWindow, uncertain } = counts;

@@ -1,7 +1,7 @@
 /**
- * `skein mesh members`, and `skein heal`, `mesh freeze` and `mesh thaw` for the named members of a running fleet. A *quarantined*
- * member is not invited to actions or gathers until it is *healed*. Each cluster and sector of members also has a circuit
- * breaker, which healing resets.
+ * `skein mesh members`, `skein heal`, `skein mesh freeze` and `skein mesh thaw` for the named members of a running fleet.
+ * Freezing *quarantines* a member, which is then not invited to actions or gathers until it is *healed* (or thawed). Each cluster
+ * and sector of members also has a circuit breaker, which healing resets.
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';

@@ -24,8 +24,8 @@ const PROGRESS_SECONDS = 10;
 export async function soakCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [minutes, rate, kills] = [flags.number('minutes') ?? 10, flags.number('rate') ?? 10, flags.number('kills') ?? 0];
   const { cwd } = surface;
-  // Environment files are read here and not in the child process, so that the address of the user's cluster can be removed from
-  // the child's environment. The empty `SKEIN_ENV_FILE` keeps the child from reading them again.
+  // Environment files are read here instead of in the child process, because they may name the user's real cluster, and that
+  // setting has to be removed before the child starts. The empty `SKEIN_ENV_FILE` keeps the child from reading them again.
   unwrap(applyEnvFiles(flags.all('env-file'), cwd));
   const env = { ...surface.env, SKEIN_ENV_FILE: '' };
   const [file, input] = [flags.words[0] ?? defaultFleetFile(cwd), flags.text('input')];
@@ -78,7 +78,10 @@ function formatProgress({ seconds, inputs, heapBytes, handles, backlog, latencyM
   return `${formatDuration(1000 * seconds)}: ${plural(inputs, 'input')}, ${state}, ${plural(deadLetters, 'dead letter')}`;
 }
 
-/** Renders the report. A trend's `floors` are the lowest values of a measure in each quarter of the judged part of the run. */
+/**
+ * Renders the report. `growth` has a trend for each measure, such as memory. The samples after warm-up are split into four
+ * quarters, and a trend's `floors` are the lowest value in each.
+ */
 function describe({ fleet, seconds, kills, inputs, last, samples }: SoakRun, { verdict, findings, growth }: Verdict): string[] {
   const { sent, completed, expired, failed, open, lost, doubled } = inputs;
   const p95 = samples.flatMap(({ latencyMsP95 }) => latencyMsP95 ?? []).toSorted((a, b) => a - b);

@@ -1,6 +1,6 @@
 /**
  * `skein watch`: runs one fleet for each repository, which turns the repository's tickets into pull requests. A *forge* is the
- * service that hosts them, such as GitHub. Its access token must be kept from the agents.
+ * service that hosts the tickets and pull requests, such as GitHub. Its access token must be kept from the coding agents.
  */
 import { basename, resolve } from 'node:path';
 import { buildRunRequest, resolveSettings, skeinFile } from '../../../../features/run/config/index.ts';
@@ -34,8 +34,8 @@ export async function watchCommand(flags: Parsed, surface: Surface): Promise<Exi
 }
 
 /**
- * Builds the fleet for one repository. `repositoryCount` is the number of watched repositories. They share the forge's rate
- * limits, and they split the daily budget unless it comes from the repository's own `skein.yaml`.
+ * Builds the fleet for one repository. `repositoryCount` is the number of watched repositories, which share the forge's rate
+ * limits. They also split the daily budget equally, except that a budget from a repository's own `skein.yaml` is all its own.
  */
 async function createWatchFleet(
   directory: string,
@@ -45,6 +45,7 @@ async function createWatchFleet(
   flags: Parsed,
   surface: Surface,
 ): Promise<ServedFleet> {
+  // Despite its name, `openFleet` opens the runs of the repository.
   const runs = unwrap(await surface.openFleet(directory));
   const { repository, home } = runs;
   const file = unwrap(await skeinFile(repository));
@@ -58,6 +59,8 @@ async function createWatchFleet(
   const maxCostUsd = costMax.value === null ? WATCH_DEFAULTS.maxCostUsd : costMax.value / 1e6;
   const dailyUsd = costDayMax.value === null ? WATCH_DEFAULTS.dailyBudgetUsd : costDayMax.value / 1e6;
   const dailyBudgetUsd = costDayMax.from === 'skein.yaml' ? dailyUsd : dailyUsd / repositoryCount;
+  // The request for each ticket's run. The daily budget and the concurrency limit are cleared, because they are given to the
+  // fleet instead.
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
   const { clients, name, origin, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
   // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
@@ -87,7 +90,7 @@ async function createWatchFleet(
   const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
   const filtered: EventLog = (event) => {
     if (event.kind === 'started') log({ kind: 'watching', detail: watching });
-    // The alert for slow messages is dropped. It is to be expected, because the agents keep the machine busy.
+    // The alert for slow messages is dropped. Slow messages are normal here, because the coding agents keep the machine busy.
     else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return;
     else if (!UNLOGGED_EVENTS.has(event.kind)) log(event);
   };

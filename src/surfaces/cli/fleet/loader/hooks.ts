@@ -1,7 +1,9 @@
 /**
  * The Node module hooks that load a fleet file and its imports as a TypeScript project would, for example with tsconfig aliases
- * and without file extensions. They also track the user's own files (`localFiles`), so that a reload evaluates those again. Node
- * cannot unload an ES module, so each reload imports them under a new URL, with the query `?load=N`.
+ * and without file extensions. A file is *installed* if it is below node_modules.
+ *
+ * The hooks also track the user's own files (`localFiles`), so that a reload evaluates those again. Node cannot unload an ES
+ * module, so each reload imports them under a new URL, with the query `?load=N`.
  */
 import { readFileSync } from 'node:fs';
 import { createRequire, type LoadHookSync, registerHooks, type ResolveFnOutput, type ResolveHookSync } from 'node:module';
@@ -62,6 +64,7 @@ export class ProjectLoader {
       }
     const original = { ...context }; // copied, because `next` merges its argument into `context`
     const importer = filePathFromUrl(context.parentURL);
+    // True for `import`, and false for `require`.
     const isImport = [...context.conditions].includes('import');
     const isFromProject =
       this.localFiles.has(importer) || this.localFiles.has(filePathFromUrl(specifier)) || this.#transformed.has(importer);
@@ -80,12 +83,13 @@ export class ProjectLoader {
     const resolved = resolve(specifier, importer);
     const path = filePathFromUrl(resolved.url);
     if (path === '' || !(isFromProject || TYPESCRIPT.test(path))) return resolved;
-    // Track the user's files. That includes linked packages, whose real path is outside node_modules, but not native addons,
-    // which can be loaded only once.
+    // Track the user's files. These include linked packages, whose real path is outside node_modules. Native addons are excluded,
+    // because they can be loaded only once.
     const isRelativeToLocal = /^(?:\.|#|file:)/.test(specifier) && (importer === '' || this.localFiles.has(importer));
     if ((isRelativeToLocal || !isInstalled(path)) && isFromProject && !path.endsWith('.node')) this.localFiles.add(path);
     const isLocal = this.localFiles.has(path);
     const url = isImport && isLocal && this.#loadCount > 1 ? `${pathToFileURL(path).href}?load=${this.#loadCount}` : resolved.url;
+    // TypeScript allows a JSON import without `with { type: 'json' }`, but Node does not, so a generated module stands in for it.
     if (isImport && path.endsWith('.json') && original.importAttributes?.type === undefined)
       return { url: jsonModule(path, this.#loadCount) };
 
@@ -96,21 +100,23 @@ export class ProjectLoader {
       else if (source.format === 'module') format = TYPESCRIPT.test(path) ? 'module-typescript' : 'module';
     }
     const names = isImport && isFromProject ? this.#undetectedExports(specifier, importer, path, format) : [];
+    // If Node may miss some export names, the import goes through a generated module that exports them explicitly.
     return names.length === 0 ? { ...resolved, format, url } : { url: withNamedExports(url, specifier, names) };
   };
 
+  /** The load hook. It supplies the transformed source that the resolve hook has stored. */
   readonly #load: LoadHookSync = (url, context, next) => {
     const source = this.#transformed.get(filePathFromUrl(url));
     const loaded = source === undefined ? next(url, context) : { format: source.format, source: source.code, shortCircuit: true };
     if (loaded.format !== 'commonjs' || loaded.source == null || ![...context.conditions].includes('import')) return loaded;
     // While a load hook is registered, Node 22 gives an imported CommonJS module a `require` that has no hooks and no `cache`. To
-    // avoid that, the source is prefixed with `REQUIRE_SELF`, so that the regular CommonJS loader runs the file. The original
-    // source follows but never runs. Node only scans it for export names.
+    // avoid that, the module's code is replaced by `REQUIRE_SELF`, which makes the regular CommonJS loader run the file. The
+    // original source is still appended, so that Node can scan it for export names.
     const text = typeof loaded.source === 'string' ? loaded.source : new TextDecoder().decode(loaded.source);
     const copy = text.replace(/^#!/, '//');
-    // The original source is disabled by a preceding `return`. TypeScript is wrapped in a function instead, because type
-    // stripping rejects a top-level `return`. JavaScript is not wrapped, because Node's scan finds re-exports only at the top
-    // level.
+    // The appended source must not run:
+    // - JavaScript follows a `return`. Wrapping it would hide re-exports, which Node's scan finds only at the top level.
+    // - TypeScript is wrapped in a function that is never called, because type stripping rejects a top-level `return`.
     return {
       ...loaded,
       source: REQUIRE_SELF + (TYPESCRIPT.test(filePathFromUrl(url)) ? `(function () {${copy}\n});` : `return;${copy}`),
@@ -180,6 +186,7 @@ function ownEntryPoint(specifier: string): string {
   const { exports } = JSON.parse(readFileSync(MANIFEST, 'utf8')) as {
     readonly exports: Readonly<Record<string, Readonly<Record<string, string>>>>;
   };
+  // When Skein itself runs from TypeScript source, its entry points are under the export condition `skein-source`.
   const path = exports[specifier.replace('skein', '.')]?.[import.meta.url.endsWith('.ts') ? 'skein-source' : 'default'];
   if (path === undefined) throw new Error(`Skein has no entry point '${specifier}': import from 'skein' instead`);
   return new URL(path, MANIFEST).href;

@@ -20,7 +20,7 @@ export interface Binding extends Span {
 
 /**
  * One of `import … from`, `export { … }`, `export { … } from` and `export * from`. For `export * from`, the binding's name and
- * alias are both `*`. `specifier` is null if there is no `from`.
+ * alias are both `*`. `specifier` is the module after `from`, or null if there is none.
  */
 export interface Declaration extends Span {
   readonly kind: 'import' | 'export';
@@ -63,8 +63,8 @@ export class ModuleText {
   }
 
   /**
-   * Whether the module expects `name` to be a global. That is so if it uses the name, but does not declare, assign, destructure
-   * or import it, and does not test it with `typeof`.
+   * Whether the module expects `name` to be a global. It does if it uses the name without declaring, assigning, destructuring or
+   * importing it. A name that is tested with `typeof` is optional, so it does not count.
    */
   assumes(name: string): boolean {
     return (
@@ -79,9 +79,10 @@ export class ModuleText {
 
   /**
    * Detects decorators, auto-accessors and `using`, which pass Node's type stripping but are syntax errors in V8. `accessor` and
-   * `using` count only if a space and an identifier follow, since they are also valid variable names.
+   * `using` are also valid variable names, so they count only if a space and an identifier follow.
    */
   hasProposedSyntax(): boolean {
+    // A V8 that has `DisposableStack` supports `using` too.
     const words = 'DisposableStack' in globalThis ? ['accessor'] : ['accessor', 'using'];
     return this.#tokens.some(
       ({ value, end }, i) =>
@@ -120,6 +121,7 @@ export class ModuleText {
     if (i > tokens.length || (!hasSource && kind === 'import')) return null;
     const specifier = hasSource ? unquoted(this.#tokenText(i + 1)) : null;
     let last = hasSource ? i + 1 : i - 1;
+    // Includes import attributes, as in `with { type: 'json' }`.
     if (this.#tokenText(last + 1) === 'with') while (last < tokens.length - 1 && this.#tokenText(++last) !== '}');
     this.declarations.push({ kind, specifier, bindings, start: tokens[first]!.start, end: tokens[last]!.end });
     return last;

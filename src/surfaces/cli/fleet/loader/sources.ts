@@ -48,7 +48,10 @@ export class Sources {
     return source;
   }
 
-  /** The code to run: without type-only imports, and with any CommonJS globals that it uses. */
+  /**
+   * The code to run. In an ES module, type-only imports are removed, and any CommonJS globals that it uses are supplied by an
+   * added import. `inspect` looks into an imported module, to tell its types from its values.
+   */
   runnable(path: string, inspect: Inspect): Source {
     const plain = this.plain(path);
     if (plain.format === 'commonjs') return plain;
@@ -73,8 +76,9 @@ export class Sources {
     const hasImports = text.declarations.length > 0 || text.names.has('export') || /^\s*import\s*['"]/m.test(stripped ?? '');
     if (stripped === null || text.hasProposedSyntax() || (format === 'commonjs' && hasImports))
       return this.#compiled(path, original, format);
-    // Two kinds of TypeScript file need Skein's load hook. Node strips no types below node_modules. And when Node 22 has stripped
-    // a CommonJS file, it resolves that file's `require` calls without hooks.
+    // Two kinds of TypeScript file need Skein's load hook:
+    // - Files below node_modules, because Node strips no types there.
+    // - CommonJS files that call `require`. If Node 22 strips such a file itself, those calls bypass the resolve hook.
     const needsHook = isInstalled(path) || (format === 'commonjs' && text.names.has('require'));
     return { format, code: stripped, text, isNative: !(TYPESCRIPT.test(path) && needsHook) };
   }
@@ -102,8 +106,8 @@ function withoutTypes(original: string): string | null {
 }
 
 /**
- * Chooses the module format. ES module syntax overrides a `package.json` that declares CommonJS, as `npm init` does, because Node
- * would otherwise reject the file's imports.
+ * Chooses the module format. ES module syntax wins over a `package.json` that declares CommonJS, because `npm init` writes that
+ * declaration by default, and Node would then reject the file's imports.
  */
 function detectFormat(path: string, original: string, text: ModuleText): Source['format'] {
   const extension = extname(path);

@@ -34,7 +34,10 @@ export class TsConfigs {
     return config;
   }
 
-  /** Reads a tsconfig and merges it over those that it extends. `extending` lists the files that led here, to detect a cycle. */
+  /**
+   * Reads a tsconfig and merges it over those that it extends. `extending` lists the files that led here, to detect a cycle.
+   * `projectDirectory` is the value of the `${configDir}` variable.
+   */
   #read(path: string, extending: readonly string[], projectDirectory: string): TsConfig {
     this.files.add(path);
     const options: Record<string, unknown> = {};
@@ -67,8 +70,8 @@ export class TsConfigs {
 }
 
 /**
- * The absolute paths to which `paths` and `baseUrl` map a bare specifier, in the order to try. `isAlias` is true if a `paths`
- * pattern other than a catch-all matches.
+ * Returns the absolute paths to try for a bare specifier, in order, according to the options `paths` and `baseUrl`. `isAlias` is
+ * true if a `paths` pattern matches that is an exact name or has a prefix, unlike the catch-all `*`.
  */
 export function mappedPaths(config: TsConfig, specifier: string): { readonly paths: string[]; readonly isAlias: boolean } {
   const { baseUrl, paths } = config.options;
@@ -116,6 +119,7 @@ function extendedFile(name: string, from: string): string | undefined {
   return found === undefined ? undefined : realpathSync(found);
 }
 
+/** The file named by the `tsconfig` field of a package's package.json, if any. */
 function declaredConfig(packageDirectory: string): string[] {
   const manifest = join(packageDirectory, 'package.json');
   const name = isFile(manifest) ? getField(JSON.parse(readFileSync(manifest, 'utf8')), 'tsconfig') : undefined;

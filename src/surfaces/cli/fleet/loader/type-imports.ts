@@ -13,8 +13,8 @@ export type Target =
 export type Inspect = (specifier: string, importer: string) => Target;
 
 /**
- * `code` has had its type annotations stripped, and `text` is its token analysis. So an imported name that is missing from
- * `text.names` is either a type or unused.
+ * Returns `code` without its imports and exports of types. `code` has already had its type annotations stripped, and `text` is
+ * its token analysis. So an imported name that is missing from `text.names` is either a type or unused.
  */
 export function withoutTypeImports(code: string, text: ModuleText, path: string, inspect: Inspect): string {
   const { declarations, names } = text;
@@ -37,10 +37,11 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
     if (kind === 'import') for (const binding of bindings) if (!unneeded.includes(binding)) values.add(binding.alias);
     if (unneeded.length === 0) continue;
     const allUnneeded = unneeded.length === bindings.length;
-    // If no binding is needed, the whole declaration is removed when the module is missing or one of the bindings is a type. If
-    // they are all values, the declaration stays, so that the module is still evaluated, as in Node.
+    // If no binding is needed, the whole declaration is removed, provided that the module is missing or some binding is a type.
+    // If all are values, the declaration stays, so that the module is still evaluated, as in Node.
     if (allUnneeded && (target().kind === 'missing' || bindings.some(isType))) removed.push(declaration);
-    // Otherwise remove single bindings: those in braces, and those that are types.
+    // Single bindings are removed if others are needed, or if the module is not a TypeScript ES module. Only types and bindings
+    // in braces are removed.
     else if (!allUnneeded || target().kind === 'other')
       removed.push(...unneeded.filter((one) => code.slice(declaration.start, one.start).includes('{') || isType(one)));
   }
@@ -53,6 +54,7 @@ export function withoutTypeImports(code: string, text: ModuleText, path: string,
 function mayExport(target: Target, name: string, inspect: Inspect, seen: Set<string>): boolean {
   if (target.kind !== 'typescript') return true;
   const { path, text } = target;
+  // Guards against a cycle of re-exports.
   if (seen.has(`${name} ${path}`)) return false;
   seen.add(`${name} ${path}`);
   if (name === 'default' ? text.has('export', 'default') : text.names.has(name)) return true;

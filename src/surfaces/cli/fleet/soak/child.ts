@@ -1,7 +1,9 @@
 /**
- * The child process that runs the fleet during `skein soak`, a long load test. Only this process loads the user's code. The
- * parent sends it requests (`do`) to send an input, await a result, measure or close, and it answers with messages (`is`). It
- * keeps no state for finished inputs, so that the test itself does not look like a leak.
+ * The child process that runs the fleet during `skein soak`, a long load test. Only this process loads the user's code. It keeps
+ * no state for finished inputs, so that the test itself does not look like a leak.
+ *
+ * The field `do` says what the parent requests: to send an input, await a result, measure or close. The field `is` says what the
+ * child reports back.
  */
 import { readdirSync } from 'node:fs';
 import type {
@@ -44,8 +46,8 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
   });
   if (!samples.ok) return samples;
   try {
-    // Disable topics, so that the test cannot reach a real message broker. The project may use an earlier Skein release that
-    // rejects the option. Its fleet definitions have no `sources` field.
+    // Disable topics, so that the test cannot reach a real message broker. The project may use an earlier Skein release, which
+    // would reject this option. Such a release is recognized by the missing `sources` field.
     const isolated = Object.hasOwn(definition, 'sources') ? { topics: false } : {};
     serve(await definition.open({ home, onEvent, ...isolated }), definition, samples.value);
     return { ok: true, value: definition.name };
@@ -55,6 +57,7 @@ async function start({ file, input, home }: SoakTarget): Promise<Outcome<string>
 }
 
 function serve(fleet: RunningFleet, definition: FleetDefinition, samples: readonly SimulatedInput[]): void {
+  // `compose` is called only to read how long results are kept, so it gets no real services.
   const { keepResultsMs = 86_400_000 } = definition.compose({} as FleetServices).options;
   const perform = async (request: ToFleet): Promise<void> => {
     if (request.do === 'send') {
@@ -104,8 +107,8 @@ async function measure(fleet: RunningFleet): Promise<Reading> {
     queued: sum(({ waiting }) => waiting),
     running: sum(({ running }) => running),
     suspended: sum(({ suspended, awaitingApproval }) => suspended + awaitingApproval),
-    // Take the larger of two counts, because either can be too low: `letters` is only one page, and `given_up` omits policy
-    // denials.
+    // Take the larger of two counts, because either can be too low. `letters` is only the first page of dead letters, and
+    // `given_up` (an agent's count of messages that failed for good) omits policy denials.
     deadLetters: Math.max(
       letters.length,
       sum(({ given_up: count }) => count),

@@ -24,7 +24,7 @@ export class FleetProcess {
 
   constructor(target: SoakTarget, cwd: string, env: NodeJS.ProcessEnv, onMessage: (message: FromFleet) => void) {
     const output = openSync(join(target.home, OUTPUT_FILE), 'a');
-    // A handler that calls Skein must reach the scratch fleet, never the user's own.
+    // Remove the cluster's address, so that a handler that calls Skein reaches the test's temporary fleet, never the user's own.
     const { SKEIN_STORE: _store, SKEIN_NATS: _nats, ...inherited } = env;
     this.#child = fork(new URL(`./child${extname(import.meta.url)}`, import.meta.url), [JSON.stringify(target)], {
       cwd,
@@ -36,6 +36,7 @@ export class FleetProcess {
     closeSync(output);
     this.#child.on('message', (message: FromFleet | null) => {
       if (message === null) return; // the user's code may call `process.send` too, with any value
+      // These messages are the replies that `opened` and `measure` wait for.
       if (['up', 'unusable', 'measured'].includes(message.is)) this.#onReply?.(message);
       else onMessage(message);
     });

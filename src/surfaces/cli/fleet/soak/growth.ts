@@ -1,9 +1,12 @@
-/** Decides from the samples of a soak test whether the fleet's memory, handles or backlog keep growing. Does no I/O. */
+/**
+ * Decides from the samples of a soak test (a long load test) whether the fleet's memory, handles or backlog keep growing. Only
+ * the samples after warm-up are *judged*. Does no I/O.
+ */
 
 export interface Sample {
-  /** The time since the run began. */
+  /** The time since the test began. */
   readonly seconds: number;
-  /** The number of kills before this sample. */
+  /** How often the test had killed and restarted the fleet's process before this sample. */
   readonly restarts: number;
   /** The number of inputs sent so far. */
   readonly inputs: number;
@@ -24,13 +27,13 @@ export interface Trend {
   readonly measure: 'memory' | 'handles' | 'backlog';
   /** The lowest value in each quarter of the judged samples. */
   readonly floors: readonly number[];
-  /** The rise that is ignored. */
+  /** A total rise of up to this much does not count as growth. */
   readonly tolerance: number;
   readonly growing: boolean;
 }
 
 export interface Growth {
-  /** The duration and the number of inputs of the judged part of the run. */
+  /** The duration of the judged part of the test, and the number of inputs in it. */
   readonly seconds: number;
   readonly inputs: number;
   readonly trends: readonly Trend[];
@@ -48,14 +51,16 @@ const HEAP_TOLERANCE = 2_000_000; // bytes; allows for compiled code and buffer 
 const KEY_CACHE = { bytesPerInput: 250, bytesMax: 3_000_000 } as const; // allows for the host's cache of idempotency keys
 const HANDLES_TOLERANCE = 8;
 const BACKLOG_TOLERANCE = 10;
-const BYTES_PER_OPEN_MESSAGE = 8_000; // held by Skein and by the test's own wait for the result
+const BYTES_PER_OPEN_MESSAGE = 8_000; // the memory that Skein and the test hold for each unfinished message
 /** Growth counts as steady if each step from one quarter to the next makes up at least this share of the total rise. */
 const STEP_SHARE_MIN = 0.1;
 
 /**
- * Judges the samples since the last restart, without their first third, which is warm-up. They are split into four quarters, and
- * a measure's *floor* is its lowest value in a quarter. A measure grows if its floor rises from each quarter to the next. That
- * excludes a sawtooth, a single step and a cache that has filled. Returns null if the run was too short.
+ * Judges the samples since the last restart. Their first third is warm-up, and is ignored. The rest are split into four quarters,
+ * and a measure's *floor* is its lowest value in a quarter.
+ *
+ * A measure grows if its floor rises from each quarter to the next, and in total by more than its tolerance. That excludes a
+ * sawtooth, a single step and a cache that has filled. Returns null if the test was too short.
  */
 export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIMUM): Growth | null {
   const sinceRestart = samples.filter(({ restarts }) => restarts === samples.at(-1)!.restarts);
@@ -88,6 +93,7 @@ export function judgeGrowth(samples: readonly Sample[], minimum: Minimum = MINIM
     trend(
       'backlog',
       quarterFloors(({ backlog }) => backlog),
+      // The backlog may rise by one second's worth of inputs.
       Math.max(BACKLOG_TOLERANCE, Math.ceil(inputs / seconds)),
     ),
   ];

@@ -4,7 +4,7 @@
  * the caller must send.
  *
  * An input is first sent. The fleet then refuses it, or accepts it under a message id. An accepted input is awaited until it has
- * ended.
+ * ended. It counts as `expired` instead of `lost` if its result may have been deleted for its age.
  */
 import type { FromFleet, Reading, ToFleet } from './messages.ts';
 
@@ -33,7 +33,7 @@ interface OpenInput {
 export class InputTracker {
   readonly counts: InputCounts = { sent: 0, completed: 0, failed: 0, expired: 0, refused: 0, lost: 0, doubled: 0 };
   firstRefusal: string | null = null;
-  /** The number of inputs that were sent and are not yet durable. */
+  /** The number of inputs that were sent, and that the fleet has neither accepted nor refused yet. */
   unaccepted = 0;
   /** The latencies of completed inputs, in milliseconds. The caller empties the array. */
   readonly latencies: number[] = [];
@@ -52,7 +52,7 @@ export class InputTracker {
     return this.#open.size;
   }
 
-  /** The number of completions that were reported as durable, but are missing from the store's counts. */
+  /** The number of completions that the fleet reported as durable, but that its store later lacked. See `reconcile`. */
   get forgotten(): number {
     return this.#forgotten;
   }
@@ -69,8 +69,8 @@ export class InputTracker {
   }
 
   /**
-   * The requests for a restarted process. Open inputs are sent or awaited again, and the most recently accepted ones are resent,
-   * as by a caller that missed the reply.
+   * Returns the requests for a restarted process. Open inputs are sent again, or awaited again if they were already accepted. The
+   * most recently accepted inputs are resent too, as if their sender had missed the reply.
    */
   afterRestart(now: number): ToFleet[] {
     const open = [...this.#open].map(([input, one]): ToFleet => {
@@ -119,8 +119,9 @@ export class InputTracker {
   }
 
   /**
-   * Compares the completions that the fleet reported with the counts in its store (`done`). `reported` must be a copy of
-   * `committed` from before those counts were requested, or later completions would seem to be missing.
+   * Detects lost completions, by comparing those that the fleet reported with the counts per agent in its store (`done`).
+   * `reported` must be a copy of `committed`, taken before `done` was requested. Otherwise later completions would seem to be
+   * missing.
    */
   reconcile(reported: ReadonlyMap<string, number>, { done }: Pick<Reading, 'done'>): void {
     const missing = done.reduce((sum, [agent, count]) => sum + Math.max(0, (reported.get(agent) ?? 0) - count), 0);

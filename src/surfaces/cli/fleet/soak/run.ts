@@ -23,7 +23,7 @@ export interface SoakOptions extends SoakTarget {
   /** Inputs per second. */
   readonly rate: number;
   readonly kills: number;
-  /** Ends the run early. */
+  /** Ends the test early. */
   readonly signal?: AbortSignal;
   readonly onStart?: (fleet: string) => void;
   readonly onSample?: (sample: Sample) => void;
@@ -33,19 +33,22 @@ export interface SoakRun {
   readonly fleet: string;
   readonly seconds: number;
   readonly kills: number;
-  /** `open` counts the inputs that had not ended when the run stopped. */
+  /** `open` counts the inputs that had not ended when the test stopped. */
   readonly inputs: InputCounts & { readonly open: number };
   /** Completions that the fleet reported as durable, but that are missing from its store. */
   readonly forgottenCompletions: number;
   readonly firstRefusal: string | null;
-  /** The last reading, or null if the process never answered. */
+  /** The last measurements of the fleet's process, or null if it never answered. */
   readonly last: Reading | null;
   readonly samples: readonly Sample[];
-  /** Why the run could not continue, or null. */
+  /** Why the test could not continue, or null. */
   readonly stopped: { readonly kind: 'crash' | 'backlog'; readonly detail: string } | null;
 }
 
-/** Runs the soak test. The outcome is a failure only if the fleet or its inputs cannot be used. */
+/**
+ * Runs the soak test. The outcome is a failure only if the fleet or its inputs cannot be used. Leaks, losses and later crashes
+ * are reported in the `SoakRun`.
+ */
 export async function runSoak(options: SoakOptions): Promise<Outcome<SoakRun>> {
   const soak = new Soak(options);
   try {
@@ -119,8 +122,8 @@ class Soak {
 
   /**
    * Sends inputs, takes samples and kills the process, each at its scheduled time in seconds after `origin`. A restart would hide
-   * a leak, so all kills happen in the first third of the test. The schedule pauses during a restart. Returns why it stopped
-   * early, or null.
+   * a leak, so all kills happen in the first third of the test. After a restart, `origin` moves, so that the downtime does not
+   * count. Returns why it stopped early, or null.
    */
   async #applyLoad(): Promise<SoakRun['stopped']> {
     const { seconds, rate, kills } = this.#options;

@@ -19,7 +19,7 @@ const FOLLOW_EXAMPLE = "skein lease follow 'ssh HOST skein lease serve --home /p
 
 export async function leaseCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [action = 'nothing', source] = flags.words;
-  // The stdout of `serve` carries the protocol to the follower.
+  // `serve` prints no JSON, because its stdout carries the lease protocol to the follower.
   const json = action !== 'serve' && wantsJson(surface, flags.on('json'));
   const usageError = (why: string): Error => failure('usage', why, FOLLOW_EXAMPLE);
   if (!['follow', 'serve', 'end'].includes(action)) throw usageError(`skein lease takes follow, serve or end, not ${action}`);
@@ -31,7 +31,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
     const state = unwrap(await openState(flags, surface, { create: action === 'follow' }));
     home = state.home;
   } else if (!existsSync((home = resolve(surface.cwd, home))) && action === 'serve') {
-    // A mistyped directory would never get a halt, so its leases would protect nothing.
+    // A mistyped directory would never receive a halt, so the follower would seem protected and not be.
     throw usageError(`${home} does not exist`);
   }
   const { endFollowing, followHalts, isFollowing, serveLeases } = await import('../../../../platform/index.ts');
@@ -57,7 +57,7 @@ export async function leaseCommand(flags: Parsed, surface: Surface): Promise<Exi
     const consequences = ['this machine will ignore the halts of the other machine and run without its lease'];
     const refused = await confirmRelaxation(flags, surface, consequences);
     if (refused !== null) throw new ProblemError(refused);
-    // `over` is true once following has ended. It is false while other operators still have to confirm.
+    // Ending needs as many operators' confirmations as lifting a halt. `over` is false until enough have confirmed.
     const { refusal, over } = endFollowing(home, operatorKeyPath(flags, surface));
     if (refusal !== null) {
       const problem = { kind: 'refused', what: refusal.detail, details: [], next: 'skein operators' } as const;

@@ -1,6 +1,6 @@
 /**
- * `skein operators`: shows and changes the operators, who are the holders of the keys that may halt, and how many of them must
- * agree to lift a halt. Each key has a role, such as `risk`, and the operators who agree must have different roles.
+ * `skein operators`: shows and changes the operators, and how many of them must agree to lift a halt. An *operator* holds a key
+ * that may order halts. Each key has a role, such as `risk`, and the operators who agree must have different roles.
  */
 import { resolve } from 'node:path';
 import { haltTarget } from '../../../../operations/targets.ts';
@@ -44,9 +44,11 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
 }
 
 /**
- * Lists the operators and the rule for lifting a halt. The role `HALTS_ONLY` may halt but does not count towards lifting.
- * `ANY_KEY` is a wildcard that only clusters use. `you` marks the caller's key, and `waiting` is a change of operators that needs
- * more confirmations.
+ * Lists the operators and the rule for lifting a halt.
+ * - A key with the role `HALTS_ONLY` may halt, but does not count towards lifting.
+ * - `ANY_KEY` is a wildcard for every key, which only clusters use.
+ * - `you` marks the caller's own key, `publicKey`.
+ * - `waiting` is a change of operators that needs more confirmations.
  */
 function reportText({ operators, resumeNeeds, publicKey, waiting }: OperatorsReport, style: Style): string[] {
   const withRole = operators.filter(({ role }) => role !== HALTS_ONLY);

@@ -119,12 +119,14 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       if (!Number.isInteger(count) || count < 1 || count > AGENTS_MAX)
         throw failure('usage', `invalid agent count "${words[0]}": expected 1 to ${AGENTS_MAX}`, 'skein mesh add 1000');
       const agentClass = flags.value<string>('class') ?? 'A';
+      // With `existing`, the new agents fill existing clusters first.
       return askMesh({ verb: 'add', count, target: `class/${agentClass}`, existing: flags.on('existing') }, flags, surface);
     }
     case 'exclude':
     case 'include':
       return askMesh({ verb: action, target: words[0] ?? '', capability: words[1] ?? '' }, flags, surface);
     case 'kill': {
+      // An argument such as `1%` is the share of agents to kill. It is sent as `count`.
       const share = words.find((word) => /^\d+(\.\d+)?%$/.test(word));
       const target = normalizeMeshTarget(words.find((word) => word !== share)) ?? 'mesh';
       if (Number.parseFloat(share ?? '0') > 100)
@@ -169,6 +171,7 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
           verb: 'on-call',
           name: first,
           windows,
+          // The capabilities whose requests this person approves in advance.
           consents: flags.all('consents'),
           ...(capability === null ? {} : { capability }),
         },
@@ -217,12 +220,14 @@ async function report(file: string, json: boolean, surface: Surface): Promise<Ex
 
 /**
  * Starts a mesh and runs it until a signal or `skein mesh down` arrives. The command socket is opened first, so that a second
- * mesh cannot start meanwhile. The agents are `synthetic` if they run none of the user's code.
+ * mesh cannot start meanwhile. `hosts` is the number of worker threads. The agents are `synthetic` if they run none of the user's
+ * code.
  */
 async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const projectRoot = findProjectRoot(surface.cwd);
   const [agents, hosts, port] = [flags.number('agents') ?? 30_000, flags.number('hosts') ?? 2, flags.number('listen')];
+  // What the agents run: the path of the user's module, or a name such as `none`.
   const work = flags.text('work') ?? 'none';
   const programs = unwrap(
     programsFor(flags.all('agent'), flags.all('pass-env'), {
@@ -260,6 +265,7 @@ async function up(flags: Parsed, surface: Surface): Promise<ExitCode> {
       home: join(projectRoot, '.skein'),
       programs,
       limits: { agentsMax: agentsMax.value, costMax: costMax.value, allowances },
+      // `place` is the working directory of the agents' programs. `tell` is a shell command that notifies a person of a question.
       place: surface.cwd,
       ...(flags.text('tell') === null ? {} : { tell: flags.text('tell')! }),
     });
