@@ -140,6 +140,7 @@ async function dispatch(
   if (action === 'forget' && !forgetsWithoutIds) return forget(home, targets, words, print);
   const usesConsensus = action === 'vote' || action === 'agreement' || flags.on('consensus');
   const creates = !usesConsensus && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
+  // If the last argument is true, the named stores that programs opened for their own use are not candidates.
   const target = chooseMemory(home, targets, action, creates && hostName === null);
   const { options } = target;
   // These commands connect to the other members of the store's consensus group: the replicas that vote on each memory in the
