@@ -26,8 +26,8 @@ const HEADERS = {
 };
 
 /**
- * What a `Mount` receives to add its routes. They run behind the middleware of `access`, and their errors are sent as RFC 9457
- * problem details.
+ * What a `Mount` (below) receives in order to add its routes. Those routes run behind the authentication middleware of
+ * `AppOptions.access`, and their errors are sent as RFC 9457 problem details.
  */
 export interface MountPoint {
   readonly app: Hono<HttpEnv>;
@@ -36,7 +36,7 @@ export interface MountPoint {
   readonly publicUrl: string | null;
   /** Authenticates a request and checks its role. Throws 401 or 403. */
   readonly admit: (http: Http, role: Role) => Promise<Person>;
-  /** A signal that is aborted when the response ends, the client leaves, or its credentials expire. */
+  /** Returns a signal that is aborted when the response ends, the client disconnects, or its credentials expire. */
   readonly lifetime: (http: Http) => AbortSignal;
 }
 
@@ -94,6 +94,7 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     throw new ApiError(405, 'method-not-allowed', `${path} does not accept ${method}`);
   });
   app.onError((error, http) => {
+    // An error is not logged if the client has already disconnected.
     const problem = toProblemDetails(error, http.env.outgoing.destroyed ? () => {} : onError);
     if (problem.status === 401) http.header('WWW-Authenticate', 'Bearer');
     if (problem.status === 503) http.header('Retry-After', '1');
@@ -105,8 +106,10 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
 }
 
 /**
- * Authenticates and validates a request, calls the route's handler, and answers in one of three forms: as JSON, as a stream of
- * repeated responses if the route is `live` and the client accepts events, or as the handler's own events if the route `streams`.
+ * Authenticates and validates a request, and calls the route's handler. The response has one of three forms:
+ * - If the route is `live` and the client accepts server-sent events, a stream that repeats the response whenever it changes.
+ * - If the route `streams`, the handler's own events.
+ * - Otherwise JSON.
  */
 async function handleRoute(
   route: Route,
@@ -145,7 +148,8 @@ async function handleRoute(
       'X-Accel-Buffering': 'no',
     });
 
-  // `snapshots` polls the handler once for all clients with the same route, parameters and masking, and sends each change.
+  // Clients with the same route, parameters and masking share one poll of the handler, every `route.live` ms. `snapshots` sends
+  // them each change.
   if (route.live !== undefined && http.req.header('accept')?.includes('text/event-stream') === true) {
     const read = async (watched: AbortSignal): Promise<string> => {
       try {

@@ -41,6 +41,7 @@ export function mountConsoleRoutes({ app, context, admit, lifetime }: MountPoint
     async function* lines(): AsyncGenerator<string> {
       for (; ; await sleep(POLL_MS, null, { signal })) yield await readLine(run);
     }
+    // A space is sent as a heartbeat while there is no new line.
     return http.body(toResponseStream(lines(), ' '), 200, { 'Content-Type': 'application/x-ndjson' });
   });
   app.post('/act', async (http) => {
@@ -73,8 +74,8 @@ async function readLiveState(context: ApiContext, runs: readonly RunRow[], reque
 }
 
 /**
- * Runs one command for `POST /act`. `say`, `heal` and `freeze` go to the mesh, and `halt` and `reduce` order a halt of that
- * level.
+ * Runs one command for `POST /act`. `say`, `heal` and `freeze` go to the mesh. `halt` and `reduce` order a halt, at the level
+ * `HALTED` or `REDUCING`.
  */
 async function runCommand(
   context: ApiContext,
@@ -92,6 +93,7 @@ async function runCommand(
     scope: haltScope(argument),
     level: verb === 'halt' ? 'HALTED' : 'REDUCING',
     reason: 'by the console',
+    // Signs with the state directory's own key.
     key: null,
   } as const;
   try {

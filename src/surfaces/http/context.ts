@@ -13,7 +13,7 @@ const COMMANDS_MAX = 16;
 const GIT_RETRY_MS = 5_000; // how long to remember that there is no repository, because each search starts git
 
 export interface ContextOptions {
-  /** The process environment. Its `cwd` selects the repository and the mesh. */
+  /** The process's streams, variables and working directory. Its `cwd` selects the repository and the mesh. */
   readonly surface: Surface;
   /** The absolute path of the state directory, which need not exist. */
   readonly home: string;
@@ -32,9 +32,10 @@ export interface ApiContext {
   /** A running fleet, embedded or in the cluster. Throws 404 for an unknown fleet and 503 for a stopped one. */
   fleet(name: string): Promise<FleetConnection>;
   /**
-   * Runs the `skein` CLI as a child process on this state directory, for example to land or approve a change. The person's name
-   * is passed in `SKEIN_ON_BEHALF_OF`. Returns the command's JSON document, or throws its error as an `ApiError`. Pass a client's
-   * text only as `--flag=value`, after `--`, or as `stdin`, so that it cannot be read as a flag.
+   * Runs the `skein` CLI as a child process on this state directory, for example to land or approve a change. Returns the
+   * command's JSON document, or throws its error as an `ApiError`. The person's name is passed in `SKEIN_ON_BEHALF_OF`.
+   *
+   * Text from a client must never be readable as a flag. Pass it only as `--flag=value`, after `--`, or as `stdin`.
    */
   command<T = unknown>(person: Person, args: readonly string[], stdin?: string): Promise<T>;
   /**
@@ -53,7 +54,7 @@ export function openContext({
   const { cwd, openFleet: openRepository } = surface;
   const deployments = new Deployments({ cwd, env: surface.env, home, create: true, hasRuns, cluster, openRepository });
   const calls = new Calls(surface.cwd);
-  // The environment of those child processes, without the server's own secrets.
+  // The environment of the child processes that `command` starts, without the server's own secrets.
   const env = {
     ...surface.env,
     SKEIN_API_TOKEN: undefined,

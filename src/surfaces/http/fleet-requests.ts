@@ -50,7 +50,10 @@ export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAc
   return remoteAccess((request) => askFleet(fleet, request, signal));
 }
 
-/** The methods that describe a message, find messages and complete a callback, with the timeout of `askFleet`. */
+/**
+ * The methods that describe a message, find messages and complete a callback, with the timeout of `askFleet`. None of them needs
+ * a signing key, so the function that would load one always rejects.
+ */
 export function fleetMessageMethods(
   fleet: FleetConnection,
   signal: AbortSignal,
@@ -69,8 +72,8 @@ export async function resolveContractType(
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
     typeNamed(typeOrName, summary[list] ?? [], `${LIST_LABELS[list]} of the fleet ${summary.name}`);
   const known = find(fleet.fleet);
-  // If the name is not in the description from when the connection was made, fetch a new description. The nodes of a cluster may
-  // have been upgraded since then.
+  // `fleet.fleet` describes the fleet as it was when the connection was made. If the name is not in it, fetch a new description,
+  // because the nodes of a cluster may have been upgraded since then.
   const found = known.ok ? known : find(await fleet.request({ op: 'describe' }));
   if (found.ok) return found.value;
   throw new ApiError(422, 'unknown-contract', found.problem.what, found.problem);

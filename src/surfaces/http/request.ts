@@ -59,7 +59,10 @@ export function mediaType(header: string | undefined): string {
   return (header ?? '').split(';')[0]!.trim().toLowerCase();
 }
 
-/** Reads the body as text. The result is cached, because a passkey is checked against the body before the route reads it. */
+/**
+ * Reads the body as text. The result is cached, because the body is read twice: first by the passkey check, and then by the
+ * route.
+ */
 export function readBody(http: Http, bytesMax = BODY_BYTES_MAX): Promise<string> {
   if (!bodies.has(http)) bodies.set(http, receiveBody(http, bytesMax));
   return bodies.get(http)!;

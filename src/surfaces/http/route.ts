@@ -29,8 +29,8 @@ interface Operation<P, Q, H, B, R> {
   readonly path: string;
   readonly summary: string;
   /**
-   * The role that the caller needs. With `anyone`, there is no authentication, and the handler must check a secret of its own.
-   * The query is then ignored, because the sender of a webhook may add parameters.
+   * The role that the caller needs. With `anyone`, which is meant for webhooks, there is no authentication, and the handler must
+   * check a secret of its own. The query is then ignored, because a webhook's sender may add parameters.
    */
   readonly role: Role | 'anyone';
   readonly params?: P;
@@ -64,10 +64,11 @@ export interface Route extends Operation<Fields, Fields, Fields, TSchema | undef
 }
 
 /**
- * A route that answers with JSON.
+ * Defines a route that answers with JSON.
  *
- * With `live`, a client that accepts `text/event-stream` gets the response again whenever it changes. The handler then runs at most
- * every `live` milliseconds for all clients of one URL, so it must not use `person`, `headers` or `http`.
+ * With `live`, a client that accepts `text/event-stream` gets the response again whenever it changes. The handler is then polled
+ * at most every `live` milliseconds. All clients of one URL share that poll, so the handler must not use `person`, `headers` or
+ * `http`.
  */
 export function route<
   R extends TSchema,

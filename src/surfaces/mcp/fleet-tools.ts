@@ -33,8 +33,11 @@ interface Input {
 export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClient): void {
   /**
    * Builds a tool schema that shows clients the contract's schema but does not enforce it, because the fleet validates the data
-   * itself. `make` wraps a schema in the tool's own fields. Clients see `make(contract)`, while the SDK validates against
-   * `make({})`. `~standard` is the Standard Schema interface that the SDK expects.
+   * itself.
+   *
+   * `make(inner)` returns the tool's whole schema, with `inner` in the place of the contract's data. Clients are shown
+   * `make(contract)`. The SDK validates against `make({})`, which accepts any data. `~standard` is the Standard Schema interface
+   * that the SDK expects.
    */
   const toolSchema = (make: (inner: unknown) => object, contract: unknown = {}) => {
     const shown = (): Record<string, unknown> => ({ ...make(contract) });
@@ -55,7 +58,7 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
     return awaitState(id, seconds, signal, true).catch(async (error: unknown) => {
       if (error instanceof SkeinError && error.code === 'not-found') throw error;
       // If the client cancels its call, it never learns the message's id. Without an idempotency key it could not find the
-      // message again, so cancel the message too.
+      // message again, so cancel the message too. An abort whose reason is an `SdkError` does not count as a cancellation.
       const isCancelled = signal.aborted && !(signal.reason instanceof sdk.SdkError);
       if (isCancelled && key === undefined) return client.cancel(id, AbortSignal.timeout(WAIT_S * 1000));
       return { id, state: 'pending' }; // the message is stored, so an error must not make the client send it again
@@ -63,7 +66,8 @@ export function registerFleetTools(mcp: McpServer, sdk: Sdk, client: MessageClie
   };
   for (const [name, { type, schema, resultSchema, roles }] of client.contracts) {
     const contractDescription = (schema as { readonly description?: string }).description ?? '';
-    // The schema of the result. It may also be null, unless an agent offers the contract to answer requests.
+    // The schema of the result. A contract with the role `offer` is one that an agent answers, so it always has a result. For any
+    // other contract, the result may be null.
     const result =
       resultSchema === null
         ? {}

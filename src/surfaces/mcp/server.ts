@@ -1,6 +1,7 @@
 /**
- * The MCP server behind `skein mcp`, on standard input and output. A tool call runs an operation, sends a message to a fleet, or
- * starts a run in a child process.
+ * The MCP server behind `skein mcp`, on standard input and output. A tool call either calls a function of `operations/`, sends a
+ * message to a fleet, or starts a run in a child process. A tool's `does` is its description, `takes` its input schema, and
+ * `reads` says whether it is read-only.
  */
 import type { CallToolResult, ServerContext } from '@modelcontextprotocol/server';
 import type { MessageClient } from '../../features/fleet/index.ts';
@@ -25,8 +26,8 @@ export interface McpOptions extends ToolContext {
   /** The fleet whose contracts become tools. */
   readonly fleet?: MessageClient | undefined;
   /**
-   * Set if a coding agent started this server during an attempt: the path of the socket through which that attempt reaches the
-   * run's memory. The client then gets only the memory tools.
+   * Set if a coding agent started this server during an attempt at a task. It is the path of the socket through which that
+   * attempt reaches the run's memory. The client then gets only the memory tools.
    */
   readonly attempt?: string | null;
   /** The environment of the child processes. */
@@ -103,8 +104,9 @@ async function documentToToolResult(pending: Promise<unknown>): Promise<CallTool
 }
 
 /**
- * Runs `skein run` or `skein plan` in a child process with the flags `extraFlags`, and reports its lines of progress to the client.
- * Resolves when the command exits. If a run outlasts `wait_s`, this resolves with the run's number, and the run continues.
+ * Runs `skein run` or `skein plan` in a child process with the flags `extraFlags`, and forwards its progress lines to the client.
+ * Resolves when the command exits. If a run takes longer than `wait_s`, this resolves early with the run's number, and the run
+ * continues.
  */
 async function startRun(
   tool: Tool,
@@ -130,6 +132,7 @@ async function startRun(
   const timeout = new Promise<null>((resolve) => setTimeout(resolve, wait * 1000, null).unref());
   const document = await Promise.race([call.document, timeout]);
   if (document !== null) return textToToolResult(document);
+  // The run outlives this tool call, so the call's cancellation must no longer stop it.
   signal.removeEventListener('abort', call.stop);
   const run = call.run.then((number) =>
     JSON.stringify({ run: number, state: 'running', next: 'call the status tool for this run' }),

@@ -29,7 +29,10 @@ import { readReview, reviewDocument } from '../shared/review.ts';
 import { statusDocument } from '../shared/status-document.ts';
 import type { Surface } from '../shared/surface.ts';
 
-/** What a tool works with: the process environment (`surface`), and the `location` of the state directory and its cluster. */
+/**
+ * What a tool works with: the process's variables and working directory (`surface`), and the `location` of the state directory
+ * and its cluster.
+ */
 export interface ToolContext {
   readonly surface: Surface;
   readonly location: Location;
@@ -66,6 +69,7 @@ function withTarget<T>({ location }: ToolContext, target: Target, use: (deployme
 
 /** Finds the state directory and its memory stores. The lessons of recent runs are first added to the repository's memory. */
 async function findMemories(location: Location): Promise<{ readonly home: string; readonly targets: readonly MemoryTarget[] }> {
+  // With `create`, a state directory that the user named need not exist yet.
   const home = unwrap(locateHome({ ...location, create: location.home !== null || (location.env['SKEIN_HOME'] ?? '') !== '' }));
   await learnFromRuns(home);
   return { home, targets: selectMemories(home, null) };
@@ -120,7 +124,8 @@ export const TOOLS: readonly Tool[] = [
     'Lists the changes of a run that need review, with their reasons and diffs. Show them to the user: only a person may approve or reject them.',
     Type.Object({ run }, closed),
     async ({ run: of = null }, context) => {
-      // Approval requests may be in a fleet of the cluster, but a run is always in the state directory.
+      // `reach` chooses where to look. Approval requests may be in a fleet of the cluster, but a run is always in the local state
+      // directory.
       const target = { reach: of === null || isApprovalId(of) ? 'fleet' : 'directory', subject: of } as const;
       return reviewDocument(await withTarget(context, target, (one) => readReview(one, of === null ? [] : [of], [])));
     },
@@ -161,6 +166,7 @@ export const TOOLS: readonly Tool[] = [
     ),
     async (statement, { location }) => {
       const { home, targets } = await findMemories(location);
+      // With `true`, `chooseMemory` skips the named stores that programs opened for their own use.
       return learnedDocument(await learnIn(chooseMemory(home, targets, 'learn', true), statement));
     },
   ),

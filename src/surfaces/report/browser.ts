@@ -1,7 +1,7 @@
 /**
  * The script of the HTML report: keyboard shortcuts, the theme switch and copy buttons. The page is complete without it. The
- * function's source text is embedded in the page, so it must not use anything from outside itself; the browser APIs that it needs
- * are declared below. It creates no markup, stores nothing and makes no network requests.
+ * source text of `enhancePage` is embedded in the page, so the function must not use anything from outside itself. The browser
+ * APIs that it needs are declared below. It creates no markup, stores nothing and makes no network requests.
  */
 
 interface Element {
@@ -61,7 +61,7 @@ export function enhancePage(): void {
   const moveToArticle = (kind: string, forward: boolean): void => {
     const all = [...document.querySelectorAll(`article[data-kind="${kind}"]`)];
     const focusedIndex = all.indexOf(document.activeElement?.closest('article') ?? root);
-    // The first article below the sticky header.
+    // The first article below the sticky header, which is about 60 pixels high.
     const firstVisibleIndex = all.findIndex((each) => each.getBoundingClientRect().top > 60);
     const targetIndex =
       focusedIndex >= 0

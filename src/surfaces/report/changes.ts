@@ -2,8 +2,8 @@
  * Renders the sections of a run's HTML report that show changes: landed and held changes with side-by-side diffs, and rejected
  * attempts ("refusals") with the evidence for the rejection.
  *
- * `markup` is a template tag that escapes its values, and `short` truncates text. An attempt's `change` is its commit, `fence` is
- * its number, and `said` is the agent's last message.
+ * `markup` is a template tag that escapes its values and omits `false` and null. `short` truncates text. An attempt's `change` is
+ * its commit, `fence` is its number, and `said` is the agent's last message.
  */
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
@@ -67,9 +67,9 @@ function change(task: Task, data: ReportData, diffBudget: DiffBudget): Markup {
   const added = files.reduce((sum, file) => sum + file.added, 0);
   const removed = files.reduce((sum, file) => sum + file.removed, 0);
   const tries = task.attempts.length > 1 ? `, ${plural(task.attempts.length, 'attempt')}` : '';
-  // In a batch of changes, the checks run only on the last commit, which is `checkedAs`.
+  // When several changes land in one batch, the checks run only on the batch's last commit, which is `checkedAs`.
   const batched = task.checkedAs !== undefined && task.checkedAs !== task.commit;
-  // For a task that a goal found: the items that the change fixes, according to the goal's judge (`vet`).
+  // For a task that a goal found, `vet` is the result of the goal's judge, and `closed` lists the items that the change fixes.
   const fixedItems = findAttemptRecord(data.view, task.id, landedBy)?.vet?.closed ?? [];
   const rivals = task.attempts.filter((attempt) => attempt.outcome === 'outscored').map((attempt) => attempt.agent);
   return markup`<article id="${anchor(data, task)}" data-kind="change" tabindex="-1">
@@ -139,8 +139,8 @@ function renderActivity(task: Task, attempt: Attempt | null, { summary, activity
 }
 
 /**
- * Renders a commit's diff and charges it to `diffBudget`. If the diff is too long, is unreadable or does not fit, this renders
- * the `git show` command for it instead.
+ * Renders a commit's diff and subtracts its size from `diffBudget`. If the diff is too long, is unreadable or does not fit, this
+ * renders the `git show` command for it instead.
  */
 function renderDiff(commit: string | null, attempt: Attempt | null, data: ReportData, diffBudget: DiffBudget): Markup | null {
   if (commit === null || attempt === null) return null;
@@ -209,8 +209,8 @@ export function refusals(data: ReportData, diffBudget: DiffBudget): Markup {
 }
 
 /**
- * Renders one rejection: the rules that the change broke (`violations`), each with the lines of the change that it refers to. If
- * no such lines are found, it shows an excerpt of the checks' output and the whole diff.
+ * Renders one rejection, with the rules that the change broke (`violations`). Each rule is shown with the lines of the diff that
+ * it refers to. If no rule refers to any lines, an excerpt of the checks' output and the whole diff are shown instead.
  */
 function renderRejection({ task, attempts }: Refusal, data: ReportData, diffBudget: DiffBudget): Markup {
   const attempt = attempts.at(-1)!;
@@ -248,8 +248,8 @@ function parseCommitDiff(commit: string | null, data: ReportData): readonly File
 }
 
 /**
- * Renders an excerpt from the source `at`, with the relevant line (`hit`) in bold. `printed` is true for a check's output, and
- * false for diff lines, which keep their `+` or `-` mark.
+ * Renders an excerpt, headed by its source `at`, with the relevant line (`hit`) in bold. `printed` is true if it comes from a
+ * check's output. Otherwise it comes from a diff, and its lines keep their `+` or `-` mark.
  */
 function renderExcerpt({ at, lines, printed }: Excerpt): Markup {
   return markup`<pre class="diag"><span class="at">${short(at, 300)}</span>${lines.map(({ text, hit, mark }) => markup`${!printed && `${mark} `}${hit ? markup`<b>${text}</b>` : text}${'\n'}`)}</pre>`;

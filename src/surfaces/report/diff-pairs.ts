@@ -38,6 +38,7 @@ type Pair = readonly [removed: number, added: number];
 export function pairLines(removed: readonly Line[], added: readonly Line[]): Row[] {
   const rows: Row[] = [];
   let [i, j] = [0, 0];
+  // The extra pair just past the end makes the loop emit the remaining unpaired lines.
   for (const [a, b] of [...align(removed, added), [removed.length, added.length] as const]) {
     while (i < a || j < b)
       rows.push({ before: i < a ? unmarked(removed[i++]!) : null, after: j < b ? unmarked(added[j++]!) : null, same: false });
@@ -51,8 +52,9 @@ export function unmarked({ number, text }: Line): Side {
 }
 
 /**
- * Finds the pairs with a sliding window over both sides. At most half a window of pairs is accepted at each step, because the
- * best partner of a later line may lie beyond the window. If a window has no pair, the side with more lines left advances.
+ * Pairs removed with added lines, using a sliding window over both sides. At most half a window of pairs is accepted at each
+ * step, because the best partner of a later line may lie beyond the window. If a window has no pair, the side with more lines
+ * left advances.
  */
 function align(removed: readonly Line[], added: readonly Line[]): Pair[] {
   if (removed.length === 0 || added.length === 0) return [];
@@ -125,6 +127,7 @@ class WordTable {
 function markWords(before: Line, after: Line): Row {
   const changes = diffArrays(splitWords(before.text), splitWords(after.text), { maxEditLength: WORD_EDITS_MAX });
   if (changes === undefined) return { before: unmarked(before), after: unmarked(after), same: false };
+  // Builds one side of the row from all changes except those that belong only to the `other` side.
   const side = ({ number }: Line, other: 'added' | 'removed'): Side => ({
     number,
     parts: changes

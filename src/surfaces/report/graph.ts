@@ -25,8 +25,8 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
   const built = buildDependencyDag(nodes.map(({ id, needs }) => ({ id, needs: needs.filter((need) => known.has(need)) })));
   if (!built.ok || built.dag.edges === 0) return null;
   const { dag } = built;
-  // Node `i` is in column `layer[i]`, at position `row[i]`. `sizes` has the number of nodes in each of the `layers` columns, and
-  // `rows` is the largest of them.
+  // `layered` arranges the nodes in `layers` columns. Node `i` is in column `layer[i]`, at position `row[i]`. `sizes` has the
+  // number of nodes in each column, and `rows` is the largest of those numbers.
   const { layer, row, rows, layers, sizes } = layered(dag);
   const box = nodes.length <= LABELLED_NODES_MAX ? BOX : CELL;
   const width = layers * (box.width + box.across) - box.across + 4;
@@ -46,6 +46,7 @@ export function graph(nodes: readonly GraphNode[], critical: readonly string[]):
       edges.push({ path, crit: criticalEdges.has(`${nodes[i]!.id}\n${nodes[j]!.id}`) });
     }
   }
+  // The edges of the critical path are drawn last, on top of the others, and are never left out.
   const drawn = [...edges.slice(0, EDGES_MAX).filter((edge) => !edge.crit), ...edges.filter((edge) => edge.crit)];
   const depth = `${layers} levels, at most ${rows} in parallel`;
   const path = critical.length > 1 ? `; the critical path is ${critical.slice(0, 40).join(', ')}` : '';

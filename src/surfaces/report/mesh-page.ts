@@ -4,10 +4,11 @@
  * figures are measured, and shown with the machine's load where that matters. The same data always gives the same bytes.
  *
  * In the report's data:
- * - `moments` are snapshots of all agents' states, and `story` lists the commands with their output (`says`).
- * - An `OperationPicture` has the measurements of one operation. It began at the time `at`, and `target` is its T.
- * - Of its `invited` agents, `inWindow` committed within `windowMs` of T. `offUs` is their offset from T in microseconds.
- * - `told` counts the instructions that were sent to agents.
+ * - `moments` are snapshots of all agents' states. Their `counts` are indexed like `AGENT_STATES`.
+ * - `story` lists the commands with their output (`says`).
+ * - An `OperationPicture` has the measurements of one operation. It began at the time `at`, and `target` is its T. Of its
+ * `invited` agents, `inWindow` committed within `windowMs` of T. `offUs` is their offset from T in microseconds, and `told`
+ * counts the instructions that were sent to them.
  */
 import { createHash } from 'node:crypto';
 import {
@@ -57,8 +58,8 @@ const formatTimeOfDay = (at: number): string => new Date(at).toISOString().slice
 
 export function meshPage(data: MeshReport): string {
   const { status, moments, operations, story, kpis } = data;
-  // Choose the operation that the page features: the newest broadcast (`sync`) that went to most of the agents, or else the
-  // newest operation. The charts show times relative to T, so operations without a target time are left out.
+  // Choose the operation that the page features. The charts show times relative to T, so it must have a target time. Prefer the
+  // newest broadcast (`sync`) that went to most of the agents, and otherwise take the newest operation.
   const timed = operations.filter((operation) => operation.timed !== false);
   const broadcasts = timed.filter(({ verb, told: sent }) => verb === 'sync' && sent > status.agents / 2);
   const featured = broadcasts[0] ?? timed[0] ?? null;
@@ -67,6 +68,7 @@ export function meshPage(data: MeshReport): string {
   const shown = moments.filter((moment) => moment === moments.at(-1) || (moment === worst && worst.counts[LOST]! > 0));
   const collapsed = moments.filter((moment) => !shown.includes(moment));
   const invited = featured?.invited ?? 0;
+  // Synthetic agents run none of the user's code. See `workText` for the values of `work`.
   const agents = data.work === 'none' || data.work === 'pace' ? 'synthetic agents' : 'agents';
   const headline =
     featured === null
@@ -152,6 +154,7 @@ function renderMap(moment: Moment, isNow: boolean): Markup {
     .flatMap((number, state) => (number === 0 ? [] : [`${formatCount(number)} ${AGENT_STATES[state]}`]))
     .join(', ');
   const box = ({ left, top, width: w, height: h, counts }: (typeof sectors)[number], sector: number): Markup => {
+    // 4 is the index `LOST`.
     const lost = counts[4]!;
     const total = counts.reduce((sum, each) => sum + each, 0);
     const text = `sector ${sector}: ${counts.flatMap((number, state) => (number === 0 ? [] : [`${number} ${AGENT_STATES[state]}`])).join(', ')}`;
@@ -164,8 +167,8 @@ function renderMap(moment: Moment, isNow: boolean): Markup {
 }
 
 /**
- * The dispatch chart: one row per latency class except humans, with the time before T on a logarithmic scale. `dots` is a sample
- * of a class's agents. Each was instructed `toldMs` before T, and was ready `readyMs` before T.
+ * The dispatch chart: one row per latency class, with the time before T on a logarithmic scale. Humans (class 5) are left out.
+ * `dots` is a sample of a class's agents. Each was instructed `toldMs` before T, and was ready `readyMs` before T.
  */
 function dispatchChart(featured: OperationPicture): Markup {
   const [width, height, right] = [620, 250, 560];
@@ -231,8 +234,8 @@ function arrivalChart(featured: OperationPicture, invited: number, load: number)
 }
 
 /**
- * Plots how well latencies were predicted, by class. For the quantile `tau`, `covered` is the share of latencies that stayed
- * within the prediction. The two should be equal, as on the dashed diagonal.
+ * Plots how well latencies were predicted, by class. A prediction for the quantile `tau`, such as 0.9, should hold for that share
+ * of the latencies. `covered` is the share for which it did. A perfect result lies on the dashed diagonal.
  */
 function calibrationChart(rows: readonly Calibration[]): Markup {
   const known = rows.filter(({ predictions }) => predictions > 0);

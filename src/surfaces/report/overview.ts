@@ -115,7 +115,7 @@ function lede(summary: RunSummary, view: RunView): string[] {
   return sentences;
 }
 
-/** The sentence on which checks the last commit of the run's branch passes. */
+/** A sentence that says which checks pass on the last commit of the run's branch. */
 function finalChecksSentence(summary: RunSummary): string {
   const passing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status === 'green');
   const failing = (tipVerdicts(summary) ?? []).filter((verdict) => verdict.status !== 'green').map((verdict) => verdict.check);
@@ -126,7 +126,7 @@ function finalChecksSentence(summary: RunSummary): string {
   return `The final commit passes ${formatNameList(passing.map((verdict) => verdict.check))}${testCountText}.${rest}`;
 }
 
-/** The agents whose attempts were all rejected. Empty if that is true of every agent. */
+/** The agents whose attempts were all rejected. Empty if that is true of every agent, since none stands out then. */
 function alwaysRejectedAgents(attempts: readonly Attempt[]): string[] {
   const names = [...new Set(attempts.map((attempt) => attempt.agent))];
   const refused = names.filter((name) => attempts.every((attempt) => attempt.agent !== name || wasRefused(attempt)));

@@ -41,8 +41,9 @@ export function reportPage(data: ReportData): string {
   const overview = buildOverview(summary, view);
   const end = view.run.endedAt ?? Date.parse(summary.startedAt) + summary.durationMs;
   const timelineChart = timeline(view, end);
-  // All diffs share one size limit, so the sections are rendered in order of importance: held, landed, rejected. The budget also
-  // counts how many diffs may still start expanded (`open`), and how many were left out (`named`).
+  // All diffs share one size limit, so the sections are rendered in order of importance: held, landed, rejected.
+  // `diffBudget.open` is how many more diffs may start expanded, and `diffBudget.named` counts those that were replaced by a
+  // `git show` command.
   const diffBudget = newDiffBudget();
   const held = heldChanges(data, diffBudget);
   const landed = changes(data, diffBudget);

@@ -1,6 +1,7 @@
 /**
- * Finds the lines that explain why an agent's change was rejected, for a run's HTML report. They come from the change's diff if
- * the reason for the rejection names a line, and otherwise from the output of the checks. Returns null instead of guessing. Pure.
+ * Finds the lines that explain why an agent's change was rejected, for a run's HTML report. If the reason for the rejection names
+ * a line, they come from the change's diff. Otherwise they come from the output of the checks. Both functions return null instead
+ * of guessing. Pure.
  */
 import type { FileDiff } from './diff.ts';
 
@@ -29,6 +30,7 @@ export function excerptFromChange(detail: string, files: readonly FileDiff[]): E
     .filter(({ path, from }) => mentionsPath(detail, path) || (from !== null && mentionsPath(detail, from)))
     .toSorted((a, b) => b.path.length - a.path.length)[0];
   if (file === undefined) return null;
+  // The path is followed by a line `number`, by the line's text (`quotedText`), or by both. The text may end in an ellipsis.
   const at = detail.indexOf(file.path) + file.path.length;
   const rest = detail.slice(at).replace(/^:(?:\d+(?::\d+)?)?/, '');
   const number = Number(/^:(\d+)/.exec(detail.slice(at))?.[1] ?? Number.NaN);
@@ -77,15 +79,19 @@ function mentionsPath(detail: string, path: string): boolean {
   return at >= 0 && !/[\w./-]/.test(detail[at - 1] ?? ' ') && !/[\w/-]/.test(detail[at + path.length] ?? ' ');
 }
 
-/** Whether the line contains the quoted text `quotedText`, or is a long enough part of it. */
+/**
+ * Whether the line contains `quotedText`, or `quotedText` contains the line. The second case needs more than eight characters, so
+ * that a short line cannot match by chance.
+ */
 function isSimilarLine(text: string, quotedText: string): boolean {
   const line = text.trim();
   return line !== '' && (line.includes(quotedText) || (quotedText.length > 8 && quotedText.includes(line) && line.length > 8));
 }
 
 /**
- * Finds the relevant lines in the output of a failed check. They start at the first test that one of the reasons in `details`
- * names, or else at the first line that looks like a failure. `failure` is the text that contains the checks' output.
+ * Finds the relevant lines in the output of a failed check. `failure` contains the output of the checks, and `details` are the
+ * reasons for the rejection. The excerpt starts at a failed test that a reason names, or else at the first line that looks like a
+ * failure.
  */
 export function excerptFromOutput(details: readonly string[], failure: string): Excerpt | null {
   for (const { check, lines } of parseCheckOutputs(failure)) {

@@ -1,6 +1,7 @@
 /**
  * Renders the list and table sections of a run's HTML report: findings, unfinished tasks, agents and their credit, checks, the
- * ledger, and the report's limitations. `markup` is a template tag that escapes its values, and `short` truncates text.
+ * ledger, and the report's limitations. `markup` is a template tag that escapes its values and omits `false` and null. `short`
+ * truncates text.
  */
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { RunEvidence } from '../../features/run/index.ts';
@@ -35,8 +36,8 @@ const KINDS: Readonly<Record<string, string>> = {
 };
 
 /**
- * The section on findings, which are problems that the probes found in the repository. It also lists the `unstable` baseline
- * results, which differed between two executions. A probe's `more` counts findings that it did not list.
+ * The section on findings, which are problems that the probes found in the repository. A probe's `more` counts the findings that
+ * it did not list. The section also lists `unstable` results, which differed between two executions of the baseline checks.
  */
 export function findings(data: ReportData): Markup | null {
   const { probes } = data.view;
@@ -197,8 +198,8 @@ export function unfinishedTasksSection(data: ReportData): Markup | null {
 }
 
 /**
- * The table of each agent's attempts, cost and credit. Each fixed item, such as a lint finding, is worth one credit, which is
- * split equally among the agents that fixed it.
+ * The table of each agent's attempts, cost and credit. Credit measures an agent's contribution: each fixed item, such as a lint
+ * finding, is worth one credit, which is split equally among the agents that fixed it.
  */
 export function agents(data: ReportData): Markup | null {
   const { summary } = data;

@@ -25,7 +25,10 @@ interface Bar {
   lane: number;
 }
 
-/** Where to draw a bar. `x` converts a time and `wide` a period to percent of the width. `y` is the bar's top in pixels. */
+/**
+ * Where to draw a bar. `x` converts a time to a position, and `wide` converts a period to a width, both in percent of the chart's
+ * width. `y` is the bar's top in pixels.
+ */
 interface Place {
   readonly x: (time: number) => string;
   readonly wide: (from: number, to: number) => string;
@@ -101,6 +104,7 @@ export function timeline(view: RunView, now: number): Timeline | null {
   const scale = timeScale(begin, Math.max(end, begin + 1), spans);
   const lanesBottom = AXIS_HEIGHT + lanes * LANE_HEIGHT;
   const bottom = lanesBottom + (probeSpans.length > 0 ? THIN_LANE_HEIGHT : 0);
+  // Adds the two bottom lanes: the landings, and the number of running agents.
   const height = bottom + 24 + 34;
   const x = (time: number): string => `${(scale.at(time) * 100).toFixed(2)}%`;
   const wide = (from: number, to: number): string => `${Math.max(0.15, (scale.at(to) - scale.at(from)) * 100).toFixed(2)}%`;
@@ -234,7 +238,10 @@ function attemptBars(view: RunView, now: number): Bar[] {
     .toSorted((a, b) => a.start - b.start || a.end - b.end);
 }
 
-/** Assigns each bar the first free lane of its agent, and returns the lane names. Agents are ordered by their first start. */
+/**
+ * Assigns each bar the first free lane of its agent, and returns the lane names. A lane is free from the time `free`, when its
+ * last agent process ended, even if that attempt still waits for the checks. Agents are ordered by their first start.
+ */
 function assignLanes(bars: readonly Bar[]): string[] {
   const agents = new Map<string, { free: number; bars: Bar[] }[]>();
   for (const bar of bars) {
@@ -254,7 +261,9 @@ function assignLanes(bars: readonly Bar[]): string[] {
   return names;
 }
 
-/** The critical path: from the task that ended last, back along the dependency that ended last. */
+/**
+ * Finds the critical path. It starts from the task that ended last, and repeatedly steps back to the dependency that ended last.
+ */
 function criticalPath(view: RunView, bars: readonly Bar[]): string[] {
   const ended = new Map<string, number>();
   for (const bar of bars) ended.set(bar.task, Math.max(ended.get(bar.task) ?? 0, bar.end));
@@ -317,6 +326,7 @@ function timeScale(begin: number, end: number, spans: readonly { readonly start:
     const list: { time: number; text: string }[] = [];
     for (let time = zero; time <= end && list.length < 60; time += step) {
       const fold = folds.find((each) => time > each.from && time < each.to);
+      // Skips the ticks inside a folded period.
       if (fold !== undefined) time += Math.floor((fold.to - time) / step) * step;
       else if (at(time) < LAST_TICK) list.push({ time, text: clock(time - zero) });
     }

@@ -12,9 +12,9 @@ export interface Activity {
   readonly task: string;
   readonly fence: number;
   readonly role: 'agent' | 'reviewer';
-  /** Its latest tool call, denial, retry or error; null before the first one and after it has ended. */
+  /** The agent's latest tool call, denied tool call, retry or error. Null before the first one, and after the agent has ended. */
   readonly doing: string | null;
-  /** Its last message; for a script, the last line that it printed. */
+  /** The agent's last message. For a script, it is the last line printed. */
   readonly said: string | null;
 }
 
@@ -32,8 +32,8 @@ const STEP_TYPES: ReadonlySet<string> = new Set(['message', 'tool-call', 'denial
 export class ActivityWatch {
   readonly #transcripts: RunTranscripts;
   /**
-   * By task id: its record at the last poll, the number of its last attempt that has ended, and the readers of its current
-   * attempt.
+   * The state of each task, by id. `record` is the task as of the last poll. `closedFence` is the number of its last attempt that
+   * has ended, and `trackers` read the transcripts of its current attempt.
    */
   readonly #tasks = new Map<string, { record: work.TaskRecord | null; closedFence: number; trackers: Tracker[] }>();
   #isFirst = true;
@@ -73,6 +73,7 @@ export class ActivityWatch {
   /** A task's activity as of the last `poll`. Null if no agent is working on it, or the agent has printed nothing yet. */
   forTask(task: work.TaskRecord): Activity | null {
     if (!hasProcess(task)) return null;
+    // The reviewer's tracker comes last, so it takes over once it has events.
     const activity = this.#tasks.get(task.spec.id)?.trackers.findLast(({ hasEvents }) => hasEvents)?.activity;
     return activity === undefined || (activity.doing === null && activity.said === null) ? null : activity;
   }
@@ -116,6 +117,7 @@ class Tracker {
       if (event !== lastPlain && !STEP_TYPES.has(event.type)) return [];
       const whole = event.text.trim();
       const line = event === lastPlain ? whole.slice(Math.max(whole.lastIndexOf('\n'), whole.lastIndexOf('\r')) + 1) : whole;
+      // `\p{Cs}` removes half of a surrogate pair that the cut has split.
       const text = line.length > TEXT_MAX ? `${line.slice(0, TEXT_MAX - 3).replace(/\p{Cs}$/u, '')}...` : line;
       this.#updateActivity(event, text);
       return [{ task, fence, role, kind: event.type, tool: event.tool ?? null, text }];

@@ -32,10 +32,11 @@ export class Calls {
   }
 
   /**
-   * Starts a command. `onLine` receives each line of its standard error, and as `event` the parsed line if it is JSON.
+   * Starts a command. `onLine` receives each line of its standard error, and also the parsed line as `event` if it is JSON.
    *
-   * `stdin` is the command's standard input. It may be a function, which receives the child's process identity (null if the child
-   * has already exited) and returns the input. If this process dies before the function resolves, the child reads empty input.
+   * `stdin` is the command's standard input. It may be a function that returns the input, which lets the caller store the child's
+   * process identity before the child starts work. That identity is null if the child has already exited. If this process dies
+   * before the function resolves, the child reads empty input.
    */
   start(
     args: readonly string[],
@@ -81,8 +82,8 @@ export class Calls {
 }
 
 /**
- * Encodes task texts from a client as JSON for the standard input of `skein run -`, where they stay plain text. They must not go
- * on the command line: there, parentheses in a task's text can name a check, which would be executed as a shell command.
+ * Encodes a client's task texts as JSON for the standard input of `skein run -`, where they stay plain text. They must not go on
+ * the command line. There, a task's text can name a check in parentheses, and that check would be executed as a shell command.
  */
 export function encodeTasks(texts: readonly string[], ids: readonly string[] = []): string {
   return JSON.stringify(

@@ -17,7 +17,7 @@ export interface FlagType<T = unknown> {
   readonly next?: string;
   /** Returns null if the text is invalid. */
   parse(text: string): T | null;
-  /** For a repeatable flag: the part of a valid value that may occur only once. */
+  /** For a repeatable flag, returns the part of a value that must differ between repeats, such as the NAME of `NAME=VALUE`. */
   uniqueKey?(text: string): string;
 }
 
@@ -143,10 +143,10 @@ export const LENIENT_DATE = custom('an ISO 8601 time', '2026-01-31T12:00Z', (tex
   /^\d{4}-\d\d-\d\d/.test(text) && !Number.isNaN(Date.parse(text)) ? Date.parse(text) : null,
 );
 
-/** Maps the current time to the time that was meant, both in milliseconds since the epoch. */
+/** A function that computes the target time from the current time, both in milliseconds since the epoch. */
 export type TargetTime = (now: number) => number;
 
-/** A local time of today, which may be in the past, or an offset from now, by default in seconds. */
+/** A local time of today, which may be in the past, or an offset from now. An offset without a unit is in seconds. */
 export const TARGET_TIME = custom<TargetTime>('a time of today (14:30, 14:30:05) or an offset from now', '+30s', (text) => {
   const [, amount, unit = 's'] = /^\+(\d+(?:\.\d+)?)(ms|s|m)?$/.exec(text) ?? [];
   if (amount !== undefined) return (now) => Math.round(now + Number(amount) * UNIT_MS[unit]!);
@@ -156,13 +156,13 @@ export const TARGET_TIME = custom<TargetTime>('a time of today (14:30, 14:30:05)
 
 /** A percentage or a decimal fraction, converted to a number above 0 and at most 1. */
 export const SHARE = custom('a percentage, or a fraction with a decimal point', '95%', (text) => {
-  // Shift the decimal point with an exponent, so that the result is the closest possible number. Dividing by 100 can give a
+  // A percentage is converted by appending `e-2`, which gives the closest floating-point number. Dividing by 100 can give a
   // slightly larger one, and a quorum that is rounded up would then need one member too many.
   const share = /^\d+(\.\d+)?%$/.test(text) ? Number(`${text.slice(0, -1)}e-2`) : /^\d*\.\d+$/.test(text) ? Number(text) : 0;
   return share > 0 && share <= 1 ? share : null;
 });
 
-/** How many members must answer: a fraction of them, or an absolute `count`. */
+/** How many members of a mesh must answer: a fraction of them, or an absolute `count`. */
 export type Quorum = number | { readonly count: number };
 
 export const QUORUM = custom<Quorum>('a whole number, a fraction or a percentage', '95%', (text) =>

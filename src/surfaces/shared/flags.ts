@@ -21,9 +21,10 @@ export interface Flag {
   /** The parser validates and converts the value with this type. Without a type, any text is passed to the command. */
   readonly accepts?: FlagType;
   /**
-   * Overrides `accepts` for particular subcommands. The key is the command's first positional argument, and a null type turns
-   * validation off. A key that ends in a slash, such as `halt/`, matches every argument with that prefix. The key `NO_SUBCOMMAND`
-   * matches a command line without positional arguments.
+   * Overrides `accepts` for particular subcommands. A null type turns validation off. The key is one of:
+   * - the command's first positional argument;
+   * - a prefix that ends in a slash, such as `halt/`, which matches every argument with that prefix;
+   * - `NO_SUBCOMMAND`, which matches a command line without positional arguments.
    */
   readonly acceptsIn?: Readonly<Record<string, FlagType | null>>;
   /**
@@ -285,6 +286,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
     const flag = Object.hasOwn(known, token.name) ? known[token.name] : undefined;
     if (flag === undefined) {
       const word = args[token.index]!;
+      // A negative number was probably meant as an argument.
       if (argumentsMax > 0 && /^-\.?\d/.test(word))
         return usage(
           `skein ${command} has no flag ${word}; to pass it as an argument, put it last, after --`,
@@ -297,7 +299,7 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
       return usage(`${token.rawName} takes no value, but has "${token.value}"`, `skein help ${command}`);
     if (flag.type === 'string' && (token.value === undefined || token.value === ''))
       return usage(`${token.rawName} needs a value: ${token.rawName} ${flag.value}`, `skein help ${command}`);
-    // In `--agent --json` the value was forgotten; the agent is not called `--json`.
+    // Catches a forgotten value, as in `--agent --json`, where `--json` would otherwise become the agent's name.
     if (flag.type === 'string' && token.inlineValue === false && /^--?[a-z]/.test(token.value ?? ''))
       return usage(`${token.rawName} needs a value before ${token.value}`, `--${token.name}=${token.value} if that is the value`);
     if (flag.multiple !== true && seen.has(token.name)) return usage(`${token.rawName} is given twice`, 'remove one of them');

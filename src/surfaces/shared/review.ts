@@ -14,8 +14,9 @@ import { iso, taskDocument } from './summary.ts';
 export type Review = Awaited<ReturnType<typeof readReview>>;
 
 /**
- * The messages that await approval. `words` are the command's positional arguments. Returns null if they name a run or a task
- * instead of approval requests, or if the state directory has no flow (the engine that runs a fleet's agents).
+ * The messages that await approval. `words` are the command's positional arguments. Returns null in two cases:
+ * - `words` name a run or a task instead of approval requests.
+ * - The state directory has no fleet or flow.
  */
 export async function waitingMessages(
   deployment: Deployment,
@@ -35,7 +36,8 @@ export async function readReview(deployment: Deployment, words: readonly string[
   const waiting = await waitingMessages(deployment, words, true);
   const messages = waiting && listMessages(waiting, flags);
   const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
-  // Leave out the changes if there are no runs, or if the user has asked for particular messages.
+  // The result has only messages in three cases: the deployment is a cluster, the user asked for particular messages, or there is
+  // a flow but no run.
   if (runs === null || (messages !== null && (words.length > 0 || (await runs.list()).length === 0)))
     return { run: null, tasks: [], held: [], named: words.length > 0, messages };
   const { run, named, tasks: records } = unwrap(await heldTasks(runs, words));
@@ -46,6 +48,7 @@ export async function readReview(deployment: Deployment, words: readonly string[
     const [{ agent, files, filesTotal, said = '' }, change] = [attempts.at(-1)!, changes[i]!];
     const commandArguments = `${run} ${shellWord(id)} --change ${change.slice(0, 12)}`;
     const commands = { approve: `skein approve ${commandArguments}`, reject: `skein reject ${commandArguments} -m REASON` };
+    // `reasons` are why the change is held. `flagged` lists its new dependencies and network calls.
     const reviewReasons = { reasons: needsReview, ...(flagged === undefined ? {} : { flagged }), verdicts };
     return {
       task: id,

@@ -13,7 +13,7 @@ const Count = Type.Integer({ minimum: 0 });
 const Time = Type.String({ format: 'date-time' });
 const orNull = <T extends TSchema>(schema: T) => Type.Union([schema, Type.Null()]);
 const IsEstimate = described('Present when the cost is, or includes, an estimate.', Type.Optional(Type.Literal(true)));
-/** An amount. One that was not reported is the string `unknown`, never 0. */
+/** An amount of money or tokens. If it was not reported, it is the string `unknown`, never 0. */
 const Money = Type.Union([Count, Type.Literal('unknown')]);
 const Exit = Type.Integer({ minimum: 0, maximum: 4 });
 
@@ -246,8 +246,8 @@ const Sandbox = Type.Enum(['full', 'network only', 'none']);
 const Found = Type.Array(Type.Object({ name: Text, command: Text }, closed));
 
 /**
- * The state or result of a run. In `swarm`, `worth` says whether concurrent agents pay off, `makespanMs` is the estimated
- * duration with them, and `sequentialMs` is the duration with one agent.
+ * The state or result of a run. `swarm` estimates the benefit of concurrent agents: `worth` says whether they pay off,
+ * `makespanMs` is the duration with them, and `sequentialMs` is the duration with one agent.
  */
 export const RunSummary = Type.Object(
   {
@@ -401,8 +401,9 @@ export type RunEvent = Static<typeof RunEvent>;
 
 /**
  * The estimate for a run, from simulations in which no real work is done.
- * - `model.spread` is the ratio of the 90th percentile of an attempt's duration to the median.
- * - `gate` has the duration of the checks for one landing, how many checks there are, and how many were measured earlier.
+ * - `model` holds the assumptions. Its `spread` is the 90th percentile of an attempt's duration, divided by the median.
+ * - `gate` describes the checks of one landing: their duration (`ms`), their number (`checks`), and how many of them have a
+ * duration from an earlier run (`measured`).
  * - `makespanMs` is the duration of the run, and `byAgents` gives it for several numbers of concurrent agents.
  * - `wouldLand` is the number of tasks that would land, and `wouldLandInTime` the number within the time limit.
  * - `agentsThatPay` is the largest useful number of agents. More would shorten the run by less than 10 %.

@@ -55,13 +55,14 @@ export function checkStatusText(status: string): string {
  */
 export function continueCommands({ run, halts, exit, reason, tasks }: RunSummary): string[] {
   if (halts.some(({ ends }) => ends === '')) return [];
-  // If the run stopped at a limit, a plain resume would hit it again. The explanation of the exit code (`exit.why`) then contains
-  // a resume command with a higher limit, so extract that.
+  // If the run stopped at a limit, a plain resume would hit it again. In that case, the explanation of the exit code (`exit.why`)
+  // contains a resume command with a higher limit, which is extracted here.
   const [resumeCommand = `skein resume ${run}`] =
     /skein resume \d+(?: --(?!yes)[a-z-]+[ =][\w.=]+)+(?: --yes)?/.exec(exit.why) ?? [];
   const review = tasks.some(({ state }) => state === 'held') ? [`skein review ${run}`] : [];
   const replies = tasks.flatMap(({ state, next }) => (state === 'needs-input' ? [next!] : [])).slice(0, REPLIES_SHOWN);
-  // Do not suggest a resume if the run only waits for a person, and has no other task that could start.
+  // Do not suggest a resume if the run only waits for a person, and no other task could start. A `ready` task could. A `waiting`
+  // task also counts, unless the run stopped for input.
   const needsOnlyPerson =
     awaitsPerson(reason) && tasks.every(({ state }) => state !== 'ready' && (state !== 'waiting' || reason === 'input'));
   return [...halts.map(({ ends }) => ends), ...replies, ...review, ...(needsOnlyPerson ? [] : [resumeCommand])];
@@ -73,8 +74,8 @@ export function unfinishedText(summary: RunSummary): string {
 }
 
 /**
- * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons for which it needed review,
- * which either a person approved or the run's settings allowed in advance.
+ * Describes a landed task. `completion` says whether it is verified. `accepted` lists the reasons why it needed review. Either a
+ * person approved them (`approvedBy`), or the run's settings allowed them in advance.
  */
 export function landedStatusText({ completion = '', accepted = [], approvedBy }: Task): string {
   const kinds = [...new Set(accepted.map(({ kind }) => kind))].join(', ');

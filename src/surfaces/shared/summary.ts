@@ -1,9 +1,9 @@
 /**
- * Builds the JSON summary of a run and its exit code from the run's committed records (a `RunView`), and the JSON document of a
- * plan. Unknown figures are reported as `unknown`, not estimated. `schema.ts` describes the fields.
+ * Builds the JSON summary of a run and its exit code from the run's committed records (a `RunView`). Also builds the JSON
+ * document of a plan. Unknown figures are reported as `unknown`, not estimated. `schema.ts` describes the fields.
  *
- * A task is `given` if the user wrote it, and not if Skein found it with a goal. The task state `open` means that it has no
- * attempts left. An attempt's `fence` is its number, and `said` is the agent's last message.
+ * A task is `given` if the user wrote it, as opposed to one that Skein found with a goal. The task state `open` means that it has
+ * no attempts left. An attempt's `fence` is its number, and `said` is the agent's last message.
  */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { liftCommand, formatHalt } from '../../operations/halt-text.ts';
@@ -100,13 +100,17 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
 }
 
 /**
- * The exit code and its explanation. 0: done. 1: a task from the user is not done. 3: stopped by a limit or a halt. 4: the checks
- * or the agent cannot run.
+ * The exit code and its explanation:
+ * - 0: done.
+ * - 1: not done, for example because a task from the user did not land.
+ * - 3: stopped by a limit or a halt.
+ * - 4: the checks or the agent cannot run.
  */
 export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnOpen' | 'interrupted'>): RunSummary['exit'] {
   const { run, tasks } = view;
   const unfinished = tasks.filter((task) => task.spec.given && task.state !== 'landed');
-  // Some checks cannot judge a change. `tipBaseline` has the results for the branch's tip once they differ from the baseline.
+  // `unusable` lists the checks that cannot judge a change. If `tipBaseline` is set, it has newer results than `baseline`, from
+  // the branch's tip.
   if (run.reason === 'baseline-failed' && ((run.tipBaseline ?? run.baseline)?.unusable ?? []).length > 0) {
     const hasAttempts = tasks.some(({ attempts }) => attempts.length > 0);
     const what = hasAttempts ? 'the checks are still unusable' : 'no agent was started, because the checks cannot judge a change';
@@ -128,8 +132,8 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
   if (run.phase === 'stopped' && run.reason === 'login')
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
-  // The run was killed, but not by the user, who leaves no detail or "asked to stop at once". So the cause was a halt that has
-  // since been lifted, or an unreadable halt record.
+  // When the user kills a run, its detail is empty or "asked to stop at once". Any other detail means that it was killed by a
+  // halt that has since been lifted, or because the halt record was unreadable.
   if (run.phase === 'stopped' && run.reason === 'killed' && !['', 'asked to stop at once'].includes(run.detail))
     return { code: 3, why: `${withDetail(run, 'stopped')}; continue with skein resume ${run.spec.run}` };
   if (run.phase === 'stopped' && run.reason === 'landing-refused')
@@ -198,7 +202,10 @@ function costLimitText(run: work.RunRecord): string {
   return `${withDetail(run, 'stopped by the cost limit')}${more}`;
 }
 
-/** Explains a stop at the time limit, and suggests twice the limit, or none if even the baseline checks did not finish. */
+/**
+ * Explains a stop at the time limit, and suggests resuming with twice the limit. If even the baseline checks did not finish, it
+ * suggests no limit at all.
+ */
 function timeLimitText(run: work.RunRecord): string {
   const { limits, run: id } = run.spec;
   const minutes = run.baseline === null ? 'none' : Math.max(1, Math.ceil((2 * limits.wallTime) / 60_000));
@@ -263,7 +270,8 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
 /** An upper bound on the number of paid attempts, not counting repeats after merge conflicts. */
 export function maxAttemptCount(prepared: Prepared): number {
   const { tasks, limits, routing } = prepared.spec;
-  // A `senior` agent gets one more attempt at each task that is not assigned to a particular agent.
+  // The `senior` agent, to which failed tasks escalate, gets one more attempt at each task that is not assigned to a particular
+  // agent.
   const escalations = routing?.senior === undefined ? 0 : tasks.filter(({ agent }) => agent === null).length;
   return tasks.length * limits.attemptsMax + escalations;
 }
@@ -279,7 +287,10 @@ function limitsDocument(limits: work.Limits): RunSummary['limits'] {
   return { ...rest, wallTimeMs: wallTime };
 }
 
-/** The halts that cover the whole run, or its agents while it has unfinished tasks. */
+/**
+ * The active halts that apply to the run: those of everything, of this run and of its declared scopes. While it has unfinished
+ * tasks, the halts of its agents apply too. A finished run has none.
+ */
 function haltsCoveringRun({ run, tasks }: RunView, halts: readonly HaltRow[]): RunSummary['halts'] {
   const { spec } = run;
   const isAllDone = tasks.every(({ state }) => state === 'landed' || state === 'open' || state === 'failed');
@@ -380,6 +391,7 @@ export function attemptCost({ state }: work.TaskRecord, { cost, endedAt }: work.
 export function taskDocument(run: string, task: work.TaskRecord): RunSummary['tasks'][number] {
   const { spec } = task;
   const next = nextStep(run, task);
+  // Prefers the attempt that led to the task's state, such as the one that landed. Otherwise takes the last.
   const { said = '' } = task.attempts.findLast(({ outcome }) => outcome === task.state) ?? task.attempts.at(-1) ?? {};
   return {
     id: spec.id,

@@ -26,7 +26,7 @@ export interface Surface {
   readonly cwd: string;
   readonly platform: string;
   readonly versions: RunSummary['versions'];
-  /** Opens the handle to all runs of a git repository. */
+  /** Opens the handle to all runs of a git repository. Despite its name, it does not open a fleet. */
   readonly openFleet: OpenFleet;
   /** Loads the goals that `--goal` can name. */
   readonly packs: () => Promise<readonly GoalPack[]>;
@@ -68,6 +68,7 @@ function writeDocument(surface: Surface, document: unknown): void {
 
 /** Masks the credentials in server URLs, which an error may quote as a misplaced argument or a missing file. */
 export function hideLogins(text: string): string {
+  // The literal placeholder `user:password@` is left as it is.
   return text.replaceAll(/\b((?:postgres(?:ql)?|nats|tls):\/\/?)(?!user:password@)\S+@/g, '$1***@');
 }
 
@@ -89,7 +90,7 @@ export async function conclude(surface: Surface, json: boolean, commandResult: P
     emit(surface, json, reply.document, reply.text);
     return reply.exit ?? 0;
   } catch (error) {
-    // Checked by name, so that start-up need not load the class.
+    // The class is recognized by name, so that it need not be loaded at start-up.
     if ((error as Error | null)?.name !== 'ProblemError') throw error;
     return fail(surface, json, (error as ProblemError).problem);
   }

@@ -38,7 +38,10 @@ export function styleFor(terminal: { isTTY: boolean; columns: number; colors: nu
   };
 }
 
-/** Each symbol in Unicode and in ASCII. */
+/**
+ * Each symbol in Unicode and in ASCII. Most are named after the state of a task or check that they mark, and `between` separates
+ * items on a line.
+ */
 const SYMBOLS = {
   landed: ['✓', '+'],
   working: ['▸', '>'],

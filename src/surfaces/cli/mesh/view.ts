@@ -2,8 +2,13 @@
  * Renders the live view of `skein top` from snapshots of the mesh (`MeshTop`). `meshFrame` is the part that is redrawn, and
  * `meshNews` lists the events since the previous snapshot, which stay on screen. Healthy parts are dim. Does no I/O.
  *
- * In a snapshot, `underWay` lists the operations that have not finished, `inHand` the agents' work in progress, longest first,
- * and `asked` the jobs that wait for a person. `symbol` names glyphs after the task states of a run; they are only shapes here.
+ * In a snapshot:
+ * - `underWay` lists the operations that have not finished, and `last` is the latest that has.
+ * - `inHand` lists the agents' work in progress, longest first.
+ * - `asked` lists the jobs that wait for a person.
+ * - `synthetic` means that the agents run none of the user's code.
+ *
+ * `symbol` names its glyphs after the task states of a run, such as `landed`. Here they are only shapes.
  */
 import { escalatedText, type MeshTop } from '../../../features/mesh/index.ts';
 import { type Cell, clean, clip, plural, type Style, symbol, table, type Tone } from '../../shared/terminal.ts';
@@ -65,10 +70,12 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
     { text: symbol(style, 'working'), tone: 'dim' },
     { text: `agent ${agent}` },
     { text: clean(text), tone: 'dim' },
-    // The default descriptions start with "its". Show only a cause that the agent's own code named.
+    // `waitingOn` is shown only if the agent's own code set it. Skein's default descriptions, which start with "its", are left
+    // out.
     { text: waitingOn.startsWith('its ') ? '' : `waiting for ${clean(waitingOn)}` },
     { text: formatDuration(sinceMs), tone: 'dim' },
   ]);
+  // Columns 2 and 3 are narrowed if the table is too wide.
   lines.push(...table(style, rows, [2, 3]));
   if (last !== null && underWay.length === 0)
     lines.push(
@@ -85,6 +92,7 @@ export function meshFrame(top: MeshTop, now: number, style: Style): string[] {
 export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): string[] {
   if (before === null) return [];
   const news: string[] = [];
+  // Incidents are listed newest first. `done` describes the mesh's response.
   for (const { at, where, agents, done, failure } of after.incidents.toReversed()) {
     if (at <= (before.incidents[0]?.at ?? before.at)) continue;
     const text = `${symbol(style, 'refused')} ${where}: ${clean(done)} (${failure === 'TRANSIENT_NETWORK' ? 'silent, ' : ''}${plural(agents, 'agent')})`;
@@ -104,8 +112,8 @@ export function meshNews(before: MeshTop | null, after: MeshTop, style: Style): 
 }
 
 /**
- * Summarizes the last operation. `told` counts the agents that it addressed, and `inWindow` those that acted on time. If `timed`
- * is false, it had no target time, and `inWindow` counts the agents that completed it.
+ * Summarizes the last operation. `told` counts the agents that it addressed, and `inWindow` those that acted within `windowMs` of
+ * the target time. If `timed` is false, the operation had no target time, and `inWindow` counts the agents that completed it.
  */
 function formatLastOperation({ verb, text, told, inWindow, windowMs, lateMs, timed }: NonNullable<MeshTop['last']>): string {
   const label = text === '' ? verb : `${verb} "${clean(text).slice(0, 60)}"`;

@@ -1,6 +1,7 @@
 /**
- * Compares two runs, or the agents of one run, for `skein compare`. Each run or agent is one *side* of the comparison. If the
- * runs differ in their tasks, base or checks, it reports that and compares only the tasks in common. Does no I/O.
+ * Compares two runs, or the agents of one run, for `skein compare`. Each run or agent is one *side* of the comparison. Two runs
+ * are compared only on the tasks that they have in common, and any difference in their tasks, base commit, checks or attempt
+ * limit is reported. Does no I/O.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Comparison, RunSummary } from '../../shared/schema.ts';
@@ -10,8 +11,10 @@ import { formatDuration } from '../../../core/kernel/duration.ts';
 type Task = RunSummary['tasks'][number];
 type Attempt = Task['attempts'][number];
 /**
- * The totals of one side. `saidDone` counts the changes that agents submitted as done, `refused` the attempts that were rejected
- * or failed, and `outscored` the valid changes that lost to a better competing change.
+ * The figures of one side, for one task or in total.
+ * - `saidDone` counts the changes that agents submitted as done.
+ * - `refused` counts the attempts that were rejected or failed.
+ * - `outscored` counts the valid changes that lost to a better change by a rival agent.
  */
 type Figures = Comparison['totals'][number];
 
@@ -176,7 +179,7 @@ export function compareText(comparison: Comparison, style: Style): string[] {
   ].map(dim);
   const rows = sides.map(({ label }, i): Cell[] => {
     const { landed, refused, attempts, saidDone, verified, outscored, workMs, cost } = totals[i]!;
-    // Highlight a side that submitted changes which neither landed nor lost to a competitor.
+    // Highlight the "verified" cell of a side if some of its submitted changes neither landed nor lost to a rival.
     const verifiedTone: Cell['tone'] = landed + outscored < saidDone ? 'alarm' : 'plain';
     return [
       { text: clean(label), tone: 'strong' },

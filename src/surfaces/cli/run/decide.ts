@@ -1,7 +1,7 @@
 /**
- * The implementation of `skein approve` and `skein reject`. They decide on two kinds of thing: the changes of a run that are held
- * for review, and the messages of a fleet that wait for approval. This file selects what is meant, and handles the changes;
- * `decideMessages` handles the messages. `Fleet` is the older name of the type `Runs`.
+ * The implementation of `skein approve` and `skein reject`. They apply to two kinds of thing: a run's changes that are held for
+ * review, and a fleet's messages that wait for approval. This file works out which the user means. It handles the changes itself,
+ * and leaves the messages to `decideMessages`. `Fleet` is the older name of the type `Runs`.
  */
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
@@ -29,7 +29,8 @@ export function decide(decision: ReviewDecision['decision'], flags: Parsed, surf
       return decideMessages(decision, messages!, flags, surface);
     const runs = await deployment.runs();
     const held = await heldTasks(runs, flags.words);
-    // Without arguments, the held changes of the newest run take precedence over waiting messages.
+    // Without arguments, the held changes of the newest run take precedence over waiting messages. If there are runs but the
+    // lookup failed, `decideChanges` reports that failure.
     const hasChanges = held.ok ? held.value.tasks.length > 0 : (await runs.list()).length > 0;
     if (messages !== null && !hasChanges && (!held.ok || messages.flows.some(({ records }) => records.length > 0)))
       return decideMessages(decision, messages, flags, surface);
@@ -64,6 +65,7 @@ async function decideChanges(
   const memoryReports: NonNullable<RunView['memory']>[] = [];
   for (const [at, { spec, attempts }] of tasks.entries()) {
     const change = flags.text('change') ?? attempts.at(-1)!.change!;
+    // A server that runs this command for a person passes that person's name.
     const by = surface.env['SKEIN_ON_BEHALF_OF'] ?? '';
     const decided = await runs.review(run, {
       task: spec.id,
@@ -114,8 +116,8 @@ async function refreshSummary(runs: Fleet, view: RunView, surface: Surface): Pro
 }
 
 /**
- * Suggests what to do next: first answer and review, then resume the run if tasks can continue, and otherwise land it. A task in
- * the state `open` was given up until the run is resumed.
+ * Suggests what to do next. Answering agents and reviewing changes come first. Then the run is resumed if tasks can continue, and
+ * otherwise landed. A task in the state `open` was given up, but a resume tries it again.
  */
 function nextCommands({ run, tasks, endedAt }: RunSummary): string[] {
   const hasTaskIn = (...states: readonly string[]): boolean => tasks.some(({ state }) => states.includes(state));

@@ -17,6 +17,7 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   if (extra !== undefined) throw failure('usage', `--from cannot be combined with --${extra}`, `remove --${extra}`);
   if (flags.words.length > 0)
     throw failure('usage', '--from writes a task file and reads none', `use --out ${shellWord(flags.words[0]!)}`);
+  // Despite its name, `openFleet` opens the runs of the repository.
   const runs = unwrap(await surface.openFleet(surface.cwd));
   const file = unwrap(await skeinFile(runs.repository));
   const settings = unwrap(resolveSettings(flags, surface.env, file));
@@ -27,8 +28,8 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
   const interrupt = new AbortController();
   let stopListening: (() => void) | undefined;
   const onAttempt = (attempt: number, errors: readonly string[]): void => {
-    // Handle signals only from the first attempt on. Before that nothing is spent, so a signal may simply end the process, even
-    // while it reads standard input.
+    // Signals are handled only from the first attempt on. Until then nothing has been spent, so a signal may simply end the
+    // process. That also interrupts a read of standard input.
     stopListening ??= surface.onSignal(() => interrupt.abort());
     const lines = [...errors.map((error) => `  ${error}`), `agent ${agents[0]!.name} is drafting (attempt ${attempt})`];
     if (surface.stderr.isTTY) surface.stderr.write(`${lines.map(oneLine).join('\n')}\n`);
@@ -46,8 +47,8 @@ export async function draftTasks(flags: Parsed, surface: Surface, json: boolean)
 }
 
 /**
- * Renders the drafted tasks, or the problem. After a failure, `draft.kept` is the file that holds the last draft. `cost.unknown`
- * is nonzero if some of the cost was not reported.
+ * Renders the drafted tasks, or the problem. After a failure, `draft.kept` is the path at which the last draft was saved.
+ * `cost.unknown` is nonzero if some of the cost was not reported.
  */
 function draftLines(draft: PlanDraft, cwd: string, agentFlag: string, style: Style): string[] {
   const { problem, tasks, cost } = draft;

@@ -1,6 +1,7 @@
 /**
- * Estimates a run that has tasks but no agent by simulating it, which the JSON output calls a rehearsal. It reports the expected
- * time, attempts and cost, with every assumption. The text says "would", because nothing was run.
+ * Estimates a run that has tasks but no agent, by simulating it. The code and the JSON output call this a *rehearsal*. It reports
+ * the expected time, attempts and cost, with every assumption. The text says "would", because nothing was run. `fleet` here is
+ * the handle to all runs of the repository.
  */
 import type { Problem } from '../../../platform/index.ts';
 import type { Rehearsal } from '../../../features/run/index.ts';
@@ -14,14 +15,15 @@ import { money, plural, type Style, symbol, wrap } from '../../shared/terminal.t
 const RECENT_RUNS_MAX = 5; // recent runs to search for measured check durations
 
 /**
- * Simulates the run. Returns null if it has no tasks, too many to simulate, or an agent that may work on any task
- * (`only === null`).
+ * Simulates the run. Returns null if it has no tasks, or too many to simulate. Also returns null if the run has an agent that may
+ * work on any task. (An agent's `only` restricts it to the tasks of one goal.)
  */
 export async function estimateRun({ fleet, prepared, file }: PreparedRun): Promise<RehearsalDocument | null> {
   const { agents, tasks } = prepared.spec;
   if (tasks.length === 0 || agents.some((agent) => agent.only === null)) return null;
   // Imported on demand, so that a run with an agent does not load it.
   const { rehearse, REHEARSAL_MODEL } = await import('../../../features/run/index.ts');
+  // The prices per attempt that `skein.yaml` declares, in millionths of a USD.
   const prices = Object.values(file.agents ?? {}).flatMap(({ price }) =>
     typeof price === 'number' ? [Math.round(price * 1e6)] : [],
   );
@@ -75,9 +77,11 @@ export async function failUnprepared(flags: Parsed, problem: Problem, surface: S
 }
 
 /**
- * Renders the estimate. `makespanMs` is the duration of the whole run, and `byAgents` its median for each number of concurrent
- * agents. `agentsThatPay` is the largest number of agents that is still useful. `model` holds the assumptions, and `gate`
- * describes the checks that one landing must pass.
+ * Renders the estimate.
+ * - `makespanMs` is the duration of the whole run, and `byAgents` has its median for each number of concurrent agents.
+ * - `agentsThatPay` is the largest number of agents that still saves time.
+ * - `model` holds the simulation's assumptions.
+ * - `gate` describes the checks that one landing must pass.
  */
 export function estimateLines(rehearsal: RehearsalDocument, style: Style): string[] {
   const { model, gate, tasks, makespanMs, attempts, wouldLand, wouldLandInTime, cost, byAgents } = rehearsal;

@@ -35,7 +35,10 @@ export function planEvent(prepared: Prepared): EventBody {
   };
 }
 
-/** The event for a check's verdict or a probe's finding, which is reported before it is committed. */
+/**
+ * Converts `RunNews` into an event. News is a check's verdict or a probe's finding that the run reports at once, before it is
+ * committed.
+ */
 export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBody {
   return news.kind === 'verdict'
     ? { type: 'verdict', verdict: verdictDocument(news.verdict) }
@@ -43,8 +46,8 @@ export function newsEvent(news: Exclude<RunNews, { kind: 'progress' }>): EventBo
 }
 
 /**
- * Merges the agents' steps, such as tool calls, into `events`. If an attempt starts in `events`, its steps directly follow its
- * `attempt-started` event. The steps of attempts that started earlier come before all events.
+ * Merges the agents' steps, such as tool calls, into `events`. A step goes directly after the `attempt-started` event of its
+ * attempt. If `events` has no such event, because the attempt started earlier, the step goes first.
  */
 export function withSteps(events: readonly EventBody[], steps: readonly AgentStep[]): EventBody[] {
   const attemptKey = ({ task, fence }: { task: string; fence: number }): string => `${fence}/${task}`;
@@ -98,9 +101,11 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
   const earlier = new Map((before?.tasks ?? []).map((task) => [task.spec.id, task]));
   for (const task of after.tasks) {
     const old = earlier.get(task.spec.id);
+    // An unchanged task is the same object in both views.
     if (old === task) continue;
     const known = new Map((old?.attempts ?? []).map((attempt) => [attempt.fence, attempt]));
     for (const attempt of task.attempts) {
+      // `tier` is the level of escalation: 1 for a first attempt, 2 for the same agent again, and 3 for a fresh agent.
       const { fence, agent, tier, outcome } = attempt;
       if (!known.has(fence)) events.push({ type: 'attempt-started', task: task.spec.id, fence, agent, tier });
       if (outcome !== 'running' && (known.get(fence)?.outcome ?? 'running') === 'running')

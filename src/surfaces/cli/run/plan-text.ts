@@ -11,9 +11,11 @@ import { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from '../../../core
 import { titleBeside } from '../../shared/titles.ts';
 
 /**
- * Renders the full plan. Each limit is followed by where its setting came `from`, unless it is a default. `limits.each` applies
- * to each attempt, and `limits.all` to the whole run. A probe's `says` describes what it looks for, and `plan.swarm.why` explains
- * whether parallel agents pay off.
+ * Renders the full plan. Each limit is followed by the source of its setting (`from`), unless it is a default. In the data:
+ * - `limits.each` applies to each attempt, and `limits.all` to the whole run.
+ * - A probe's `says` describes what it looks for.
+ * - `plan.makespanMs` is the estimated duration, and `plan.swarm.why` explains whether parallel agents pay off.
+ * - The `senior` agent gets one more attempt at a task that the others have failed.
  */
 export function planText(prepared: Prepared, settings: Settings, style: Style): string[] {
   const { spec, plan } = prepared;
@@ -40,6 +42,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
       { text: task.needs.length === 0 ? '' : `after ${task.needs.map(clean).join(', ')}`, tone: 'dim' as const },
     ]);
   const header = ['', 'task', '', 'agent', 'estimate', ''].map((text) => ({ text, tone: 'dim' as const }));
+  // The title, in column 2, is narrowed if the table is too wide.
   if (rows.length > 0) lines.push(...table(style, [header, ...rows], [2]));
   if (plan.tasks.length > 0) {
     const arrow = style.unicode ? ' → ' : ' -> ';
@@ -173,8 +176,9 @@ function formatAgentLimits({ atOnce, wallTime, cost, ...own }: work.AgentAllowan
 }
 
 /**
- * Formats the run's budget, or returns null if it has none. An explicit budget (`costMax`) rejects agents that report no cost.
- * The default budget (`all.cost`) allows them, and counts only the costs that are reported.
+ * Formats the run's budget, or returns null if it has none. There are two kinds:
+ * - An explicit budget (`costMax`), under which agents that report no cost are rejected.
+ * - The default budget (`all.cost`), which allows such agents and counts only the reported costs.
  */
 function formatBudget({ costMax, all }: work.Limits): string | null {
   if (costMax !== null) return money(costMax);

@@ -1,6 +1,7 @@
 /**
- * The live terminal display of a run. `frame` renders the current state, `newsBetween` the events that stay on screen, and
- * `Painter` redraws the frame at the bottom of the terminal. Normal progress is dim, so that rejections and conflicts stand out.
+ * The live terminal display of a run. `frame` renders the current state, and `Painter` redraws it at the bottom of the terminal.
+ * *News* are lines that are printed once, above the frame, and stay on screen. Normal progress is dim, so that rejections and
+ * conflicts stand out.
  *
  * Some stored names differ from the words shown: a task that is `open` was given up ("not done"), and an attempt that is
  * `refused` was rejected. A probe's `says` describes what it looks for, and an attempt's `said` is the agent's last message.
@@ -31,7 +32,8 @@ export interface Details {
 
 /**
  * Renders the headline, the running checks and probes, one row per active task, and a count of the remaining tasks. A task is
- * active from preparing its clone, through taking the diff and the quick checks (`vetting`), until it has landed.
+ * active from the preparation of its clone until it has landed. In the state `vetting`, its change is being evaluated or
+ * reviewed.
  */
 export function frame(
   view: RunView,
@@ -61,6 +63,7 @@ export function frame(
   const addDetail = (text: string): void => {
     if (linesLeft-- > 0) lines.push(style.paint('dim', clip(style, text, style.width)));
   };
+  // `[2, 1, 4]` are the columns to narrow, in that order, if the table is too wide.
   for (const [index, line] of table(style, shown, [2, 1, 4]).entries()) {
     const activity = details.of(active[index]!);
     lines.push(line);
@@ -153,7 +156,8 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
   const news: string[] = [];
   if ((before?.run.baseline ?? null) === null && after.run.baseline !== null) {
     for (const verdict of after.run.baseline.verdicts) {
-      // Only cached failures: a new verdict was printed when its check ended.
+      // Print only the failures that came from the cache. Any other verdict was already printed by `newsLines` when its check
+      // ended.
       if (verdict.status === 'green' || !verdict.cached) continue;
       const cause = verdict.cause === '' ? '' : `: ${clean(verdict.cause)}`;
       news.push(
@@ -164,6 +168,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
         ),
       );
     }
+    // `unstable` lists the results that differed between two executions on the same tree.
     for (const name of after.run.baseline.unstable)
       news.push(
         style.paint('conflict', clip(style, `${symbol(style, 'conflict')} unstable at baseline: ${clean(name)}`, style.width)),

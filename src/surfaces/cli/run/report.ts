@@ -2,9 +2,14 @@
  * Renders the summary of a run for a terminal: what landed, what was rejected and why, and what is not done. Each function named
  * `...Part` returns one section, or no lines if it has nothing to show. Does no I/O.
  *
- * Some stored names differ from the words shown. The check status "green" means passed, and "red" failed. An attempt that is
- * `refused` was rejected, and its `said` is the agent's last message. A task that is `open` was given up. A task is `given` if
- * the user wrote it; otherwise a probe of its `goal` found it.
+ * Some stored names differ from the words shown:
+ * - The check status `green` means passed, and `red` failed.
+ * - An attempt that is `refused` was rejected, and its `said` is the agent's last message.
+ * - A task that is `open` was given up.
+ * - A task is `given` if the user wrote it. Otherwise a probe of its `goal` found it.
+ *
+ * The array passed to `table` lists the columns to narrow if it is too wide. `beside` wraps text next to a label, given the
+ * label's width and the most lines to show.
  */
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
@@ -111,8 +116,8 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
   const rows = landed.map((task): Cell[] => {
     const winner = task.attempts.findLast((attempt) => attempt.outcome === 'landed');
     const files = winner?.files ?? [];
-    // For a task of a goal, `vet.closed` lists the items that the change resolved, and `vet.more` counts those that are not
-    // listed.
+    // For a task that a goal found, `vet` is the result of the goal's judge. `closed` lists the items that the change fixed, such
+    // as lint findings, and `more` counts further ones.
     const fixedCount = (winner?.vet?.closed.length ?? 0) + (winner?.vet?.more ?? 0);
     const added = files.reduce((sum, file) => sum + file.added, 0);
     const removed = files.reduce((sum, file) => sum + file.removed, 0);
@@ -154,6 +159,7 @@ function inputPart({ tasks }: RunSummary, style: Style): string[] {
   const asking = tasks.filter(({ state }) => state === 'needs-input');
   if (asking.length === 0) return [];
   const lines = asking.flatMap((task) => [
+    // Reuses only the title line of `heldLines`.
     ...heldLines({ ...task, lastMessage: '' }, style).slice(0, 1),
     ...(task.lastMessage ?? '').split('\n').flatMap((line) => wrap(style, clean(line), 6)),
     ...nextLine(task, style),
@@ -237,6 +243,7 @@ function groupRejections({ attempts }: Task, style: Style): Rejection[] {
     const { agent, said } = attempt;
     const why = [...reasons(attempt, style), ...messageLines(said, style)];
     const previous = rejections.at(-1);
+    // `last` counts from 1, so this tests for the attempt directly before this one.
     if (previous?.last === index && previous.agent === agent && previous.why.join('\n') === why.join('\n')) previous.last += 1;
     else rejections.push({ first: index + 1, last: index + 1, agent, why });
   }
@@ -379,8 +386,9 @@ function repositoryOverview(summary: RunSummary, style: Style): string[] {
 }
 
 /**
- * Lists the first findings of each kind, each with a command that shows it, and then the probes' measurements. The measurement
- * `detection-power` is the mutation score, which is shown with the checks instead.
+ * Lists the first findings of each kind, each with a command that shows it, and then the probes' measurements. A probe's `more`
+ * counts the findings that it did not list. The measurement `detection-power` is the mutation score, which is shown with the
+ * checks instead.
  */
 function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   const lines: string[] = [];
@@ -414,7 +422,10 @@ function findingsPart({ run, probes }: RunSummary, style: Style): string[] {
   return lines;
 }
 
-/** The mutation score, which is shown beside passing checks to indicate how much they would detect. */
+/**
+ * The mutation score: the share of deliberately injected faults that the checks detect. It is shown beside passing checks, to
+ * indicate how much their passing proves.
+ */
 export function formatMutationScore(summary: Pick<RunSummary, 'probes'>): string {
   const measure = summary.probes.flatMap((probe) => probe.measures).find((each) => each.name === 'detection-power');
   return measure === undefined ? 'not measured' : measure.text;

@@ -84,8 +84,8 @@ function terminalDisplay(surface: Surface): RunDisplay {
         before = view;
       };
       const stop = surface.every(CLOCK_MS, () => show(live.view()));
-      // "News" is what a run reports before it commits: check verdicts, findings and probe progress. Count the findings of each
-      // kind, so that only the first few are printed. Verdicts have the kind '' and are always printed.
+      // "News" is what a run reports before it commits: check verdicts, findings and probe progress. `said` counts the findings
+      // of each kind, so that only the first few are printed. Verdicts get the kind '', and are always printed.
       const said = new Map<string, number>();
       const stopListening = live.onNews((news) => {
         if (news.kind === 'progress') return void progress.set(news.probe, `${news.done} of ${news.of}`);
@@ -148,8 +148,10 @@ async function followUntilEnd(
 
 /**
  * Follows a run to its end, saves its HTML report, prints its summary and returns its exit code. It also exports the run's trace,
- * and sends notifications to the target in `SKEIN_NOTIFY`. `options.fleet` gives access to the repository's runs, and
- * `failOnOpen` makes unfinished tasks affect the exit code.
+ * and sends notifications to the target in `SKEIN_NOTIFY`.
+ *
+ * `options.fleet` is the handle to all runs of the repository. With `failOnOpen`, failing checks and the unfinished tasks that
+ * Skein found affect the exit code too.
  */
 export async function superviseRun(
   live: LiveRun,
@@ -181,6 +183,7 @@ export async function superviseRun(
     ...workingTreeChanges,
     ...(await exportTrace(view)),
   ];
+  // Estimates whether concurrent agents would speed up the tasks that the run found.
   const swarm = await estimateSwarm(view);
   const common = { versions: surface.versions, now: surface.now(), failOnOpen, agentsFound, notes, swarm };
   const ended = summarise(view, { ...common, interrupted: false, halts });
@@ -199,7 +202,10 @@ async function closeNotifier(notifier: Notifier, fleet: Fleet, run: string): Pro
   return [...(await notifier.close()), ...(await recordNotifications(fleet, run, notifier.sent))];
 }
 
-/** Warns when changes landed although no check, and no single test, passed at the start: nothing could have regressed. */
+/**
+ * Warns if changes landed although nothing passed at the start, not even a single test. The checks could then not have detected a
+ * regression.
+ */
 function uncheckedWarning({ run }: RunView): string[] {
   if (run.baseline === null || run.landed === 0) return [];
   if (run.baseline.verdicts.some(({ status, passed }) => status === 'green' || passed > 0)) return [];

@@ -45,8 +45,8 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const create = action === 'spawn' || cluster.store !== undefined;
   const home = unwrap(resolveHome(flags, surface, { create }));
   if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home, flags, surface, json);
-  // There are two kinds of shard. `readShards` finds the standalone ones, for which `--fleet` names a group of shards.
-  // `readFleetShards` finds those that a fleet defines.
+  // There are two kinds of shard. `readShards` finds the standalone ones, and `readFleetShards` those that a fleet defines. For
+  // standalone shards, `--fleet` is only the name of their group.
   const reading = await readShards(home, flags.text('fleet'));
   if (action === 'retire') return retire(home, reading.shards, flags, surface, json);
   const { fleetShards, unreadable } = await readFleetShards(

@@ -1,4 +1,7 @@
-/** `skein shards spawn`: runs the shards that a module defines, each in a background process or all in this one. */
+/**
+ * `skein shards spawn`: runs the shards that the user's file defines. Each gets a background process, or with `--foreground` they
+ * all run in this one.
+ */
 import { spawn } from 'node:child_process';
 import { closeSync, existsSync, mkdirSync, openSync } from 'node:fs';
 import { extname, join, resolve } from 'node:path';
@@ -100,8 +103,8 @@ async function loadShardDefinitions(
 }
 
 /**
- * Runs the shards in this process until all have stopped. The first signal retires them, and a second closes them. Resolves with
- * an error message, or null.
+ * Runs the shards in this process until all have stopped. The first signal retires them, which lets them hand over their work. A
+ * second signal closes them at once. Resolves with an error message, or null.
  */
 async function runInForeground(
   definitions: readonly ShardOptions[],

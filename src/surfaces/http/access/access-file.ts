@@ -52,7 +52,8 @@ export async function readAccessFile(path: string, env: Env): Promise<AccessSett
   const { parse } = await import('yaml');
   const readSecret = (file: unknown, at: string): string => readSetting(resolve(dirname(path), expectText(file, at)), at).trim();
   try {
-    // Parse every scalar as text, because a subject is often a number of more than 20 digits.
+    // The `failsafe` schema parses every scalar as text. A subject (a user id) is often a number of more than 20 digits, which
+    // would lose precision.
     const document: unknown = parse(source, { schema: 'failsafe', prettyErrors: true });
     const file = expectMapping(document, 'the file', ['oidc', 'roles', 'tokens', 'require-passkey']);
     if (file['oidc'] === undefined && file['roles'] !== undefined) throw new Error('roles needs oidc');

@@ -1,6 +1,7 @@
 /**
  * Passkeys (WebAuthn) for the approver role. A person registers a passkey with a one-time code that the server's operator gives
- * them. After that, they confirm each approving request by signing a fresh challenge, which WebAuthn calls an assertion.
+ * them. After that, they confirm each request that needs this role by signing a fresh challenge. WebAuthn calls that signature an
+ * *assertion*.
  */
 import { hash, randomBytes } from 'node:crypto';
 import type { AuthenticationResponseJSON, RegistrationResponseJSON } from '@simplewebauthn/server';
@@ -28,6 +29,7 @@ export interface Passkeys {
 
 export async function openPasskeys(home: string, publicUrl: string | null, log: (line: string) => void): Promise<Passkeys> {
   const webauthn = await loadPeer(() => import('@simplewebauthn/server'), 'require-passkey', '@simplewebauthn/server@14');
+  // The WebAuthn relying party id: the host name to which passkeys are bound.
   const site = publicUrl === null ? 'localhost' : new URL(publicUrl).hostname;
   const challenges = new Challenges();
   // The pending registration codes, by the person's name.
@@ -61,6 +63,7 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       const person = admit(http);
       const given = (await readJson(http, Type.Object({ code: Type.String() }))) as { readonly code: string };
       const { code = '', until = 0 } = codes.get(person.name) ?? {};
+      // Hashes are compared, so that the time taken reveals nothing about the code.
       if (Date.now() >= until || hash('sha256', given.code.toLowerCase().replaceAll(/[\s-]/g, '')) !== hash('sha256', code))
         throw new ApiError(403, 'invalid-code', 'the registration code is wrong, used or expired');
       const options = await webauthn.generateRegistrationOptions({
@@ -133,8 +136,8 @@ export async function openPasskeys(home: string, publicUrl: string | null, log: 
       return result.verified ? { ...passkey, counter: result.authenticationInfo.newCounter } : null;
     };
     const verifiedPasskey = await verify().catch(() => null);
-    // Read the passkeys again, because this one may have been revoked during the verification. Saving its signature counter would
-    // then recreate its file.
+    // Read the passkeys again, because this one may have been revoked during the verification, by deleting its file. Saving its
+    // signature counter below would recreate that file.
     if (verifiedPasskey === null || !registeredPasskeys(person).some(({ id }) => id === verifiedPasskey.id))
       throw invalidPasskeyError();
     if (verifiedPasskey.counter > 0) writePasskey(home, verifiedPasskey);

@@ -27,7 +27,8 @@ export async function openProvider(settings: OidcSettings, redirectUri: string, 
   const { issuer, clientId, clientSecret } = settings;
   const client = await loadPeer(() => import('openid-client'), 'oidc', 'openid-client@6');
   const authentication = (settings.clientAuth === 'basic' ? client.ClientSecretBasic : client.ClientSecretPost)(clientSecret);
-  // Plain HTTP is accepted only for an issuer on this machine.
+  // `execute` lists the library's options. Signatures are always checked. Plain HTTP is enabled for an `http:` issuer, which the
+  // settings accept only on this machine.
   const execute = [client.enableNonRepudiationChecks, ...(issuer.protocol === 'http:' ? [client.allowInsecureRequests] : [])];
   let discovered: Promise<Configuration> | undefined;
   const discover = (): Promise<Configuration> =>

@@ -25,9 +25,9 @@ export interface SignIn {
 export async function openSignIn(settings: OidcSettings, origin: string, log: (line: string) => void): Promise<SignIn> {
   const provider = await openProvider(settings, origin + CALLBACK, log);
   const sessions = new Sessions();
-  // Reads the session id from the cookie, or returns '' if the request may not use it. This protects against CSRF: a browser also
-  // sends the cookie with requests from other ports and hosts of the same site. So a request other than GET or HEAD may use the
-  // session only if it comes from the console's origin.
+  // Reads the session id from the cookie, or returns '' if the request may not use it. This protects against CSRF. `SameSite`
+  // alone is not enough, because a browser also sends the cookie from other ports and hosts of the same site. So a request other
+  // than GET or HEAD may use the session only if it comes from the console's origin.
   const sessionId = (request: IncomingMessage): string =>
     request.method === 'GET' || request.method === 'HEAD' || request.headers.origin === origin
       ? readCookie(request, SESSION_COOKIE)
@@ -73,7 +73,8 @@ function readCookie({ headers }: IncomingMessage, name: string): string {
 }
 
 function setCookie(http: Http, name: string, value: string, ms: number): void {
-  const sameSite = name === ATTEMPT_COOKIE ? 'Lax' : 'Strict'; // the return from the provider is a navigation from another site
+  // The attempt cookie is `Lax`, because it must arrive with the redirect from the provider, which is another site.
+  const sameSite = name === ATTEMPT_COOKIE ? 'Lax' : 'Strict';
   const cookie = `${name}=${value}; Max-Age=${Math.ceil(ms / 1000)}; Path=/; HttpOnly; Secure; SameSite=${sameSite}`;
   http.header('Set-Cookie', cookie, { append: true });
 }

@@ -33,7 +33,8 @@ export const Approval = Type.Object(
 export type Approval = Static<typeof Approval>;
 
 /**
- * An undecided approval request (`record`), the flow that holds it, and all the requests of that flow's deployment (`stored`).
+ * One undecided approval request. `record` is the request, and `flow` the flow that holds it. `stored` has all requests of the
+ * same deployment, from which `decide` selects this one.
  */
 interface PendingRequest {
   readonly flow: FlowApprovals;
@@ -41,7 +42,7 @@ interface PendingRequest {
   readonly stored: StoredApprovals;
 }
 
-/** The cached list of undecided requests, which is refreshed at most once a second. The inbox shares it. */
+/** The cached list of undecided requests, which is refreshed at most once a second. The console's inbox uses it too. */
 export const APPROVALS = new CachedSource<Approval>('the approvals', 1000, async (context, reading) => {
   const { items, unreadable } = await readWaiting(context, null);
   reading.unreadable.push(...unreadable);
@@ -135,7 +136,10 @@ async function findWaiting(context: ApiContext, idParam: string, status: 404 | 4
   throw reading.missing(status, 'not-waiting', `${id} is not waiting: it was already decided, or there is no such request`);
 }
 
-/** Converts a request for the response. The data of a large message is stored as a blob, and is included only `withAllData`. */
+/**
+ * Converts a request for the response. The data of a large message is stored as a blob, and is included only if `withAllData` is
+ * set.
+ */
 function toApproval({ flow, record }: PendingRequest, withAllData: boolean): Approval {
   const stored = record.message.data;
   const { data, agents, requestedAt, ...request } = toApprovalRequest(

@@ -1,6 +1,7 @@
 /**
- * The route for the task board: the tasks of all runs and of all fleets' coding agents in columns by state, with their tickets
- * and pull requests. A ticket is an issue in a tracker such as GitHub, for which `skein watch` starts a task.
+ * The route for the console's task board, which shows tasks as cards, in columns by state. It covers the tasks of all runs and of
+ * all fleets' coding agents, with their tickets and pull requests. A ticket is an issue in a tracker such as GitHub, for which
+ * `skein watch` starts a task.
  */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
@@ -25,8 +26,8 @@ const STATES: Readonly<Partial<Record<Column, readonly string[]>>> = {
   done: ['landed', 'merged'],
 };
 /**
- * The ticket states that only copy an earlier result of the ticket's task. If a ticket is in one of them, the board shows the
- * task's own state, which is more recent.
+ * Ticket states that are merely copied from a result of the ticket's task. For these, the board shows the task's own state, which
+ * may have changed since.
  */
 const STATES_COPIED_FROM_TASK: ReadonlySet<string> = new Set(['needs-input', 'held', 'not-done']);
 
@@ -49,8 +50,10 @@ const Card = Type.Object(
 );
 
 /**
- * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch milliseconds. Only the task of a run
- * has `of`, with the run's summary (`row`) and, for a follow-up task, the id of the original task (`follows`).
+ * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch milliseconds.
+ *
+ * `of` is set only for the task of a run. Its `row` is the run's summary. For a follow-up task, `follows` is the id of the
+ * original task.
  */
 type Entry = Omit<Static<typeof Card>, 'since'> & {
   readonly at: number;
@@ -102,6 +105,7 @@ export const BOARD_ROUTES: readonly Route[] = [
           context,
           pages.flatMap(({ items }) => items),
         ),
+        // There is a cursor only when a single column is requested.
         next: query.column === undefined ? null : pages[0]!.next,
         counts: countColumns(matching.map(({ state }) => state)),
         unreadable,
@@ -140,8 +144,9 @@ function runEntries({ row, tasks }: RunDigest): Entry[] {
 }
 
 /**
- * The card for a task of a fleet. `work` is the task, or null if its ticket has not started. `ticket.card` is the status that
- * `skein watch` last recorded for the ticket. The card shows whichever of the two is more recent.
+ * The board's card for a task of a fleet. It has two sources, and shows the more recent:
+ * - `work` is the task, or null if the ticket has not started one.
+ * - `ticket.card` is the status that `skein watch` last recorded for the ticket.
  */
 function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
   const card = ticket?.card;

@@ -1,6 +1,6 @@
 /**
- * The routes that group dead letters by cause, search them, and retry or drop many at once. To settle a dead letter is to retry
- * or drop it.
+ * The routes that group dead letters by cause, search them, and retry or drop many at once. To *settle* a dead letter is to retry
+ * or drop it. In `paginate`, the last argument gives an item's sort key, and a negated number sorts in descending order.
  */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';

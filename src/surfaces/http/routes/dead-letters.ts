@@ -61,7 +61,7 @@ const LetterDetail = Type.Object({
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
 
-/** The cached list of all dead letters, which is refreshed at most once a second. The inbox shares it. */
+/** The cached list of all dead letters, which is refreshed at most once a second. The console's inbox uses it too. */
 export const DEAD_LETTERS = new CachedSource<LetterSummary>('the dead letters', 1000, async (context, reading) => {
   const { items, unreadable } = await readLetters(context, null);
   reading.unreadable.push(...unreadable);
@@ -117,7 +117,10 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
   settleRoute('drop', 'Delete a dead letter, and record that in the ledger'),
 ];
 
-/** The route that retries or drops one dead letter. In its response, `handed-in` means that the message was delivered again. */
+/**
+ * The route that retries or drops one dead letter. In its response, `handed-in` means that the message was delivered again.
+ * `DEAD_LETTERS.change` clears the cached list afterwards.
+ */
 function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   return route({
     id: `${action}DeadLetter`,
@@ -138,6 +141,7 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
       DEAD_LETTERS.change(context, async () => {
         const { store, letter } = await findLetter(context, host, key);
         const from = action === 'retry' ? retryStart(query) : undefined;
+        // Planning only validates `from` here, before anything is changed.
         if (from !== undefined) await planRetryOrReject({ store, letter }, from);
         return { host, key, done: unwrap(await store.settle(key, action, { person: person.name, from })) };
       }),

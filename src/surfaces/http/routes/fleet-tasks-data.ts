@@ -1,7 +1,7 @@
 /**
  * Combines the tasks of fleets' coding agents with the runs of the repository. A fleet carries out each coding task in a run. If
- * that run is in this repository, the same work appears in both sources, and this file lists it only once. The two are matched by
- * `runId`, which identifies a run across machines.
+ * that run is in this repository, the same work appears in both sources, and this file lists it only once. Task and run are
+ * matched by `runId`, which, unlike a run's number, is unique across machines.
  */
 import type { Static } from 'typebox';
 import { storeVersion } from '../../../features/run/history/reputation/archive.ts';
@@ -29,7 +29,7 @@ export function fleetTaskReader(context: ApiContext, fleet: string): Promise<Fle
 }
 
 export interface AllTasks {
-  /** The summaries of the runs that no task in `ofFleets` stands for. */
+  /** The summaries of the runs, except those that are already listed as a task in `ofFleets`. */
   readonly runs: readonly RunDigest[];
   /** The tasks of the fleets' coding agents. */
   readonly ofFleets: readonly FleetTask[];
@@ -48,7 +48,10 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
     runReader(context),
   ]);
   const localRuns = new Map(runs.map(({ runId, row }) => [runId, row.run]));
-  // Keep a fleet's task if its run is not here, if it has no result yet, or if the run's store is unchanged since that result.
+  // `work.version` is the version of the run's store when the fleet recorded the task's result. A fleet's task is kept if:
+  // - its run is not in this repository,
+  // - it has no result yet, or
+  // - the run has not changed since that result.
   const ofFleets = items.filter(({ work }) => {
     const run = localRuns.get(work?.runId ?? '');
     return run === undefined || work!.version === null || work!.version === storeVersion(reader!.places.store(run));
@@ -64,7 +67,7 @@ export async function readAllTasks(context: ApiContext): Promise<AllTasks> {
   };
 }
 
-/** The fleet task that a run carries out, or null if it belongs to no fleet that this server covers. */
+/** Returns the fleet's task for which this run was started. Null if no fleet known to this server has such a task. */
 export async function findOwningFleetTask(context: ApiContext, run: string): Promise<Static<typeof FleetTaskName> | null> {
   const runId = (await (await runReader(context))?.digests([run]))?.[0]?.runId;
   const owner =

@@ -57,8 +57,10 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     async handle({ context, params }) {
       // `work` is the task's summary, and `stored` is the full state that the coding agent keeps for it.
       const { work, ticket, stored } = await findFleetTask(context, params);
-      // `call` is the latest request to the agent, with the task's text and branch in `terms`. `earlier` and `recent` are the
-      // conversation before and during the current run. `counted` is the usage that the fleet has charged, by run.
+      // Of the stored state:
+      // - `call` is the latest request to the agent. Its `terms` have the task's text and branch.
+      // - `earlier` is the conversation before the current run, and `recent` the conversation during it.
+      // - `counted` is the usage that the fleet has charged, by run.
       const { call, change, verdict, earlier, recent, counted } = stored;
       const run = (await allDigests(context)).find(({ runId, tasks }) => runId === work.runId && tasks.length > 0);
       return {
@@ -122,6 +124,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
       const message = buildContinuationMessage(await findFleetTask(context, params), {
         reply: { text: formatReply(body), by: person.name },
       });
+      // A reply with an id gets an idempotency key, so that the client can safely repeat it.
       const key = body.id === undefined ? undefined : `reply ${params.task} ${body.id}`;
       return { id: (await sendMessage(await context.fleet(params.fleet), { ...message, person: person.name, key }, signal)).id };
     },

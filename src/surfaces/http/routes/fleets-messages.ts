@@ -1,6 +1,6 @@
 /**
- * The routes that read the timeline of a fleet's or flow's message from the committed records. A timeline lists the events
- * (attempts, steps, waits and calls) that one input has caused. Two further routes load the value of an event and the
+ * The routes that read a message's timeline from the committed records of a fleet or flow. A *timeline* lists the events
+ * (attempts, steps, waits and calls) that one input has caused. Two further routes load the full value of an event, and the
  * conversation of a model call. `encrypted` lists the fields whose values must be hidden.
  */
 import { Type } from '../../../core/protocol/index.ts';
@@ -33,8 +33,8 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
       const { history: fullHistory, encrypted, waits, notes } = await explainTimeline(deployment, params.fleet, params.id);
       const { events, open: _, ...history } = fullHistory;
       const { items, next } = paginate([...events.keys()], query, (index) => [index]);
-      // Prepares an event for the response, with previews of its values. A model call gets the model's name in place of its
-      // input.
+      // Prepares an event for the response, with previews of its values. For a model call, the model's name replaces the input,
+      // which the conversation route serves.
       const toResponseEvent = ({ value, input, model, ...event }: (typeof events)[number]) => ({
         ...event,
         ...(model === undefined ? input && { input: previewValue(input, encrypted) } : { model: model.name }),

@@ -52,7 +52,10 @@ export const FleetRow = Type.Object(
 
 export const FleetList = Type.Object({ ...Page(FleetRow).properties, notes: Notes }, { title: 'FleetList' });
 
-/** One fleet with its agents and, in a cluster, its nodes and partitions. `sloMs` is an agent's p95 latency target. */
+/**
+ * One fleet with its agents and, in a cluster, its nodes and partitions. `sloMs` is an agent's p95 latency target. A canary's
+ * state `trying` means that it is still on trial.
+ */
 export const FleetDetail = Type.Object(
   {
     ...FleetRow.properties,
@@ -116,7 +119,10 @@ export const FleetSeries = Type.Object(
 
 export const MessageState = Type.Enum(['queued', 'running', 'waiting', 'approval', 'completed', 'failed', 'cancelled']);
 
-/** An input or output in a timeline. A `large` value is left out, and can be loaded with a separate request. */
+/**
+ * An input or output in a timeline. A `large` value is left out, and can be loaded with a separate request. A `missing` one could
+ * not be read, for example because it was pruned.
+ */
 export const Value = Type.Union(
   [
     Type.Object({
@@ -172,7 +178,10 @@ const Event = Type.Object(
   { title: 'TimelineEvent' },
 );
 
-/** Why an unfinished message is not running at present. */
+/**
+ * Why an unfinished message is not running at present. The kind `key` refers to its ordering key, and `breaker` to its agent's
+ * circuit breaker.
+ */
 const Wait = Type.Object(
   {
     agent: Text,

@@ -30,6 +30,7 @@ export const FLEET_ROUTES: readonly Route[] = [
         notes.push(hideLogins(errorMessage(error)));
         return [];
       };
+      // The names of the fleets and flows in this state directory. The hosts of both are in the realm `flow`.
       const embedded = hosts.flatMap(({ realm, label }) => (realm === 'flow' ? [label.slice('host/flow/'.length)] : []));
       const { items, next } = paginate(
         [...new Set([...embedded, ...(await context.deployments.clusterFleets().catch(recordAsNote))])],
@@ -95,6 +96,7 @@ export const FLEET_ROUTES: readonly Route[] = [
     response: ShardList,
     async handle({ context, query }) {
       const { shards, unreadable } = await (await import('../../../features/shards/inspect.ts')).readShards(context.home);
+      // A shard's ledger name is unique, so it serves as the sort key.
       const page = paginate(shards, query, ({ ledger }) => [ledger]);
       const items = page.items.map((shard) => {
         const { name, fleet: group, state, role, capabilities, activeTasks, load, completed, failed, averageLatencyMs } = shard;

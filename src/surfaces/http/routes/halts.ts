@@ -101,6 +101,7 @@ export const HALT_ROUTES: readonly Route[] = [
     ),
     async handle({ context, person, body }) {
       const reason = (body.reason ?? '').replaceAll('\0', ' ').trim();
+      // `key: null` signs with the state directory's own key.
       const request = { scope: checkedScope(body.scope), level: body.level ?? 'HALTED', reason, key: null };
       // `withDeployment` opens new connections, so that the halt never waits behind other requests. `HALTS.change` clears the
       // cached list of halts afterwards.
@@ -164,8 +165,10 @@ function checkedScope(scope = 'global'): string {
 }
 
 /**
- * Sentences about what the halt did not achieve. `unknown` is set if nothing running matches the scope. `unreached` and
- * `elsewhere` name places that the halt does not cover, such as other working trees.
+ * Sentences about what the halt did not achieve.
+ * - The id `halt/pending` means that the order could not be written to disk.
+ * - `unknown` is set if nothing running matches the scope.
+ * - `unreached` and `elsewhere` name places that the halt does not cover, such as other working trees.
  */
 function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], elsewhere = [] }: OrderedHalt): string[] {
   return [
@@ -181,8 +184,8 @@ function haltWarnings({ id, scope, reason, cluster, unknown, unreached = [], els
 }
 
 /**
- * Confirms the resume of a halt, signed with the state directory's key. The cluster and the state directory number their halts
- * separately, so `cluster` must choose between them if both have this id.
+ * Adds one confirmation to lift a halt, signed with the state directory's key. The cluster and the state directory number their
+ * halts separately. If both have this id, the request's `cluster` field must choose between them.
  */
 async function resume(
   context: ApiContext,
@@ -194,7 +197,8 @@ async function resume(
   const [halt, other] = (await activeHalts(context.deployments, reading.fail)).filter(
     (one) => one.halt.id === id && (cluster === undefined || cluster === (one.deployment.kind === 'postgres')),
   );
-  // Without `cluster`, an unreadable source might have a halt with the same id. `missing` then answers 503.
+  // If the request does not set `cluster`, an unreadable source might have another halt with this id. So the request is refused
+  // in that case too, and `missing` turns the 404 into a 503.
   if (halt === undefined || (cluster === undefined && reading.unreadable.length > 0))
     throw reading.missing(404, 'not-found', `${id} is not an active halt`);
   if (other !== undefined)

@@ -47,8 +47,8 @@ export type Conflict = Static<typeof Conflict>;
 export const CONFLICTS = new CachedSource<Conflict>('the memory conflicts', 1000, async (context, reading) => {
   const memories = listMemories(context.home);
   for (const stored of memories) await reading.add(`the conflicts of ${stored.ledger}`, () => readConflicts(context, stored));
-  // A cluster's conflicts are known only to the memory's replicas, which are in the state directories of its nodes. If a fleet
-  // has memory entries in the database but no replica here, report its conflicts as unreadable.
+  // In a cluster, conflicts are known only to a memory's replicas, which are in the nodes' state directories. So this step adds
+  // no conflicts. It only reports them as unreadable if a fleet has memory entries in the database, but no replica here.
   await reading.addAll(context, async (deployment) => {
     if (deployment.kind === 'directory') return [];
     const { database, fleet } = await deployment.link();

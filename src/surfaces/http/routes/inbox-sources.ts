@@ -11,8 +11,8 @@ import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
 
 /**
- * The pause after a read is this multiple of its duration, so reading takes about 5% of the time at most, however many clients
- * watch.
+ * The pause after a read is this multiple of the read's duration. Reading then takes about 5% of the time, however many clients
+ * are watching.
  */
 const PAUSE_PER_READ = 20;
 const PAUSE_MS_MAX = 10_000;
@@ -53,7 +53,10 @@ export class ReadResult<T> {
     this.unreadable.push(hideLogins(`${place} could not be read: ${errorMessage(error)}`));
   };
 
-  /** The error for an item that was not found. It is a 503 while a source is unreadable, because the item may be there. */
+  /**
+   * Returns the error for an item that was not found. While any place is unreadable, the error is a 503 instead of `status`,
+   * because the item may be there.
+   */
   missing(status: number, code: string, detail: string): ApiError {
     if (this.unreadable.length === 0) return new ApiError(status, code, detail);
     return new ApiError(503, 'unreadable', 'the item was not found, but not every source could be read', {
@@ -89,8 +92,9 @@ export class CachedSource<T> {
   }
 
   /**
-   * Returns the cached result, and refreshes it first if it is due. If the refresh is slow, this returns the previous result, or
-   * the partial first one. After `DEADLINE_MS` it adds a note that the source could not be read.
+   * Returns the cached result, and refreshes it first if it is due. If the refresh is slow, this returns the previous result.
+   * Once the refresh has taken `DEADLINE_MS`, it also reports the source as unreadable. If there is no previous result by then,
+   * it returns the items that have been read so far.
    */
   async read(context: ApiContext): Promise<Pick<ReadResult<T>, 'items' | 'unreadable'>> {
     const cache = this.#caches.get(context) ?? { last: null, dueAt: 0, attempt: null };

@@ -16,8 +16,13 @@ import { CachedSource } from './inbox-sources.ts';
 import { HeldChange, Question } from './runs-schemas.ts';
 
 /**
- * The kinds of item, in order of urgency. An `unreadable` item reports a source that could not be read, a `question` comes from a
- * coding agent, a `change` awaits review, and a `conflict` is in a memory. Alerts of the low severity `ticket` are sorted last.
+ * The kinds of item, in order of urgency.
+ * - `unreadable` reports a source that could not be read.
+ * - `question` comes from a coding agent.
+ * - `change` is a code change that awaits review.
+ * - `conflict` is a contradiction in a memory.
+ *
+ * As an exception, alerts of the low severity `ticket` are sorted last.
  */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
 

@@ -62,6 +62,7 @@ export const LEDGER_ROUTES: readonly Route[] = [
     async handle({ context, params, query }) {
       const { kind, correlation } = query;
       const searchText = query.q?.toLowerCase() ?? '';
+      // The callback returns an entry's row, or null to skip the entry.
       return scanPage([await ledgerNamed(context, params.ledger)], query, (entry) => {
         const text = entry.text ?? '';
         if (kind !== undefined && entry.kind !== kind) return null;
@@ -107,7 +108,10 @@ async function ledgerNamed(context: ApiContext, name: string): Promise<LedgerSou
   return found;
 }
 
-/** The sort key of a ledger: by name, with partitions in ascending order and the newest run first. */
+/**
+ * The sort key of a ledger, whose name may end in a number. Ledgers sort by name, then by number: ascending for a fleet's
+ * partitions, and descending for runs, so that the newest run comes first.
+ */
 function ledgerSortKey(name: string): readonly [string, number] {
   const [, group = name, number = -1] = /^(.*)\/(\d{1,15})$/.exec(name) ?? [];
   return [group, group === 'run' ? -Number(number) : Number(number)];

@@ -1,7 +1,9 @@
 /**
- * The routes for the members of a fleet's mesh, which are its agents and the outside processes that have joined it. They report
- * health, put members in quarantine and end it, and start two kinds of request. In an *action*, members commit at a common target
- * time. A *gather* asks members the same question until enough of them (a quorum) have answered.
+ * The routes for the members of a fleet's mesh. The members are the fleet's agents and the outside processes that have joined it.
+ * The routes report health, start and end the quarantine of members, and make two kinds of request:
+ *
+ * - In an *action*, members commit at a common target time.
+ * - A *gather* asks members the same question until enough of them (a quorum) have answered.
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -57,10 +59,12 @@ export const MEMBER_ROUTES: readonly Route[] = [
           role: Type.Optional(Type.Enum(['lead', 'member'])),
           breaker: Type.Optional(CircuitState),
           labels: Labels,
+          // The contracts that the member acts on. `offers` are those that it answers in a gather.
           actions: Names,
           offers: Names,
           idempotent: Type.Boolean(),
           impedanceMs: Measure,
+          // The latency class, from A (fastest) to F.
           class: Type.Union([Type.String(), Type.Null()]),
           clockOffsetMs: Measure,
           clockBoundMs: Measure,
@@ -91,10 +95,12 @@ export const MEMBER_ROUTES: readonly Route[] = [
           members: Count,
           active: Count,
           quarantined: Count,
+          // The members that vanished without leaving, in the last ten minutes.
           lost: Count,
           clusters: Count,
           breaker: CircuitState,
           trippedClusters: Names,
+          // The quarantined members that are not connected.
           absent: Type.Optional(Names),
           storeError: Type.Optional(Type.String()),
         }),
@@ -154,6 +160,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
         quorum: Type.Optional(Share),
         at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
         windowMs: Type.Optional(Type.Number({ minimum: 0 })),
+        // With `exceptions`, members that followed the decision in time are only counted, not listed.
         outcomes: Type.Optional(Type.Enum(['all', 'exceptions'])),
       },
       closed,
@@ -171,7 +178,8 @@ export const MEMBER_ROUTES: readonly Route[] = [
         prepared: Count,
         committed: Count,
         insideWindow: Count,
-        // The members among `insideWindow` whose clock error is too large to prove that they were in time.
+        // `insideWindow` counts the members that committed within `windowMs` of the target time. `uncertain` counts those among
+        // them whose clocks are too imprecise to prove it.
         uncertain: Count,
         aborted: Count,
         missed: Count,
@@ -188,7 +196,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           conflict: Type.Optional(Type.String()),
           lateMs: Ms,
           prepareMs: Ms,
-          // The largest possible error of `lateMs`.
+          // The largest possible error of `lateMs`, which is how long after the target time the member committed.
           clockBoundMs: Ms,
         }),
       ),

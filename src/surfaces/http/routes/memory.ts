@@ -12,8 +12,8 @@ import { type Route, route } from '../route.ts';
 const Text = Type.Union([Type.String(), Type.Null()]);
 const Texts = Type.Array(Type.String());
 /**
- * An entry with its provenance. `from` is set if the author took the statement over from another agent. `origin` says where the
- * entry was copied from, and `importedAuthor` is the author that an import file named.
+ * An entry with its provenance. `from` is set if the author adopted the statement from another agent. `origin` says where the
+ * entry was copied from. For an imported entry, `importedAuthor` is the author that the import file named.
  */
 const Hit = Type.Object(
   {
@@ -76,7 +76,8 @@ export const MEMORY_ROUTES: readonly Route[] = [
       const target = memoryTargets(context.home).find(({ options }) => options.host === memory);
       if (target === undefined) throw notFound(`there is no memory ${memory === undefined ? 'without a name' : `"${memory}"`}`);
       return withMemory(target, async (opened) => {
-        // `searchedScopes` drops the internal control scopes of federations, and keeps at most 64 scopes.
+        // `searchedScopes` drops the internal control scopes of federations. It also keeps only the first 64 scopes, so it is
+        // applied to each scope separately here.
         const stored = (await opened.scopes()).filter((each) => searchedScopes([each]).length > 0);
         const mayRead = (name: string): boolean => person.roles.includes('operator') || name.startsWith('universal');
         const all = stored.filter(mayRead);

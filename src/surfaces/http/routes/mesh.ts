@@ -17,9 +17,10 @@ const openObject = <T extends TProperties>(fields: T) => Type.Object(fields, { a
 /**
  * The mesh's last operation.
  * - `verb` is the command that started it, and `target` is its target time. `timed` is false if it had no target time.
- * - `inWindow` counts the `invited` agents that committed within `windowMs` of the target time.
+ * - Of the `invited` agents, `inWindow` committed within `windowMs` of the target time.
  * - `offUs` has the quantiles of the commits' delay after the target time, in microseconds.
  * - `classes` groups the agents by latency class. `told` counts the instructions sent, and `tookMs` is the time to get ready.
+ * Each of `dots` is one agent, with the times at which it was instructed (`toldMs`) and was ready (`readyMs`).
  */
 const Operation = openObject({
   verb: Text,
@@ -45,10 +46,12 @@ const Operation = openObject({
 
 /**
  * The state of the mesh at the time `at`.
+ * - `synthetic` means that the agents run none of the user's code.
  * - `openClusters` counts the clusters whose circuit breaker is open, and `underWay` lists the operations in progress.
  * - An incident is a failure at the place `where`, and `done` is the mesh's response to it.
  * - `asked` lists the jobs that wait for a person's answer.
- * - `moment` is a snapshot for the map: `cells` has one byte per agent in base64, and `counts` has the agents in each state.
+ * - `moment` is a snapshot for the map: `cells` has one byte per agent in base64, and `counts` has the number of agents in each
+ * state.
  */
 const NumberedMesh = Type.Object(
   {

@@ -29,7 +29,7 @@ const Message = Type.Object({
 });
 /**
  * An event of a message's stream. A `chunk` is data that the handler wrote, and belongs to a numbered `part` of the stream. A
- * `discard` withdraws earlier chunks. A client resumes after an event by passing its `cursor`.
+ * `discard` tells the client to drop earlier chunks. A client resumes after an event by passing that event's `cursor`.
  */
 const Event = Type.Union([
   Type.Object({ type: Type.Literal('chunk'), cursor: Type.String(), part: Type.Integer(), data: Type.Unknown() }),
@@ -72,7 +72,8 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     }),
     response: Page(Message),
     async handle({ context, params, query, signal }) {
-      const attributes = (parseJsonOrNull(query.attributes) ?? query.attributes) as FindOptions['attributes']; // `find` validates it
+      // Text that is not JSON is passed on as it is, and `find` rejects it.
+      const attributes = (parseJsonOrNull(query.attributes) ?? query.attributes) as FindOptions['attributes'];
       const { messages, next } = await fleetMessageMethods(await context.fleet(params.fleet), signal).find({
         ...query,
         attributes,

@@ -160,7 +160,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       // The default is `{}` rather than null, because a handler would read null as a timeout of its wait.
       const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
       const key = idempotencyKeyHeader(headers);
-      // The fleet ignores a repeated signal with the same token, so derive the token from the idempotency key if there is one.
+      // The fleet ignores a repeated signal with the same `token`. So if the request has an idempotency key, the token is derived
+      // from it.
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
       if (!(await askFleet(fleet, { op: 'signal', ...target, data, token, person: person.name }, signal)))
         throw notOpenError(name, target.id);

@@ -46,15 +46,17 @@ export const OUTPUT_ROUTES: readonly Route[] = [
       const lastEventId = headers['last-event-id'];
       const storedRange = async (): Promise<FlowStatus['outputs']> =>
         (await askFleet<FlowStatus>(fleet, { op: 'status' }, signal)).outputs;
-      // Start after `Last-Event-ID`, or else after `after`, where 0 means before the oldest stored output. Default: after the
-      // newest.
+      // The stream starts after the first of these that applies:
+      // - the output in the `Last-Event-ID` header;
+      // - the output in the `after` parameter, where 0 means from the oldest one stored;
+      // - the newest output.
       let cursor =
         lastEventId ??
         (query.after === 0 ? Math.max(0, (await storedRange()).first - 1) : (query.after ?? (await storedRange()).last));
       let page = refuseGap(await askFleet<Outputs>(fleet, { op: 'read', after: cursor, wait: false }, signal), cursor);
       return (async function* () {
-        // An event with only an id advances the client's cursor. One is sent first, and one after a page whose last output is
-        // filtered out.
+        // An event with only an id advances the client's cursor, from which it would reconnect. One is sent at the start. Another
+        // is sent whenever the contract filter drops the last output of a page.
         yield { id: cursor };
         for (; !signal.aborted; page = refuseGap(await nextPage(fleet, cursor), cursor))
           for (const { number, message } of page) {
@@ -70,10 +72,11 @@ export const OUTPUT_ROUTES: readonly Route[] = [
 ];
 
 /**
- * Returns the page if it continues directly after `cursor`, and throws if retention has deleted outputs in between. Erased
- * outputs are not an error: the output after such a gap has `follows`, the number of the output before the gap.
+ * Returns the page if it continues directly after `cursor`, and throws if retention has deleted outputs in between. A gap left by
+ * erasure is not an error. The output after such a gap has the field `follows`, with the number of the output before the gap.
  */
 function refuseGap(page: Outputs, cursor: number): Outputs {
+  // The number at which the page starts, counting any erased outputs before it. An empty page has no gap.
   const first = (page[0]?.follows ?? (page[0]?.number ?? cursor + 1) - 1) + 1;
   if (first === cursor + 1) return page;
   throw new SkeinError(

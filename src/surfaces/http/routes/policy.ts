@@ -13,7 +13,9 @@ const RECORDED_MAX = 2_000;
 const Verdict = Type.Enum(['allowed', 'denied', 'held']);
 const Texts = Type.Array(Type.String());
 
-/** A stored policy: its Cedar rules (`policies`), its packs of guardrails, and its reviewers. */
+/**
+ * A stored policy: its Cedar rules (`policies`), its named sets of guardrails (`packs`), and the reviewers who may sign a change.
+ */
 interface StoredSet {
   readonly policies: readonly { readonly id: string; readonly text: string }[];
   readonly packs: readonly unknown[];
@@ -95,7 +97,8 @@ export const POLICY_ROUTES: readonly Route[] = [
         const decision = parsePolicyDecision(entry);
         if (decision === null || (query.verdict ?? decision.verdict) !== decision.verdict) return null;
         const { id, rules, ...rest } = decision;
-        // Look up the rules behind the decision. The reason `own-work` means that no rule matched, so there are none to find.
+        // Look up the rules behind the decision in the gate's log. The reason `own-work` marks a host's own routine work, which
+        // is allowed without a rule, so there is nothing to find. A decision's id is `KIND/ID`, followed by `@` and the policy.
         const mayHaveRules = id !== null && rest.reason !== 'own-work';
         const loggedRules = mayHaveRules
           ? (recorded ??= recordedRules(context.home)).get(`${id.split('@')[0]} ${rest.reason}`)

@@ -46,8 +46,8 @@ export const Diff = Type.Object(
 );
 
 /**
- * One page of the files of the commit `change`. `reasons` say why the change was held for review, and each file lists the kinds
- * of the reasons that mention it.
+ * One page of the files of the commit `change`. `reasons` say why the change was held for review. A file's `heldFor` has the kind
+ * of each reason that mentions the file.
  */
 export function pageOfFiles(
   change: string,
@@ -60,7 +60,8 @@ export function pageOfFiles(
     return { path, from, status, modes, binary, added, removed, heldFor: [...new Set(fileReasons.map(({ kind }) => kind))] };
   });
   const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
-    // A negative sort key moves a file to the front, and keeps the order among those files.
+    // The sort key is a file's index. With `heldFirst`, the files that caused the hold get negative keys, which puts them first,
+    // in their original order.
     query.heldFirst === true && heldFor.length > 0 ? at - all.length : at,
   ]);
   const sum = (what: 'added' | 'removed'): number => files.reduce((total, file) => total + file[what], 0);

@@ -1,9 +1,10 @@
 /**
- * The routes that change a run of coding agents: adding, cancelling and replying to a task, approving or rejecting a held change,
- * and landing the run, which brings its commits to the checked-out branch. Approving, rejecting and landing may have to open the
- * run and execute its checks, so they run as CLI commands in child processes (`context.command`).
+ * The routes that change a run of coding agents. They add, cancel and reply to a task, approve or reject a held change, and land
+ * the run. *Landing a run* brings its commits to the user's checked-out branch.
  *
- * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run.
+ * Replying, approving, rejecting and landing may have to open the run and execute its checks, so they run as CLI commands in
+ * child processes (`context.command`). In this file, `fleet` is the handle to all runs of the repository, and `view` has the
+ * records of one run.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -98,8 +99,8 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
       const [text, id] = [formatReply(body), body.id ?? randomUUID()];
       const { run, task } = params;
       await findTask(context, params);
-      // If the run has ended, the command resumes it and does not exit until the run ends again. So do not await the command, but
-      // poll the run until the reply appears in a task's messages. A failure of the command still fails the request.
+      // If the run has ended, the command resumes it, and does not exit until the run ends again. So instead of awaiting the
+      // command, poll the run until the reply appears in a task's messages. If the command fails first, the request fails.
       const command = context.command(person, ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task]);
       for (;;) {
         await Promise.race([command.then(() => sleep(POLL_MS)), sleep(POLL_MS, null, { signal })]);
@@ -158,6 +159,7 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     async handle({ context, person, params: { run }, body }) {
       await findRun(context, run);
       const landed = await context.command<Static<typeof Landed>>(person, ['land', `--plan=${body.plan}`, run]);
+      // The checked-out branch has moved, so the cached state of what has reached it is stale.
       (await deliveryReader(context)).refresh();
       const { branch, how, from, to, tasks, notes, verdicts } = landed;
       return { branch, how, from, to, tasks, notes, verdicts };

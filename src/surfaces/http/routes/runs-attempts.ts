@@ -115,7 +115,8 @@ async function findAttempt(context: ApiContext, which: AttemptAddress) {
 
 /**
  * The commit of an attempt, its changed files, and its reasons for review. The commit always comes from the attempt's record, so
- * a client cannot read any other. A change that contains a secret is never recorded there, and so cannot be read.
+ * a client cannot read arbitrary commits. A change that contains a secret is never put in that record, so it cannot be read
+ * either.
  */
 async function findChange(context: ApiContext, which: AttemptAddress) {
   const { fleet, task, attempt } = await findAttempt(context, which);

@@ -24,9 +24,12 @@ export interface RunDigest {
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
   readonly runId?: RunSnapshot['runId'];
   readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent', string> & {
-    /** For a follow-up task, which a reply to a landed task created: the id of the original task. */
+    /** Set for a follow-up task, which is created by a reply to a landed task. It is the id of the original task. */
     readonly follows: string | undefined;
-    /** When the last attempt ended or, failing that, when it or the run started. In epoch milliseconds. */
+    /**
+     * When the last attempt ended, or when it started if it has not ended. Without attempts, when the run started. In epoch
+     * milliseconds.
+     */
     readonly at: number;
   })[];
   /** The changes that await review. */
@@ -48,7 +51,8 @@ export async function allDigests(context: ApiContext): Promise<RunDigest[]> {
 }
 
 /**
- * The shared reader of where the runs' changes went: pull requests and the checked-out branch. Call it only in a git repository.
+ * The shared reader of *deliveries*, which say where a run's changes went: into pull requests, or onto the checked-out branch.
+ * Call it only in a git repository.
  */
 export function deliveryReader(context: ApiContext): Promise<Deliveries> {
   return context.shared('deliveries', async () => new Deliveries((await context.repository())!.repository));
@@ -121,8 +125,8 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
     const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
-    // The detail is the reasons for review, the agent's question, the dependencies that it waits for, or else the task's own
-    // detail.
+    // The detail depends on the task's state: the reasons for review if it is held, the agent's question if it needs input, and
+    // its unfinished dependencies if it is waiting. Otherwise it is the stored detail.
     const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;
     return { id: spec.id, title: spec.title, state: displayedTaskState(task), detail, agent, follows, at: endedAt ?? startedAt };
   });

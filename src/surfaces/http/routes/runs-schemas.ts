@@ -19,7 +19,10 @@ const InFleet = Type.Optional(
       "Present for a task of a fleet's coding agent. Then `agent` and `task` name it, and `run` may be on another machine",
   }),
 );
-/** How much of a run has reached the user's checked-out branch. Null if that branch has none of the run's commits. */
+/**
+ * How much of a run has reached the user's checked-out branch, as opposed to the run's own branch. Null if it has none of the
+ * run's commits.
+ */
 const Landing = orNull(
   Type.Object(
     { branch: Text, tasks: Count },

@@ -160,8 +160,8 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, params }) {
       const { task, live, view } = await findTask(context, params);
       const summary = taskDocument(params.run, task);
-      // Find the newest follow-up task of this conversation. A follow-up names the conversation's first task in `follows`. Those
-      // that only `merge` a commit do not count.
+      // Find the newest follow-up of this task's conversation. Every follow-up has the id of the conversation's first task in
+      // `follows`. Follow-ups that only merge a commit are skipped.
       const latest =
         view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
       const { startedAt: since, landed } = view.run;
@@ -184,8 +184,8 @@ export const RUN_ROUTES: readonly Route[] = [
         next: summary.next ?? '',
         attempts: summary.attempts.map(
           ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
-            // For a held or landed attempt, the check results are stored with the task. `said` is the agent's last message, and
-            // `fence` is the attempt's number.
+            // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
+            // `said` is the agent's last message, and `fence` is the attempt's number.
             const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
             const checkResults = {
               violations,
@@ -260,6 +260,7 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
       spent: Math.max(cost.spent, total('cost')),
       ...estimateFlag([cost, ...usages]),
       unknownAttempts: cost.unknownAttempts,
+      // The budget that the user set, or else the default budget.
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
     tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },

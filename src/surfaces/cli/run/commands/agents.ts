@@ -26,6 +26,7 @@ export async function agentsCommand(flags: Parsed, surface: Surface): Promise<Re
   if (action === 'list' && name !== undefined) throw usageError('skein agents list takes no name', 'skein agents show NAME');
   if (action !== 'list' && name === undefined)
     throw usageError(`skein agents ${action} needs the name of an agent`, 'skein agents');
+  // Despite its name, `openFleet` opens the runs of the repository.
   const runs = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'reset') {
     const { attempts } = unwrap(await runs.resetAgent(name!));
@@ -70,6 +71,7 @@ function listText(agents: readonly AgentProfile[], style: Style): string[] {
     { text: formatCost(reputation.costPerLanded) },
     { text: capabilities.join(', '), tone: 'dim' },
   ]);
+  // The last two arguments are the columns to narrow if the table is too wide, and the indent.
   return table(style, [head.map((text): Cell => ({ text, tone: 'dim' })), ...rows], [7, 0], 0);
 }
 
@@ -118,7 +120,7 @@ function formatCost(micros: number | null): string {
   return micros === null ? '-' : money(micros);
 }
 
-/** A count in which older attempts weigh less, so that it can be fractional. Shows at most two decimals. */
+/** Formats a weighted count, with at most two decimals. It can be fractional, because older attempts weigh less. */
 function formatDecayedCount(count: number): string {
   return String(Number(count.toFixed(2)));
 }

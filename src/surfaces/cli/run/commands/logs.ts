@@ -1,7 +1,9 @@
 /**
- * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents, and dispatches to the logs of a fleet or flow.
- * It only reads files, so it works from any terminal. An attempt is identified by its task and its `fence`, a number that
- * increases with each attempt. `Fleet` is the older name of the type `Runs`.
+ * `skein logs [run] [task] [--follow]`: prints the transcripts of a run's agents. If the argument names a fleet or flow instead,
+ * the command is passed on to `printLogs`. It only reads files, so it works from any terminal.
+ *
+ * An attempt is identified by its task and its `fence`, a number that increases with each attempt. `Fleet` is the older name of
+ * the type `Runs`, the handle to all runs of a repository.
  */
 import type { Fleet } from '../../../../operations/repo/index.ts';
 import { chosenRun, runNumber } from '../../../../operations/run-names.ts';
@@ -30,13 +32,13 @@ interface Selection {
 }
 
 interface Attempt extends Transcript {
-  /** Null if it is not known yet. */
+  /** How the attempt ended, or null if that is not known yet. */
   readonly outcome: string | null;
   /** Explains why events are incomplete or missing. */
   readonly note: string | null;
 }
 
-/** Prints one attempt at a time: the transcripts of a whole run may not fit in memory. */
+/** Prints one attempt at a time, because the transcripts of a whole run may not fit in memory. */
 interface Printer {
   attempt(attempt: Attempt): void;
   end(): void;
@@ -114,6 +116,7 @@ async function* attemptsSoFar(
       const { fence, agent } = attempt;
       const key = { task: task.spec.id, fence };
       const isRunning = attempt.outcome === 'running' && state === 'live';
+      // An attempt that is stored as running was interrupted if no process has the run open.
       const outcome = attempt.outcome === 'running' && !isRunning ? 'interrupted' : attempt.outcome;
       const transcript = transcripts.read(key, agent);
       if (transcript !== null && transcript.events.length > 0) {

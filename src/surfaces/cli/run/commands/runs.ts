@@ -27,6 +27,7 @@ export async function runsCommand(flags: Parsed, surface: Surface): Promise<Exit
     );
     throw new ProblemError(unknownAction.problem);
   }
+  // `openFleet` returns the handle to all runs of the repository. `Fleet` is the older name of its type.
   const runs = unwrap(await surface.openFleet(surface.cwd));
   if (action === 'list') return list(runs, json, surface);
   if (action === 'prune') return prune(runs, flags, json, surface);

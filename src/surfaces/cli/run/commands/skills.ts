@@ -1,4 +1,7 @@
-/** `skein skills`: lists, shows, accepts and rejects the skills that were proposed from recurring failures. */
+/**
+ * `skein skills`: lists, shows, accepts and rejects proposed skills. A *skill* is a file of instructions for coding agents. Skein
+ * proposes one for a failure that keeps recurring, and accepting it writes the file into the repository.
+ */
 import { dirname, relative } from 'node:path';
 import {
   acceptSkill,
@@ -28,6 +31,7 @@ export async function skillsCommand(flags: Parsed, surface: Surface): Promise<Re
   if (action !== 'list' && name === '') throw usageError(`skein skills ${action} needs the name of a skill`, 'skein skills');
   if (directory !== null && (action !== 'accept' || directory === ''))
     throw usageError('--dir takes a directory, and applies only to accept', 'skein skills accept NAME --dir .claude/skills');
+  // Despite its name, `openFleet` opens the runs of the repository.
   const runs = unwrap(await surface.openFleet(surface.cwd));
   const site = skillSite(runs.repository);
   const { skills, unreadable } = unwrap(await listSkills(site));

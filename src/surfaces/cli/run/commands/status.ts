@@ -1,6 +1,6 @@
 /**
- * `skein status`: shows a run with its tasks, processes, disk use and cost, and the other hosts of the state directory. It
- * dispatches to the status of a mesh or a cluster, and changes nothing.
+ * `skein status`: shows a run with its tasks, processes, disk use and cost, followed by the other hosts of the state directory.
+ * For a mesh or a cluster, it shows their status instead. It changes nothing.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
@@ -90,9 +90,11 @@ function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): 
 }
 
 /**
- * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk. `reading.state` is `live` if the
- * run's process answered, and `stored` if the run was read from disk. An attempt is shown as `task#fence`, where `fence`
- * increases with each attempt. `agents` is what each working agent is doing now.
+ * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk.
+ *
+ * `reading.state` is `live` if the run's process answered, and `stored` if the run was read from disk. `agents` says what each
+ * working agent is doing now. An attempt is shown as `task#fence`, where `fence` increases with each attempt. The array passed to
+ * `table` lists the columns to narrow if it is too wide.
  */
 export function statusText(
   { reading, summary }: RunStatus,
@@ -158,13 +160,15 @@ export function statusText(
     task.attempts.map((attempt): Cell[] => [
       { text: `${clean(task.spec.id)}#${attempt.fence}` },
       { text: clean(attempt.agent), tone: 'dim' },
-      // An attempt that is queued or being checked shows the task's state, because no agent is working on it.
+      // An attempt's outcome stays `running` while its change is queued or being checked. No agent is working then, so the task's
+      // state is shown instead.
       {
         text: attempt.outcome === 'running' && task.state !== 'working' ? stateText(task) : outcomeText(attempt.outcome),
         tone: ['refused', 'agent-failed'].includes(attempt.outcome) ? 'alarm' : 'dim',
       },
       { text: formatAttemptCost(task, attempt) },
       { text: formatDuration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
+      // The routing rule that chose this agent.
       ...(attempt.route === undefined ? [] : [{ text: attempt.route.rule, tone: 'dim' as const }]),
     ]),
   );
