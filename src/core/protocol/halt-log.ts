@@ -120,14 +120,14 @@ export class HaltLog {
   }
 
   /** The local epoch of a halt in the followed log, or null if it does not apply here. */
-  hereOf(remote: number): number | null {
-    return this.#followed?.here.get(remote) ?? null;
+  hereOf(remoteEpoch: number): number | null {
+    return this.#followed?.here.get(remoteEpoch) ?? null;
   }
 
   /** Maps the local epoch of a halt to its epoch in the cluster's log. Returns null if the halt did not come from the cluster. */
   clusterEpochOf(halt: number): number | null {
-    const remote = this.#halts.get(halt)?.relayed?.order.epoch;
-    return remote !== undefined && this.cluster !== null && this.hereOf(remote) === halt ? remote : null;
+    const remoteEpoch = this.#halts.get(halt)?.relayed?.order.epoch;
+    return remoteEpoch !== undefined && this.cluster !== null && this.hereOf(remoteEpoch) === halt ? remoteEpoch : null;
   }
 
   /** The operators who are currently authorized. */
@@ -283,16 +283,16 @@ export class HaltLog {
    */
   #translateRelayed(order: HaltOrder): HaltOrder {
     const { log, here } = this.#followed!;
-    const remote = log.orders.at(-1)!;
+    const remoteOrder = log.orders.at(-1)!;
     const { epoch, from, relayed } = order;
-    const by = `${remote.by} on ${remote.from ?? 'another machine'}`.slice(0, 1024);
-    const translated = { ...remote, epoch, by, relayed: relayed!, ...(from === undefined ? {} : { from }) };
-    if (remote.kind === 'halt' && (this.cluster !== null || !LOCAL_SCOPE.test(remote.scope))) {
-      here.set(remote.epoch, epoch);
+    const by = `${remoteOrder.by} on ${remoteOrder.from ?? 'another machine'}`.slice(0, 1024);
+    const translated = { ...remoteOrder, epoch, by, relayed: relayed!, ...(from === undefined ? {} : { from }) };
+    if (remoteOrder.kind === 'halt' && (this.cluster !== null || !LOCAL_SCOPE.test(remoteOrder.scope))) {
+      here.set(remoteOrder.epoch, epoch);
       return translated;
     }
-    const names = remote.names === null ? undefined : here.get(remote.names);
-    return names !== undefined && log.endedBy(remote.names!) === remote.epoch && remote.kind === 'resume'
+    const names = remoteOrder.names === null ? undefined : here.get(remoteOrder.names);
+    return names !== undefined && log.endedBy(remoteOrder.names!) === remoteOrder.epoch && remoteOrder.kind === 'resume'
       ? { ...translated, names }
       : order;
   }

@@ -88,7 +88,7 @@ function findContradiction(a: Checkpoint, b: Checkpoint): string | null {
  */
 export function fleetRoot(checkpoints: readonly Checkpoint[], hash: Hash): { readonly size: number; readonly root: Uint8Array } {
   const range = new MerkleRange(hash);
-  for (const seen of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))
-    range.append(merkleLeaf(utf8(checkpointText(seen)), hash));
+  for (const ledgerCheckpoint of checkpoints.toSorted((a, b) => (a.origin < b.origin ? -1 : 1)))
+    range.append(merkleLeaf(utf8(checkpointText(ledgerCheckpoint)), hash));
   return { size: range.size, root: range.root() };
 }

@@ -117,9 +117,9 @@ class ReloadableFleet {
 
   #newHandle(): RunningFleet {
     const { fleet } = this.#instance;
-    const shutDown = async <T>(options: (one: RunningFleet) => Promise<T>): Promise<T> => {
+    const shutDown = async <T>(stopFleet: (one: RunningFleet) => Promise<T>): Promise<T> => {
       try {
-        return await this.#use(options);
+        return await this.#use(stopFleet);
       } finally {
         if (this.ended() !== null) this.#onClosed();
       }

@@ -174,7 +174,7 @@ export class FlowActivities {
       } else if (table === STEP_TABLE) {
         const [item, index] = parseStepKey(key);
         (this.#suspendedInMemory.get(item)?.listener ?? this.#listeners.get(item))?.(index, JSON.parse(value) as StepEntry);
-      // The table `release` has the state of each agent's canary.
+        // The table `release` has the state of each agent's canary.
       } else if (table === 'release') this.#releases.set(key, JSON.parse(value) as Release);
       else if (!loaded && table === ITEM_TABLE && value.includes('"cancelled":true') && this.#listeners.has(key))
         this.#cancelled.add(key);

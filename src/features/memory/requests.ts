@@ -197,8 +197,8 @@ export class MemoryRequests {
   }
 
   async #reply(from: string, question: string, text: string): Promise<void> {
-    const content = await this.#hooks.onAsked?.(from, text);
-    if (content !== undefined) await this.say(memory.TellIntent, { to: from, text: content, question });
+    const replyText = await this.#hooks.onAsked?.(from, text);
+    if (replyText !== undefined) await this.say(memory.TellIntent, { to: from, text: replyText, question });
   }
 }
 

@@ -457,8 +457,8 @@ class Restore {
     if (unexpected !== undefined)
       throw new ArchiveError(`it contains a ledger that its manifest does not list: ${unexpected.name}`);
     // A ledger that was already missing at backup time is not an error.
-    const invalid = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
-    if (invalid !== undefined) throw new ArchiveError(invalid);
+    const fatalFinding = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
+    if (fatalFinding !== undefined) throw new ArchiveError(fatalFinding);
   }
 
   async #restoreGitObjects(): Promise<void> {

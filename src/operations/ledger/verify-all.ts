@@ -85,14 +85,14 @@ export function verifyNamedLedger(
   places: Places,
   name: string,
   store: string,
-  saved: VerifyOptions = {},
+  verifyOptions: VerifyOptions = {},
 ): FleetLedgers['ledgers'][number] {
   try {
     const verify = name.startsWith('run/') ? verifyRun : verifyLedger;
     const { sound, entries, witnessed, findings, journal }: LedgerReport = verify(store, {
       witness: places.witness,
       name,
-      ...saved,
+      ...verifyOptions,
     });
     return {
       name,

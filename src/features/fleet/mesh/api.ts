@@ -99,7 +99,7 @@ export function meshFromTransport(
     const { runCascade } = await import('./cascade.ts');
     return runCascade(type, options, {
       findExhausted,
-      act: (serialized) => act(type, null, payload, serialized),
+      act: (actOptions) => act(type, null, payload, actOptions),
       members: () => send({ op: 'mesh', do: 'members' }, options.signal) as Promise<readonly MeshMember[]>,
       hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,
     });

@@ -93,10 +93,12 @@ function createDeliverer({ contract }: Source, { name, label, definition, fleet,
     } catch (error) {
       return reject(error);
     }
-    return fleet.methods
-      // The record's id is the idempotency key, unless the contract has an idempotency field of its own.
-      .send(contract, data, { key: contract.idempotency === 'id' ? key : undefined, traceparent })
-      .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)));
+    return (
+      fleet.methods
+        // The record's id is the idempotency key, unless the contract has an idempotency field of its own.
+        .send(contract, data, { key: contract.idempotency === 'id' ? key : undefined, traceparent })
+        .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)))
+    );
   };
   return async (records) => {
     await unhalted();

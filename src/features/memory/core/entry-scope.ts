@@ -383,25 +383,25 @@ export class EntryScope {
    * first, because their callers may be waiting to read them.
    */
   refresh(work: { left: number } = { left: Infinity }): EntryChanges {
-    const changes: RefreshResult = { engrams: new Map(), opened: [], closed: [] };
+    const refreshResult: RefreshResult = { engrams: new Map(), opened: [], closed: [] };
     const { records } = this.#backlog;
     const localRecords = new Set(this.#localWrites.splice(0).slice(0, LOCAL_WRITES_MAX));
-    for (const record of localRecords) if (records.delete(record)) this.#refreshRecord(record, changes, work);
+    for (const record of localRecords) if (records.delete(record)) this.#refreshRecord(record, refreshResult, work);
     for (const record of localRecords) {
       const group = this.#groupByRecord.get(record) ?? '';
       const changed = this.#dirtyGroups.get(group);
       if (changed === undefined) continue;
       this.#dirtyGroups.delete(group);
-      this.#evaluateGroup(group, changed, changes, work);
+      this.#evaluateGroup(group, changed, refreshResult, work);
     }
     while (work.left > 0) {
       const record = this.#backlog.next();
       const group = record === null ? this.#dirtyGroups.take() : undefined;
-      if (record !== null) this.#refreshRecord(record, changes, work);
-      else if (group !== undefined) this.#evaluateGroup(...group, changes, work);
+      if (record !== null) this.#refreshRecord(record, refreshResult, work);
+      else if (group !== undefined) this.#evaluateGroup(...group, refreshResult, work);
       else break;
     }
-    const { engrams: entries, opened, closed } = changes;
+    const { engrams: entries, opened, closed } = refreshResult;
     const gone = [...entries].filter(([, entry]) => entry === null).map(([record]) => formatEntryId(this.scope, record));
     return { engrams: [...entries.values()].filter((each) => each !== null).map(fitToRecord), gone, opened, closed };
   }
@@ -412,12 +412,12 @@ export class EntryScope {
   }
 
   /** Derives one record by itself. If it belongs to a group, its entry is reported later, when the group is evaluated. */
-  #refreshRecord(record: LocalDot, changes: RefreshResult, work: { left: number }): void {
+  #refreshRecord(record: LocalDot, refreshResult: RefreshResult, work: { left: number }): void {
     const derived = this.#derive(record);
     const { text = '', sources = [] } = derived?.engram ?? {};
     work.left -= 1 + Math.floor(text.length / TEXT_CHARS) + sources.length;
     const id = formatEntryId(this.scope, record);
-    this.#setConflict(id, derived === null ? null : this.#recordConflict(derived), changes);
+    this.#setConflict(id, derived === null ? null : this.#recordConflict(derived), refreshResult);
     for (const source of sources) this.#trackSource(source, parseEntryId(this.scope, source)).records.add(record);
     const dependents = this.#dependents.get(id);
     const authority = derived?.engram.authority ?? 1000;
@@ -432,7 +432,7 @@ export class EntryScope {
       this.#removeFromGroup(before, record);
       this.#markGroupDirty(before);
     }
-    if (group === undefined) changes.engrams.set(record, derived?.engram ?? null);
+    if (group === undefined) refreshResult.engrams.set(record, derived?.engram ?? null);
     else {
       this.#addToGroup(group, record, answerKey(derived!.engram));
       this.#markGroupDirty(group).add(record);
@@ -440,9 +440,9 @@ export class EntryScope {
   }
 
   /** Evaluates a group and reports its members' entries, because a conflict or a rule's choice affects all of them. */
-  #evaluateGroup(group: string, changed: Set<LocalDot>, changes: RefreshResult, work: { left: number }): void {
+  #evaluateGroup(group: string, changed: Set<LocalDot>, refreshResult: RefreshResult, work: { left: number }): void {
     const members = this.#readMembers(group);
-    this.#setConflict(group, this.#groupConflict(group, members), changes);
+    this.#setConflict(group, this.#groupConflict(group, members), refreshResult);
     const all = new Map<LocalDot, memory.EngramRecord | null>(members.map(({ record, engram: entry }) => [record, entry]));
     for (const record of changed) {
       if (all.size >= GROUP_MAX + CHANGED_MAX) break;
@@ -450,7 +450,8 @@ export class EntryScope {
       changed.delete(record);
     }
     if (changed.size > 0) this.#dirtyGroups.set(group, changed); // a group can have thousands of members, so defer the rest
-    for (const [record, entry] of all) changes.engrams.set(record, entry === null ? null : this.#withGroupState(record, entry));
+    for (const [record, entry] of all)
+      refreshResult.engrams.set(record, entry === null ? null : this.#withGroupState(record, entry));
     work.left -= all.size;
   }
 

@@ -626,8 +626,8 @@ export class MeshActor implements Actor<ActorInput, MeshQuery, MeshQueryResult> 
       case 'calibration':
         return coordinator === null
           ? null
-          // The classes A to E, which are all but people.
-          : CLASSES.slice(0, 5).flatMap((agentClass, i) =>
+          : // The classes A to E, which are all but people.
+            CLASSES.slice(0, 5).flatMap((agentClass, i) =>
               TAUS.map((tau) => ({ agentClass, ...coordinator.estimator.coverage(i, tau) })),
             );
     }

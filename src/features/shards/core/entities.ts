@@ -129,8 +129,8 @@ export class Entities {
         setField(group.changes, name, value);
       }
       for (const [version, { seen, changes }] of [...byVersion].toSorted(([a], [b]) => a - b)) {
-        const group = { entity_type: type, entity_id: id, operation: 'update', changes, version, seen } as const;
-        deltas.push({ sender: `${this.#ownAddress}/${fleet.FLEET_ACTOR}`, ...group });
+        const delta = { entity_type: type, entity_id: id, operation: 'update', changes, version, seen } as const;
+        deltas.push({ sender: `${this.#ownAddress}/${fleet.FLEET_ACTOR}`, ...delta });
       }
     }
     return deltas;

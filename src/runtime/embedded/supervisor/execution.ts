@@ -317,8 +317,8 @@ export function startExecution(request: StartRequest, context: ExecutionContext)
       self.kill('not-started', `${request.argv[0]}: ended before it was recorded`, true);
       return;
     }
-    const text = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
-    context.record.add({ execution: context.execution, pid, start, label: request.label, command: text });
+    const commandLine = request.argv.join(' ').slice(0, COMMAND_CHARACTERS_MAX);
+    context.record.add({ execution: context.execution, pid, start, label: request.label, command: commandLine });
     if (stopReason !== null) return void signalProcessGroup('SIGKILL'); // stopped while it was held
     await context.started(); // tell the host first, so that a program it believes not started has certainly never run
     if (stopReason !== null) return void signalProcessGroup('SIGKILL');

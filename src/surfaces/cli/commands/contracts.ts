@@ -155,7 +155,6 @@ async function loadComparedSchema(registry: ContractRegistry, word: string, surf
   return { ok: true, value: { name: word, schema: read } };
 }
 
-
 function listText(contracts: readonly Description[], style: Style): string[] {
   const rows = contracts.map((each): Cell[] => [
     { text: String(each.number), tone: 'dim' },

@@ -198,7 +198,6 @@ function runsOn({ pid, nodes = [] }: LocatedFlow): string | null {
   return pid !== null ? `process ${pid}` : nodes.length > 0 ? plural(nodes.length, 'node') : null;
 }
 
-
 const formatCount = (value: number): string => value.toLocaleString('en-US');
 const sum = (
   agents: readonly AgentStatus[],

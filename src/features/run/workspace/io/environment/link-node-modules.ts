@@ -183,16 +183,16 @@ class NodeModulesLinker {
    */
   async createSymlink(target: string, destination: string, text: string = target): Promise<void> {
     this.links += 1;
-    const linkCache =
+    const cachedLink =
       this.#linkCache === null ? null : join(this.#linkCache, createHash('sha256').update(text).digest('hex').slice(0, 32));
-    if (linkCache === null) return symlink(text, destination);
+    if (cachedLink === null) return symlink(text, destination);
     try {
-      await link(linkCache, destination); // on Linux this hard-links the symbolic link itself, not its target
+      await link(cachedLink, destination); // on Linux this hard-links the symbolic link itself, not its target
     } catch {
       // Hard-linking failed: the symbolic link is not cached yet, has reached the limit of 65,000 hard links, or is on another
       // disk.
       await symlink(text, destination);
-      await link(destination, linkCache).catch(() => undefined);
+      await link(destination, cachedLink).catch(() => undefined);
     }
   }
 
@@ -219,13 +219,13 @@ class NodeModulesLinker {
   async linkStore(sourcePath: string, destination: string): Promise<void> {
     await mkdir(destination);
     const entries = (await list(sourcePath)).filter((entry) => entry.name !== 'node_modules');
-    const dependents = await this.storeEntriesToCopy(sourcePath, entries);
+    const entriesToCopy = await this.storeEntriesToCopy(sourcePath, entries);
     await Promise.all(
       entries.map(async (entry) => {
         const from = join(sourcePath, entry.name);
         const to = join(destination, entry.name);
         if (!entry.isDirectory()) return entry.isSymbolicLink() ? this.recreateLink(from, to) : copyFile(from, to);
-        if (!dependents.has(entry.name)) return this.linkInstalled(from, to);
+        if (!entriesToCopy.has(entry.name)) return this.linkInstalled(from, to);
         await mkdir(join(to, 'node_modules'), { recursive: true });
         return this.linkStoreMembers(join(from, 'node_modules'), join(to, 'node_modules'));
       }),
@@ -255,11 +255,11 @@ class NodeModulesLinker {
    */
   async storeEntriesToCopy(store: string, entries: readonly Dirent[]): Promise<Set<string>> {
     const needs = new Map<string, Set<string>>();
-    const dependents = new Set<string>();
+    const entriesToCopy = new Set<string>();
     await Promise.all(
       entries.map(async (entry) => {
         if (!entry.isDirectory()) return;
-        if (LOCATION_SENSITIVE.test(entry.name)) dependents.add(entry.name);
+        if (LOCATION_SENSITIVE.test(entry.name)) entriesToCopy.add(entry.name);
         const own = new Set<string>();
         needs.set(entry.name, own);
         const top = join(store, entry.name, 'node_modules');
@@ -273,13 +273,13 @@ class NodeModulesLinker {
             if (target === null) continue;
             const resolvedTarget = resolve(dirname(join(top, name)), target);
             if (within(resolvedTarget, store)) own.add(relative(store, resolvedTarget).split(sep)[0]!);
-            else if (within(resolvedTarget, this.source)) dependents.add(entry.name);
+            else if (within(resolvedTarget, this.source)) entriesToCopy.add(entry.name);
           }
         }
       }),
     );
-    addTransitiveDependents(needs, dependents);
-    return dependents;
+    addTransitiveDependents(needs, entriesToCopy);
+    return entriesToCopy;
   }
 
   /**
