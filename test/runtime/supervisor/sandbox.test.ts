@@ -264,9 +264,14 @@ describe('in a sandbox (full)', () => {
   it.skipIf(!full)('a program is told from a sandbox that does not stand, and only the second is tried again', async () => {
     const hidden = join(place.home, 'hidden');
     mkdirSync(hidden);
-    const none = await warden.exec(['sh', '-c', 'echo ran'], { ...place.options, cwd: hidden, sandbox: place.sandbox });
-    expect(none).toMatchObject({ ended: 'not-started', retryable: true, error: expect.stringContaining(hidden) });
-    expect(none.stdout.length).toBe(0);
+    const start = async () => {
+      const none = await warden.exec(['sh', '-c', 'echo ran'], { ...place.options, cwd: hidden, sandbox: place.sandbox });
+      return { ...none, stdout: none.stdout.toString() };
+    };
+    // A socket that another test removes meanwhile also fails the set-up, which then names that socket instead.
+    await expect
+      .poll(start)
+      .toMatchObject({ ended: 'not-started', retryable: true, error: expect.stringContaining(hidden), stdout: '' });
     expect(await run('echo ran >>runs; echo >&3; exit 125')).toMatchObject({ ended: 'exit', exitCode: 125 });
     expect(readFileSync(join(place.options.cwd, 'runs'), 'utf8')).toBe('ran\n');
   });
