@@ -143,7 +143,7 @@ it.each([100, 40_000])('builds a context for a task of %i lines', async (lines) 
 it('reports a failed search in the context', async () => {
   await learn('fruit apple');
   await using(async (memory) => {
-    vi.spyOn(MemoryIndex.prototype, 'engram').mockImplementation(() => {
+    vi.spyOn(MemoryIndex.prototype, 'readRecord').mockImplementation(() => {
       throw new Error('disk I/O error');
     });
     const context = await memory.buildContext({ tokens: 200, text: 'fruit' });
