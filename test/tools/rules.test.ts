@@ -27,6 +27,16 @@ const home = ['', 'home', 'somebody', 'skein'].join('/'); // put together here, 
 
 /** rule, what is planted, and what tidy must say about it. */
 const VIOLATIONS: readonly (readonly [rule: string, what: string, planted: Planted, says: string])[] = [
+  ['features', 'a feature without a README', { 'src/features/mesh/a.ts': '' }, 'src/features/mesh:1: add a README.md'],
+  [
+    'features',
+    'too many loose files',
+    {
+      'src/features/run/README.md': '',
+      ...Object.fromEntries(Array.from({ length: 13 }, (_, i) => [`src/features/run/a${i}.ts`, ''])),
+    },
+    'has 13 loose source files',
+  ],
   ['test-owners', 'a test in an unknown folder', { 'test/other/a.test.ts': '' }, 'no capability owns this file'],
   ['test-owners', 'a test without a duration', { 'test/core/a.test.ts': '' }, 'run npm test -- --record test/core/a.test.ts'],
   ['test-owners', 'the duration of a deleted test', { 'test/durations.json': '{ "a.test.ts": 1 }' }, 'a.test.ts does not exist'],

@@ -1,9 +1,11 @@
-/** `.ci/run` and the GitHub Actions workflows that call it. */
+/** `.ci/run`, its tiers, and the GitHub Actions workflows that call it. */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { matchesGlob } from 'node:path';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
 import { CAPABILITIES } from '../../tools/test/capabilities.ts';
+import { listTestFiles, LONG, SEEDED, SLOW } from '../../tools/test/tiers.ts';
 
 const run = (command: string, ...args: string[]) => spawnSync(command, args, { encoding: 'utf8' });
 
@@ -26,4 +28,14 @@ it.for(['gate', ...CAPABILITIES])('.ci/run can install every tool of %s', (name)
   const script = `source .ci/tools.sh; needed=$(tools_for ${name}) || exit 1
     for tool in $needed; do debian_command "$tool" > /dev/null || declare -F "install_$tool" > /dev/null || echo "$tool"; done`;
   expect(run('bash', '-c', script)).toMatchObject({ status: 0, stdout: '' });
+});
+
+it('every file that a tier lists exists', () => {
+  const expand = (glob: string): string[] => {
+    const [braces, choices] = /\{([^{}]*)\}/.exec(glob) ?? [];
+    return choices === undefined ? [glob] : choices.split(',').flatMap((choice) => expand(glob.replace(braces, choice)));
+  };
+  const files = listTestFiles();
+  const exists = (glob: string) => (glob.includes('*') ? files.some((file) => matchesGlob(file, glob)) : files.includes(glob));
+  expect([...SLOW, ...LONG, ...SEEDED].flatMap(expand).filter((glob) => !exists(glob))).toEqual([]);
 });

@@ -630,6 +630,31 @@ const modules: Rule = {
   },
 };
 
+const LOOSE_FILES_MAX = 12;
+/** The features whose files are grouped by job. */
+const GROUPED = ['run', 'fleet'];
+
+const features: Rule = {
+  name: 'features',
+  why: "A feature's folder shows a newcomer its parts, and where to start reading.",
+  check: (files) => {
+    const names = new Set(files.flatMap(({ path }) => /^src\/features\/([^/]+)\//.exec(path)?.[1] ?? []));
+    return [...names].flatMap((name) => {
+      const path = `src/features/${name}`;
+      const loose = files.filter((file) => posix.dirname(file.path) === path && file.isCode && !file.isTest).length;
+      const messages = [
+        ...(byPath(files, `${path}/README.md`) === undefined
+          ? ['add a README.md: what it owns, where to start, what it may import']
+          : []),
+        ...(GROUPED.includes(name) && loose > LOOSE_FILES_MAX
+          ? [`has ${loose} loose source files: move one into the folder of its job`]
+          : []),
+      ];
+      return messages.map((message) => ({ path, line: 1, message }));
+    });
+  },
+};
+
 const TYPED_FOLDERS = /^(src|test|tools|bench|examples)\//;
 
 const typed: Rule = {
@@ -717,6 +742,7 @@ export const RULES: readonly Rule[] = [
   machinePaths,
   licence,
   modules,
+  features,
   typed,
   entry,
   published,
