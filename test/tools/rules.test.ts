@@ -528,6 +528,7 @@ describe('the tools in a copy of the house', () => {
     for (const room of rooms) {
       cpSync(join(root, room, 'tsconfig.json'), join(copy, room, 'tsconfig.json'));
       plant(`${room}/index.ts`, 'export const here: number = 1;\n');
+      if (room.startsWith('src/features/')) plant(`${room.split('/').slice(0, 3).join('/')}/README.md`, '');
     }
   });
   afterAll(() => rmSync(copy, { recursive: true, force: true }));

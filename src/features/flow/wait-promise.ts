@@ -14,8 +14,8 @@ export class WaitPromise<T> extends Promise<T> {
     return Promise;
   }
 
-  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
   /** `await` calls this too. Without `onValue`, as in a `catch`, the new promise is marked as not using the value. */
+  // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
   override then<A = T, B = never>(onValue?: Reaction<T, A>, onError?: Reaction<unknown, B>): Promise<A | B> {
     this.onAwait?.();
     const derived = super.then(onValue, onError);

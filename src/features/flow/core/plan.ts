@@ -168,7 +168,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
   const offerers = offerersByType(agents);
   const names = new Set<string>();
-  for (const { name, takes, next, actions } of agents) {
+  for (const { name, takes: inputs, next, actions } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
       problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
     if (!NAME.test(name) || name === WHOLE)
@@ -176,7 +176,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
         `"${name}" is not a valid agent name: use lower-case letters, digits and hyphens, such as price-watch ("flow" is reserved)`,
       );
     if (names.has(name)) problems.push(`two agents are called ${name}`);
-    if (takes.length === 0 && actions === undefined && !isSystemAgent(name))
+    if (inputs.length === 0 && actions === undefined && !isSystemAgent(name))
       problems.push(`${name} has no inputs, so it would never run`);
     names.add(name);
   }
