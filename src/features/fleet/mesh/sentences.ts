@@ -123,9 +123,6 @@ class SentenceInterpreter {
     }
     if (tool !== 'status' && tool !== 'conflicts' && tool !== 'incidents')
       throw unclearError(`"${tool.replace('_', ' ')}" works only in a numbered mesh`);
-    // Returns the names for `targets` without `except`. If a cluster, sector or agent contains an excluded member, its name is
-    // replaced by those of its other members. `selectorNames` lists the names that select a member: its own, and those of its
-    // cluster, its sector and the agent that it is an instance of.
     this.topic = this.#resolve({ targets: call.input.targets ?? ['mesh'] });
     const members = this.#membersMatching(this.topic);
     if (tool === 'conflicts') {
@@ -157,6 +154,11 @@ class SentenceInterpreter {
     return `${method} ${formatNames(names)} (${this.#membersMatching(names).length} of ${this.#members.length} members): ${effect}`;
   }
 
+  /**
+   * Returns the names for `targets` without `except`. If a cluster, sector or agent contains an excluded member, its name is
+   * replaced by those of its other members. `selectorNames` lists the names that select a member: its own, and those of its
+   * cluster, its sector and the agent that it is an instance of.
+   */
   #resolve({ targets, except = [] }: Scope): string[] {
     const namesIn = (list: readonly string[]): string[] => [...new Set(list.flatMap((target) => this.#namesFor(target)))];
     if (except.length === 0) return namesIn(targets);

@@ -8,7 +8,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
 
-const SKEIN_ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
+const PACKAGE_ROOT = fileURLToPath(new URL('../../../../', import.meta.url));
 const FILES = ['chat.ts', 'scripted-model.ts', 'chat.html'];
 const CHAT_DEPENDENCIES = ['ai', '@ai-sdk/openai-compatible', '@hono/node-server', 'zod'];
 const VENDORED = 'vendor/skein';
@@ -20,7 +20,7 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
   const { cwd } = surface;
   // The copies get the extension `.mts`, because the project's package.json may declare CommonJS. The import of
   // `scripted-model.ts` is renamed to match.
-  const sources = await Promise.all(FILES.map((name) => readFile(join(SKEIN_ROOT, 'examples/chat', name), 'utf8')));
+  const sources = await Promise.all(FILES.map((name) => readFile(join(PACKAGE_ROOT, 'examples/chat', name), 'utf8')));
   const files = new Map(
     FILES.map((name, i) => [name.replace(/\.ts$/, '.mts'), sources[i]!.replace("-model.ts'", "-model.mts'")]),
   );
@@ -36,7 +36,7 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
     scripts: _,
     devDependencies,
     ...manifest
-  } = JSON.parse(await readFile(join(SKEIN_ROOT, 'package.json'), 'utf8')) as Manifest;
+  } = JSON.parse(await readFile(join(PACKAGE_ROOT, 'package.json'), 'utf8')) as Manifest;
   // The versions come from Skein's own package.json. `manifest` is what remains of that file, and becomes the vendored copy's
   // package.json.
   const versions: Versions = { ...devDependencies, ...manifest.dependencies };
@@ -60,8 +60,8 @@ export async function writeChatStarter(flags: Parsed, surface: Surface): Promise
     );
   await Promise.all([...files].map(([name, content]) => writeFile(join(cwd, name), content, { flag: 'wx' })));
   if (needsVendoring) {
-    const parts = ['dist', 'schema', 'LICENSE'].filter((name) => existsSync(join(SKEIN_ROOT, name)));
-    await Promise.all(parts.map((name) => cp(join(SKEIN_ROOT, name), join(cwd, VENDORED, name), { recursive: true })));
+    const parts = ['dist', 'schema', 'LICENSE'].filter((name) => existsSync(join(PACKAGE_ROOT, name)));
+    await Promise.all(parts.map((name) => cp(join(PACKAGE_ROOT, name), join(cwd, VENDORED, name), { recursive: true })));
     await writeFile(join(cwd, VENDORED, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`);
   }
   const install = ['npm install', ...(writesManifest ? [] : missing.map(([name, range]) => `"${name}@${range}"`))].join(' ');

@@ -16,7 +16,7 @@ import { type TsConfig, TsConfigs } from './tsconfig.ts';
 import type { Inspect } from './type-imports.ts';
 
 const MANIFEST = new URL('../../../../../package.json', import.meta.url);
-const SKEIN_SPECIFIER = /^skein(?:\/|$)/;
+const OWN_SPECIFIER = /^skein(?:\/|$)/;
 /** Code that makes a CommonJS module load its own file again through Node's regular `require`. See `#load`. */
 const REQUIRE_SELF = 'delete module.constructor._cache[__filename]; module.exports = module.require(__filename);';
 
@@ -55,7 +55,7 @@ export class ProjectLoader {
    * need a transform.
    */
   readonly #resolve: ResolveHookSync = (specifier, context, next) => {
-    if (SKEIN_SPECIFIER.test(specifier))
+    if (OWN_SPECIFIER.test(specifier))
       try {
         return next(specifier, context);
       } catch {
@@ -132,7 +132,7 @@ export class ProjectLoader {
     const inspect: Inspect = (specifier, importer) => {
       let target: string;
       try {
-        target = SKEIN_SPECIFIER.test(specifier) ? '' : filePathFromUrl(resolve(specifier, importer).url);
+        target = OWN_SPECIFIER.test(specifier) ? '' : filePathFromUrl(resolve(specifier, importer).url);
       } catch {
         return { kind: 'missing' };
       }
