@@ -38,7 +38,12 @@ debian_command() {
   esac
 }
 
-# Installs the named tools. One that cannot be installed is reported, and the tests that need it are skipped by name.
+# Reports a tool that could not be installed, and notes it in $logs/missing.
+report_missing() {
+  echo "could not install $*" | tee -a "$logs/missing"
+}
+
+# Installs the named tools, and goes on after one that cannot be installed.
 install_tools() {
   local tool command missing=() others=()
   for tool in $(printf '%s\n' "$@" | sort -u); do
@@ -50,19 +55,19 @@ install_tools() {
   done
   [ "${#missing[@]}" = 0 ] || install_debian_packages "${missing[@]}"
   for tool in ${others[@]+"${others[@]}"}; do
-    "install_$tool" > "$logs/install" 2>&1 || { tail -n 5 "$logs/install" && echo "could not install $tool"; }
+    "install_$tool" > "$logs/install" 2>&1 || { tail -n 5 "$logs/install" && report_missing "$tool"; }
   done
 }
 
 install_debian_packages() {
   if ! command -v apt-get > /dev/null || [ "$(id -u)" != 0 ]; then
-    echo "could not install $*: that needs apt-get and root"
+    report_missing "$*: that needs apt-get and root"
     return
   fi
   local package install=(env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends)
   apt-get update -qq > /dev/null || true
   "${install[@]}" "$@" > /dev/null && return
-  for package in "$@"; do "${install[@]}" "$package" > /dev/null || echo "could not install $package"; done
+  for package in "$@"; do "${install[@]}" "$package" > /dev/null || report_missing "$package"; done
 }
 
 # from_conda NAME 'PACKAGE...' COMMAND...: puts only these commands on PATH, and none of what came with them.

@@ -154,6 +154,22 @@ describe('npm test', () => {
     expect(run('', 'full', 'surfaces', '--record').lines.at(-1)).toBe('3 passed, 0 failed, 0 skipped');
     expect(Object.keys(JSON.parse(readFileSync(join(project, 'test/durations.json'), 'utf8')))).toHaveLength(3);
   });
+
+  it('does not count a file with an unhandled error as passed when it continues', () => {
+    rmSync(join(project, 'test/packed'), { recursive: true });
+    mkdirSync(join(project, 'test/packed'));
+    const leak = "void Promise.reject(new Error('stray')); await new Promise((done) => setTimeout(done, 50));";
+    writeFileSync(
+      join(project, 'test/packed/leaks.test.ts'),
+      `import { it } from 'vitest';\nit('leaks', async () => {${leak}});`,
+    );
+    // Without `full`, the runner does not clear the progress at its end, as after an interruption.
+    const progress = join(project, '.ci/leak-progress');
+    writeFileSync(progress, '');
+    const env = { PATH: process.env.PATH!, NO_COLOR: '1', SKEIN_TEST_PROGRESS: progress };
+    const { stdout } = spawnSync(process.execPath, ['tools/test.ts', 'test/packed'], { cwd: project, encoding: 'utf8', env });
+    expect([stdout, readFileSync(progress, 'utf8')]).toEqual([expect.stringContaining('unhandled error: stray'), '']);
+  });
 });
 
 describe('the list of allowed skips', () => {
