@@ -12,4 +12,5 @@ export type {
   ServiceClient,
   Ticket,
   Tracker,
+  Upload,
 } from './types.ts';

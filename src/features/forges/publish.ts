@@ -54,7 +54,7 @@ export async function publish(writer: PullRequestWriter, draft: PullRequestDraft
   const changes = {
     ...(title === existing.title ? {} : { title }),
     ...(normalize(body) === normalize(existing.body) ? {} : { body }),
-    ...(base === existing.base ? {} : { base }),
+    ...(base === existing.base || draft.keepsBase === true ? {} : { base }),
   };
   if (Object.keys(changes).length > 0) await writer.update(existing.number, changes);
   return { number: existing.number, url: existing.url, isNew: false };

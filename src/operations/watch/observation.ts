@@ -12,7 +12,10 @@ import type { CodingRequest } from '../coding/contract.ts';
 const COMMAND = /^\s*`?\/skein[ \t]+(retry|approve)\b[ \t]*([0-9a-f]{7,64})?`?/i;
 
 /** A ticket. One that comes from a task file also has attributes. */
-export type TaskTicket = Ticket & Pick<CodingRequest, 'attributes'>;
+export interface TaskTicket extends Ticket, Pick<CodingRequest, 'attributes'> {
+  /** Why it cannot be worked on as it is written. It is reported, starts no work, and keeps the work that it has. */
+  readonly problem?: string;
+}
 
 /** A comment or review from a named person. */
 export interface Remark extends Omit<Comment, 'authors'> {
