@@ -38,6 +38,7 @@ export type {
   SwarmView,
 } from './types.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
+export { isQuestion, usageLimitWait } from './core/index.ts';
 export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';
 export {

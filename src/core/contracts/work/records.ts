@@ -48,6 +48,19 @@ export interface TipBaseline {
   readonly unusable: readonly UnusableCheck[];
 }
 
+/** A usage limit of a model provider, which pauses an agent until it resets. */
+export interface UsageLimit {
+  readonly agent: string;
+  /** When the agent may start again. */
+  readonly until: number;
+  /** False if the provider gave no usable reset time, so that `until` is only the time of the next try. */
+  readonly isResetKnown: boolean;
+  /** How many times in a row the agent has been paused. */
+  readonly pauses: number;
+  /** The provider's own message. */
+  readonly message: string;
+}
+
 export interface RunRecord {
   /** The run's specification, without its tasks, which have records of their own. */
   readonly spec: Omit<RunSpec, 'tasks'>;
@@ -97,6 +110,8 @@ export interface RunRecord {
   readonly remeasure?: { readonly state: 'due' | 'running' | 'done'; readonly fence: number; readonly tip?: string };
   /** The scopes of the halts that currently pause part of the run. */
   readonly held?: readonly string[];
+  /** The latest usage limit of each agent that has not worked since. An entry whose `until` has passed pauses nothing. */
+  readonly usageLimits?: readonly UsageLimit[];
   /** How often the branch was found to have been moved outside Skein. */
   readonly moved: number;
   /** The number of sessions: 1 for the first `run`, plus one for each `resume`. */

@@ -1,4 +1,5 @@
 /** Exponential backoff for agents that their provider rate-limits. The state is in memory only, so a restart resets the delay. */
+import type { work } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
 import { backoffMs } from '../../../../core/structures/retry.ts';
 
@@ -34,4 +35,9 @@ export class RateLimits {
   isWaiting(agent: string, now: Millis): boolean {
     return now < (this.#agents.get(agent)?.until ?? 0);
   }
+}
+
+/** Returns the usage limit that pauses the agent at the time `now`, if any. */
+export function currentUsageLimit({ usageLimits }: work.RunRecord, agent: string, now: Millis): work.UsageLimit | undefined {
+  return usageLimits?.find((limit) => limit.agent === agent && now < limit.until);
 }

@@ -8,16 +8,15 @@ import type { Json, Millis } from '../../../../core/kernel/index.ts';
 import { assert } from '../../../../core/kernel/index.ts';
 import { work } from '../../../../core/contracts/index.ts';
 import type { Context, Effects, StoredRecord } from '../../../../core/ports/index.ts';
-import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { FailingAgents } from '../../agents/core/failing-agents.ts';
-import { unassignedAgents, TASKS_MAX } from '../../tasks/core/found-tasks.ts';
-import { agentScopes, withoutHaltedAgents } from '../../agents/core/halted-agents.ts';
+import { TASKS_MAX } from '../../tasks/core/found-tasks.ts';
+import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { RateLimits } from '../../agents/core/rate-limits.ts';
 import { hashOfRecords } from '../../history/core/record-hash.ts';
 import { fitTaskRecord } from '../record-size.ts';
 import { getId, newLandingEntry, newTask } from '../records.ts';
 import { taskRivals } from '../../agents/core/rivals.ts';
-import { eligibleAgents } from '../../plan/core/routing/eligibility.ts';
+import { agentsFor } from '../../plan/core/routing/task-agents.ts';
 import { standingsField } from '../../history/core/standings.ts';
 
 /**
@@ -176,28 +175,7 @@ export class RunState {
 
   /** Returns the agents that may make the task's next attempt. */
   agentsFor(task: work.TaskRecord): readonly work.AgentSpec[] {
-    const author = this.authorFor(task);
-    if (author !== undefined) return [author];
-    const agents = withoutHaltedAgents(this.active, eligibleAgents(this.active.spec, task), task.spec);
-    // All these agents qualify if the task is user-written (`given`), was escalated to the senior agent or lists its rivals.
-    if (task.spec.given || task.escalated === true || task.spec.rivals.length > 0) return agents;
-    // Any other task skips the agents that the user named for specific tasks. A goal's own agents (`only`) always qualify.
-    const unassigned = new Set(
-      unassignedAgents(
-        agents,
-        [...this.tasks.values()].map(({ spec }) => spec).filter(({ given }) => given),
-      ),
-    );
-    return agents.filter(({ name, only }) => only !== null || unassigned.has(name));
-  }
-
-  /**
-   * If a person's reply or edits are waiting, returns the agent of the task's last attempt, which must continue the conversation.
-   * Otherwise returns undefined.
-   */
-  authorFor(task: work.TaskRecord): work.AgentSpec | undefined {
-    if (!hasPendingInput(task) || task.attempts.at(-1)?.role !== undefined) return undefined;
-    return this.active.spec.agents.find(({ name }) => name === task.attempts.at(-1)?.agent);
+    return agentsFor(this.active, this.#tasks.values(), task);
   }
 
   queued(): work.TaskRecord[] {

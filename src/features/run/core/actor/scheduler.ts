@@ -25,7 +25,8 @@ import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt }
 import { chooseNextAttempt } from '../../agents/core/rivals.ts';
 import { evidenceTurn } from '../../agents/core/turns.ts';
 import { Estimates } from '../../plan/core/routing/estimates.ts';
-import { type Route, chooseRoutes, stolenFrom } from '../../plan/core/routing/routes.ts';
+import { type Route, stolenFrom } from '../../plan/core/routing/routes.ts';
+import { taskRoutes } from '../../plan/core/routing/task-agents.ts';
 import { describeTaskState } from '../../tasks/core/task-edits.ts';
 import { gatedTasks } from '../../verdict/core/tip-baseline.ts';
 import type { RunState } from './run-state.ts';
@@ -154,7 +155,8 @@ export class Scheduler {
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
     const turn = evidenceTurn(this.#state.active, agents, task);
     if (turn === null && agents.every(({ name }) => this.#busyReason(name, dispatch) !== null)) return null;
-    const [preferred, ...alternatives]: readonly Route[] = turn === null ? this.#routes(task, agents, getEstimates) : [turn];
+    const [preferred, ...alternatives]: readonly Route[] =
+      turn === null ? taskRoutes(this.#state.active, agents, task, getEstimates) : [turn];
     const admission = this.#admit(preferred!.agent, task, dispatch);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
     // A candidate waits for its own agent, unless that one keeps failing.
@@ -182,12 +184,6 @@ export class Scheduler {
     }
     if (admission.kind === 'stop' && !anyAgentWaits) this.#stopping.stop(admission.reason, admission.detail, false);
     return null;
-  }
-
-  #routes(task: work.TaskRecord, agents: readonly work.AgentSpec[], getEstimates: () => Estimates): readonly Route[] {
-    if (this.#state.authorFor(task) === undefined) return chooseRoutes(this.#state.active.spec, agents, task, getEstimates);
-    // A person's reply is waiting, so the agent of the last attempt (the author) must continue.
-    return [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } }];
   }
 
   #start(task: work.TaskRecord, route: Route, budget: number | null): string {
