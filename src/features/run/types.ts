@@ -294,6 +294,12 @@ export interface RunRequest {
   readonly access?: work.Access;
   /** Template for the messages of landed commits. */
   readonly commitMessage?: string;
+  /**
+   * A directory of files for the agents to read, such as images and logs; absolute, or relative to `cwd`. Each attempt gets a
+   * copy of what it holds at that time, outside the working tree, and the prompt lists up to 50 files of 64 MiB in total. The
+   * text of its file `.notes` follows that list. Other hidden files are ignored, and the directory need not exist.
+   */
+  readonly attachments?: string;
   /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */
   readonly questions?: boolean;
   /** False runs agents and checks without a sandbox, like `--no-sandbox`. */

@@ -378,6 +378,8 @@ export const RunSpec = Type.Object(
     directory: Type.Optional(Directory),
     /** Template for the subject and body of landed commits, with `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. */
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
+    /** The absolute path of a directory whose files every attempt can read. */
+    attachments: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
     /** If false, an agent's question counts as a failed attempt, and the task does not wait for an answer. */
     questions: Type.Optional(Type.Literal(false)),
   },

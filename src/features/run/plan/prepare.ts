@@ -216,6 +216,7 @@ export async function prepare(
     ...(opened.branch === null ? {} : { baseBranch: opened.branch.replace('refs/heads/', '') }),
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
+    ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
     ...(request.questions === false ? { questions: false as const } : {}),
   };
   const critical = new Set(plan.criticalPath);
