@@ -424,6 +424,8 @@ class HandlerRun implements SuspendedRun {
     return {
       isReal: this.#environment.flow?.isSimulated === false,
       reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
+      storedOperations: () =>
+        [...this.#execution.log.operations].toSorted(([a], [b]) => a - b).map(([, operation]) => operation.name),
       checkpoint: async (value, spend, notes) => {
         const { blobs, flow } = this.#environment;
         const encoded = encodeValue(value, this.#stateName);

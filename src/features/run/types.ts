@@ -462,10 +462,12 @@ export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
    */
   readonly task?: string;
   /**
-   * @internal True if the run's base commit already contains the work of `task`. If that task has had no attempt, it performs the
-   * merge itself.
+   * @internal True if the run's branch already contains the work of `task`. If that task has had no attempt, or waits for a reply,
+   * it performs the merge itself.
    */
   readonly isDone?: boolean;
+  /** @internal Merges a commit that the run's branch already contains, so that the branch is checked against that commit. */
+  readonly isForced?: boolean;
 }
 
 /** The result of `Runs.merge`. */

@@ -9,8 +9,10 @@ import type { Contract } from '../../core/protocol/index.ts';
 import { agent } from '../../features/flow/open.ts';
 import type { Agent, AgentContext, StepOptions } from '../../features/flow/index.ts';
 import { metered } from '../../features/flow/meter.ts';
+import { type BranchFacts, type BranchQuestion, readBranchFacts } from './branch-facts.ts';
 import { codingContract, type CodingRequest, type CodingVerdict } from './contract.ts';
 import { type CodingAgentOptions, RULES } from './options.ts';
+import { ProgressReporter } from './progress.ts';
 import type { Workplace } from './workplace.ts';
 
 /** The result of `codingAgent`. */
@@ -22,6 +24,10 @@ export interface CodingAgent extends Agent {
    * last result, the run has changed since, for example through `skein reply`.
    */
   versions(): Promise<ReadonlyMap<string, string>>;
+  /** @internal Compares a task's branch with a base on the remote. Only a node with the labels `repositoryLabels` can do so. */
+  branchFacts(question: BranchQuestion, signal: AbortSignal): Promise<BranchFacts>;
+  /** @internal The labels of the nodes that have the repository. */
+  readonly repositoryLabels: Readonly<Record<string, string>>;
 }
 
 /** Retries a step for about a week, because an outage of the remote or a halt of the run may last that long. */
@@ -50,10 +56,10 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
 
   // Alternates two steps until the task has a result:
   // - `deliver` returns that result, which has a `state`, or else the amount to reserve for `work`.
-  // - `work` runs one session of the run. If it has to wait for a budget's next window, it returns the time to continue.
+  // - `work` runs one session of the run. If it has to wait for a budget or a usage limit, it returns the time to continue.
   const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
     const { CodingTask } = await import('./task.ts');
-    const task = new CodingTask(workplace, request, ctx);
+    const task = new CodingTask(workplace, request, ctx, new ProgressReporter(options.onProgress, request, ctx.message.id));
     // An internal request that reports the cost of a run which was abandoned on another node.
     if (request.lostRun !== undefined) return ctx.step('count a lost run', () => task.countLostRun(), LONG_RETRY);
     ctx.onAbort('count the cost', () => task.settle(), LONG_RETRY);
@@ -86,5 +92,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
       if (place !== null) await (await import('./lost-runs.ts')).removeLostRuns(place, contract, node);
     },
     versions: async () => (await tryWorkplace())?.versions() ?? new Map(),
+    branchFacts: async (question, signal) => readBranchFacts((await workplace()).remote, question, signal),
+    repositoryLabels: label,
   };
 }

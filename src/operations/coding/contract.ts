@@ -6,6 +6,9 @@ import { work } from '../../core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import type { TaskAttributes } from '../../features/run/index.ts';
 
+/** A file for a coding agent to read: a text, or an image that is downloaded from `source`. `name` may be any text. */
+export type Attachment = { readonly name: string; readonly text: string } | { readonly name: string; readonly source: string };
+
 /** A call to a coding agent. */
 export interface CodingRequest {
   /** The task's key. The first call with a key starts a run, and later calls continue that run, one at a time. */
@@ -23,17 +26,30 @@ export interface CodingRequest {
   readonly reply?: { readonly text: string; readonly by: string };
   /** Approves a held change, named by at least 7 digits of its commit. Does nothing if that change is not held. */
   readonly approve?: { readonly by: string; readonly change: string };
-  /** Fetches the base branch and merges it into the task's landed work. */
-  readonly update?: true;
+  /** Discards the work that was not pushed to `branch`: a held change, or an attempt that did not finish. */
+  readonly discard?: { readonly by: string };
   /**
-   * A branch of the git remote to push the landed work to, never with force. Commits that people pushed to that branch are merged
-   * first.
+   * Fetches the base branch and merges it into the task's landed work, also if the agent waits for a reply. Commits that people
+   * pushed are then checked against the base too.
+   */
+  readonly update?: true;
+  /** The branch that this task starts from and is updated from. Default: the agent's `base`. */
+  readonly base?: string;
+  /** The most that this task may cost over all its calls. It may not exceed the agent's `maxRequestedCostUsd`. */
+  readonly maxCostUsd?: number;
+  /** Files for the agent to read. The list replaces that of earlier calls. A `source` is passed to the agent's `download`. */
+  readonly attachments?: readonly Attachment[];
+  /**
+   * A branch of the git remote to push the landed work to, never removing a commit. Commits that people pushed to that branch are
+   * merged first. If they rewrite or delete it, the task continues from what they left.
    */
   readonly branch?: string;
   /** Removes the run and everything that is kept for the key. */
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
+  /** @internal Identifies the call for the agent's `onProgress`. */
+  readonly progressKey?: readonly string[];
   /**
    * @internal Reports the cost of a run that was left on a node when the task started again elsewhere. `conversation` and `id`
    * are the unique ids of the task and the run. `cost` is the run's total cost, and `counted` is the part that the fleet is known
@@ -46,19 +62,27 @@ export interface CodingRequest {
 export interface CodingVerdict {
   /** `needs-input` waits for a `reply`, and `held` for `approve` or a `reply`. */
   readonly state: 'landed' | 'needs-input' | 'held' | 'not-done' | 'forgotten';
-  /** The number of the run in the repository of the machine that ran it. Empty once it is forgotten. */
+  /** The number of the run in the repository of the machine that ran it. Empty once it is forgotten or discarded. */
   readonly run: string;
   /**
    * The newest commit that has landed, or null if there is none. It can be set in any `state`. It has been pushed if `branch` was
    * given.
    */
   readonly commit: string | null;
-  /**
-   * Present if `commit` includes commits that someone else pushed to `branch`. Those passed the checks, but were not screened.
-   */
+  /** Present if `commit` includes commits that someone else pushed to `branch`. Those were not screened. */
   readonly hasPushes?: true;
+  /** True if such commits were not yet checked against the base, which `update` does. */
+  readonly isUnchecked?: boolean;
+  /** The newest commit of `branch` on the remote when the call ended, or null if there was no such branch. */
+  readonly branchHead?: string | null;
+  /** The commits of base branches that the work started from or was updated from, without those that a later one contains. */
+  readonly bases?: readonly { readonly branch: string; readonly commit: string }[];
   /** The commit of the change that awaits review, or null. */
   readonly heldChange: string | null;
+  /** The diff of that change, and the files that are left out of it because it would be too long. */
+  readonly heldDiff?: { readonly text: string; readonly omittedFiles: number };
+  /** Present if the task is not done because it has reached its cost limit. */
+  readonly isOverBudget?: true;
   /**
    * Depending on `state`: the agent's question, the reasons for the hold, why the task is not done, or the agent's last message.
    */
@@ -88,6 +112,8 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
   const [Flag, Word, Texts] = [Type.Optional(Type.Literal(true)), Type.Optional(Text), Type.Optional(Type.Array(Text))];
   const Micros = Type.Number({ minimum: 0 });
   const MaybeText = Type.Union([Text, Type.Null()]);
+  // It sets no limits, because an attachment that is too large must not fail its task.
+  const File = Type.Union([Type.Object({ name: Text, text: Text }, closed), Type.Object({ name: Text, source: Text }, closed)]);
   const request = Type.Object(
     {
       task: Name,
@@ -103,7 +129,12 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
         Type.Object({ text: Type.String({ pattern: '\\S', maxLength: work.REPLY_CHARS_MAX }), by: Name }, closed),
       ),
       approve: Type.Optional(Type.Object({ by: Name, change: Type.String({ pattern: '^[0-9a-f]{7,64}$' }) }, closed)),
+      discard: Type.Optional(Type.Object({ by: Name }, closed)),
       update: Flag,
+      base: Type.Optional(Type.String({ minLength: 1 })),
+      maxCostUsd: Type.Optional(Type.Number({ minimum: 0 })),
+      attachments: Type.Optional(Type.Array(File)),
+      progressKey: Texts,
       branch: Type.Optional(Name),
       forget: Flag,
       deleteBranch: Flag,
@@ -116,7 +147,12 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
     run: Text,
     commit: MaybeText,
     hasPushes: Flag,
+    isUnchecked: Type.Optional(Type.Boolean()),
+    branchHead: Type.Optional(MaybeText),
+    bases: Type.Optional(Type.Array(Type.Object({ branch: Text, commit: Text }))),
     heldChange: MaybeText,
+    heldDiff: Type.Optional(Type.Object({ text: Text, omittedFiles: Type.Number() })),
+    isOverBudget: Flag,
     message: Text,
     completion: Text,
     confirmed: Type.Optional(Type.Boolean()),

@@ -3,6 +3,7 @@ import { is, type OptionRules } from '../../core/kernel/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../core/protocol/evidence-options.ts';
 import type { AgentOptions } from '../../features/flow/index.ts';
 import type { RunRequest } from '../../features/run/index.ts';
+import type { ProgressListener } from './progress.ts';
 
 /** The options of `codingAgent`. */
 export interface CodingAgentOptions
@@ -15,6 +16,8 @@ export interface CodingAgentOptions
   readonly agent: string | readonly string[];
   /** The most that one task may cost over all its calls. */
   readonly maxCostUsd: number;
+  /** The highest limit that a call may set for its task with `maxCostUsd`. Default: the agent's `maxCostUsd`. */
+  readonly maxRequestedCostUsd?: number;
   /**
    * The git remote to fetch from and push to; `.` is the repository itself. Default: `origin`, or none if the repository has no
    * such remote.
@@ -36,6 +39,10 @@ export interface CodingAgentOptions
   readonly request?: Partial<RunRequest>;
   /** Returns additional variables for each fetch and push, such as credentials. Agents and checks never get them. */
   readonly gitEnvironment?: () => Promise<Readonly<Record<string, string>>>;
+  /** Downloads the `source` of a call's attachment. Resolves with null if it does not download from there. */
+  readonly download?: (source: string, bytesMax: number) => Promise<Uint8Array | null>;
+  /** @internal Called when a call starts to work or to wait. */
+  readonly onProgress?: ProgressListener;
 }
 
 const aWord = is.matching(/^[^\s-]\S*$/, 'a name without spaces that does not start with "-"');
@@ -43,6 +50,7 @@ export const RULES: OptionRules<CodingAgentOptions> = {
   repository: is.required(is.path),
   agent: is.required((value: unknown, name: string) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
   maxCostUsd: is.required(is.number(0, 1_000_000)),
+  maxRequestedCostUsd: is.number(0, 1_000_000),
   remote: aWord,
   base: aWord,
   reproduce: is.rule(
@@ -54,6 +62,8 @@ export const RULES: OptionRules<CodingAgentOptions> = {
   evidence: is.oneOf(...EVIDENCE_DEPTHS),
   request: is.object,
   gitEnvironment: is.function,
+  download: is.function,
+  onProgress: is.function,
   // These are passed on to the function `agent`, which validates them.
   concurrency: is.anything,
   budget: is.anything,

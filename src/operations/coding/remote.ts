@@ -12,6 +12,7 @@ const FETCH = ['fetch', '--quiet', '--no-tags', '--no-write-fetch-head', '--no-a
 const PUSH = ['push', '--porcelain', '--no-follow-tags', '--recurse-submodules=no'];
 /** Matches a push that the server's rules reject, so that a retry would not help. */
 const FORBIDDEN = /\[remote rejected\].*(?:declined|protected|prohibited|refusing|denied)/;
+const REJECTED = /^!\t.*\t\[(?:remote )?rejected\]/m;
 
 const PLAIN_BRANCH = /^\w[\w-]*(?:\/\w[\w-]*)*$/;
 
@@ -22,9 +23,14 @@ export interface Tip {
 
 interface GitResult {
   readonly ok: boolean;
+  /** Null if git was killed or did not start. */
+  readonly exitCode: number | null;
   readonly out: string;
   readonly errors: string;
 }
+
+/** A push that certainly changed nothing, and that may succeed later. */
+export class PushRejectedError extends Error {}
 
 export class Remote {
   readonly #repository: string;
@@ -36,13 +42,19 @@ export class Remote {
     [this.#repository, this.#options, this.#name] = [repository, options, options.remote ?? 'origin'];
   }
 
+  /** Whether the branches are those of the repository itself, so that a push sends nothing anywhere. */
+  get isLocal(): boolean {
+    return this.#name === '.';
+  }
+
   /** Fetches the base branch and returns its newest commit. */
-  async base(signal: AbortSignal): Promise<Tip> {
-    const { base, remote } = this.#options;
+  async base(signal: AbortSignal, base: string | undefined = this.#options.base): Promise<Tip> {
+    const { remote } = this.#options;
     // If no remote is configured and there is no `origin`, use the local repository, which git calls `.`.
     const isLocal = remote === undefined && !this.#isRemoteFound && !(await this.#exists());
     const ref = base === undefined ? 'HEAD' : `refs/heads/${base}`;
-    if (!isLocal) await this.#check(base);
+    if (isLocal) await this.#checkName(base);
+    else await this.#check(base);
     const tip = await this.#fetchTip(isLocal ? '.' : this.#name, ref, signal);
     if (tip !== null) return tip;
     const where = isLocal ? this.#repository : `the remote ${this.#name} of ${this.#repository}`;
@@ -57,8 +69,18 @@ export class Remote {
     return (await this.#fetchTip(this.#name, `refs/heads/${branch}`, signal))?.commit ?? null;
   }
 
-  async push(commit: string, branch: string, signal: AbortSignal): Promise<void> {
-    await this.#runRemoteCommand([...PUSH, this.#name, `${commit}:refs/heads/${branch}`], signal);
+  /**
+   * Pushes `commit`, which must contain `from`, only if the branch is still at `from`. A plain push would also succeed after a
+   * person has moved the branch back or deleted it, and would undo that. Throws `PushRejectedError` if the branch has moved.
+   */
+  async push(commit: string, branch: string, from: string | null, signal: AbortSignal): Promise<void> {
+    const ref = `refs/heads/${branch}`;
+    await this.#runRemoteCommand([...PUSH, `--force-with-lease=${ref}:${from ?? ''}`, this.#name, `${commit}:${ref}`], signal);
+  }
+
+  /** The commit that git recorded for the branch at the last push from this repository, or null. */
+  async tracked(branch: string): Promise<string | null> {
+    return this.#query(['rev-parse', '--quiet', '--verify', `refs/remotes/${this.#name}/${branch}`]);
   }
 
   /** Deletes a branch of the remote, but only if it is still at `commit`. */
@@ -77,7 +99,45 @@ export class Remote {
   }
 
   async contains(commit: string, ancestor: string): Promise<boolean> {
-    return commit === ancestor || (await this.#git(['merge-base', '--is-ancestor', ancestor, commit])).ok;
+    return commit === ancestor || (await this.#query(['merge-base', '--is-ancestor', ancestor, commit])) !== null;
+  }
+
+  /** Null if the commits are unrelated, or if one of them is not in this repository. */
+  mergeBase(one: string, other: string): Promise<string | null> {
+    return this.#query(['merge-base', one, other]);
+  }
+
+  async tree(commit: string): Promise<string> {
+    return this.#read(['rev-parse', `${commit}^{tree}`]);
+  }
+
+  /** The tree that git produces when it merges the commits, or null if they conflict. */
+  mergedTree(one: string, other: string): Promise<string | null> {
+    return this.#query(['merge-tree', '--write-tree', '--no-messages', one, other]);
+  }
+
+  /** The number of commits, other than merges, that `head` has and `other` lacks. */
+  async countCommits(head: string, other: string): Promise<number> {
+    return Number(await this.#read(['rev-list', '--count', '--no-merges', head, `^${other}`]));
+  }
+
+  /** The files of `before` that `after` lacks. Empty if `before` is not in this repository. */
+  async deletedPaths(before: string, after: string): Promise<string[]> {
+    const listed = await this.#query(['diff-tree', '-r', '-z', '--name-only', '--no-renames', '--diff-filter=D', before, after]);
+    return (listed ?? '').split('\0').filter((path) => path !== '');
+  }
+
+  /** Runs a local command. Returns null if git answers no or lacks an object, and throws if it gives no answer. */
+  async #query(args: readonly string[]): Promise<string | null> {
+    const { ok, exitCode, out, errors } = await this.#git(args);
+    if (exitCode === null) throw new Error(`git ${args[0]} failed in ${this.#repository}: ${errors}`);
+    return ok ? out.trim() : null;
+  }
+
+  async #read(args: readonly string[]): Promise<string> {
+    const { ok, out, errors } = await this.#git(args);
+    if (!ok) throw new Error(`git ${args[0]} failed in ${this.#repository}: ${errors}`);
+    return out.trim();
   }
 
   async #exists(): Promise<boolean> {
@@ -93,6 +153,10 @@ export class Remote {
     if (!(await this.#exists()))
       throw new NonRetryableError(`${this.#repository} has no remote ${this.#name}: add it with git remote add`);
     this.#isRemoteFound = true;
+    await this.#checkName(branch);
+  }
+
+  async #checkName(branch: string | undefined): Promise<void> {
     if (branch !== undefined && (branch.includes('\0') || !(await this.#git(['check-ref-format', `refs/heads/${branch}`])).ok))
       throw new NonRetryableError(`${JSON.stringify(branch)} is not a valid name for a branch`);
   }
@@ -120,7 +184,8 @@ export class Remote {
     if (ok) return out;
     const output = `${out}\n${errors}`.replaceAll(/\/\/[^/\s]*@/g, '//').trim();
     const message = `git ${args[0]} failed in ${this.#repository}: ${output}`;
-    throw FORBIDDEN.test(out) ? new NonRetryableError(message) : new Error(message);
+    if (FORBIDDEN.test(out)) throw new NonRetryableError(message);
+    throw REJECTED.test(out) ? new PushRejectedError(message) : new Error(message);
   }
 
   async #git(args: readonly string[], extraEnv: Readonly<Record<string, string>> = {}, signal?: AbortSignal): Promise<GitResult> {
@@ -128,6 +193,6 @@ export class Remote {
     const env = { ...(process.env as Record<string, string>), GIT_TERMINAL_PROMPT: '0', ...extraEnv };
     const limits = { timeoutMs: TIMEOUT_MS, keepBytes: 65_536, outputBytesMax: OUTPUT_BYTES_MAX, ...(signal && { signal }) };
     const { exitCode, ended, stdout, stderr } = await direct(['git', ...args], { cwd: this.#repository, env, ...limits });
-    return { ok: exitCode === 0, out: stdout.toString(), errors: stderr.toString().trim() || ended };
+    return { ok: exitCode === 0, exitCode, out: stdout.toString(), errors: stderr.toString().trim() || ended };
   }
 }

@@ -1,8 +1,12 @@
 /** A task's latest change as the fleet stores it, so that a person can review it on a machine that does not have the run. */
 import type { work } from '../../core/contracts/index.ts';
+import { spellOut } from '../../core/structures/index.ts';
 import { allPatches, type ChangedFile, changedFiles, type FilePatch, type RunView } from '../../features/run/index.ts';
+import type { CodingVerdict } from './contract.ts';
 
 const CHARS_MAX = 1_000_000;
+/** A comment on GitHub has at most 65,536 characters, and invisible ones are spelled out. */
+const DIFF_CHARS_MAX = 40_000;
 
 export interface StoredChange {
   readonly commit: string;
@@ -44,4 +48,18 @@ export async function readChange(repository: string, { tasks }: RunView): Promis
     ...summary,
     files: listed.value.map((file, i) => ({ ...file, diff: keptPatches.has(i) ? { patch: keptPatches.get(i)! } : { omitted } })),
   };
+}
+
+/** The diff of a change for a person who has to judge it. Only whole files are shown, first those that the hold's reasons name. */
+export function diffForReview({ files, filesTotal, reasons }: StoredChange): NonNullable<CodingVerdict['heldDiff']> {
+  const isNamed = ({ path }: ChangedFile): number => Number(reasons.some(({ detail }) => detail.includes(path)));
+  const shown: string[] = [];
+  let charsLeft = DIFF_CHARS_MAX;
+  for (const { diff } of (files ?? []).toSorted((a, b) => isNamed(b) - isNamed(a))) {
+    const text = 'patch' in diff ? spellOut(diff.patch.replaceAll('\r\n', '\n')).trimEnd() : null;
+    if (text === null || text.length >= charsLeft) continue;
+    shown.push(text);
+    charsLeft -= text.length + 1;
+  }
+  return { text: shown.join('\n'), omittedFiles: (files?.length ?? filesTotal) - shown.length };
 }

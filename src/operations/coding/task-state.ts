@@ -9,6 +9,7 @@
 import type { Spend } from '../../features/flow/index.ts';
 import { type RunView, spentBy } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
+import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
 
 /** One message of the task's conversation, from the agent or a person. */
@@ -19,10 +20,12 @@ export interface Remark {
   readonly text: string;
 }
 
+export type Summary = Pick<CodingVerdict, 'description' | 'completion' | 'confirmed'>;
+
 export interface TaskState {
   /** A unique id of the task. It stays the same across runs, until a `forget` request deletes the task. */
   readonly conversation: string;
-  /** Identifies the current run across machines, unlike the run's number. Null before the first run. */
+  /** Identifies the current run across machines, unlike the run's number. Null if there is no run. */
   readonly runId: string | null;
   /** The usage that has been charged to the fleet, by run id. */
   readonly counted: Readonly<Record<string, { readonly cost: number; readonly tokens: number }>>;
@@ -40,10 +43,21 @@ export interface TaskState {
    * the counter has advanced when that message is retried, the approval was already used.
    */
   readonly approval?: { readonly message: string; readonly step: number };
-  /** The branch that the work was last pushed to, and the commit that was pushed. */
-  readonly pushed?: { readonly branch: string; readonly commit: string };
+  /** The branch that the work was last pushed to, and the commit of that work. `isUnchecked` is that of its verdict. */
+  readonly pushed?: { readonly branch: string; readonly commit: string; readonly isUnchecked?: boolean };
+  /**
+   * The newest commit that the remote branch was seen to have, whoever pushed it. `pushing` is the commit of a push whose outcome
+   * is not stored yet.
+   */
+  readonly seen?: { readonly branch: string; readonly commit: string | null; readonly pushing?: string };
+  /** The same as `CodingVerdict.bases`. */
+  readonly bases?: readonly Tip[];
+  /** The description of the landed work, which outlasts the run that did it. */
+  readonly summary?: Summary | undefined;
+  /** What every later agent has to know, such as that a person has removed files. */
+  readonly notes?: readonly string[];
   /** Whether the task has merged commits that someone else pushed. */
-  readonly hasPushes?: true;
+  readonly hasPushes?: true | undefined;
   /** Whether the current run started from work that was pushed earlier. */
   readonly isContinued?: boolean;
   /**
@@ -58,7 +72,7 @@ export interface TaskState {
    * fields (`terms`) and for the same end user.
    */
   readonly call?: {
-    readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'branch'>;
+    readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'branch' | 'base' | 'maxCostUsd'>;
     readonly user?: string;
     readonly correlation: string;
     readonly at: number;
@@ -115,9 +129,10 @@ export function collectRemarks({ tasks }: RunView): Remark[] {
 }
 
 /** Returns the state with which a task starts a new run. The previous run's cost (`running`) is counted first. */
-export function withNewRun(state: TaskState, runId: string): TaskState {
-  const { counted, earlier, recent, conversation, pushed, hasPushes, call } =
+export function withNewRun(state: TaskState, runId: string | null): TaskState {
+  const { counted, earlier, recent, conversation, pushed, hasPushes, call, seen, bases, notes, verdict } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
+  const summary = state.summary ?? (verdict?.commit == null ? undefined : summaryOf(verdict));
   return {
     ...newState(conversation),
     runId,
@@ -126,19 +141,28 @@ export function withNewRun(state: TaskState, runId: string): TaskState {
     ...(call && { call }),
     ...(pushed && { pushed }),
     ...(hasPushes && { hasPushes }),
+    ...(seen && { seen }),
+    ...(bases && { bases }),
+    ...(notes && { notes }),
+    ...(summary && { summary }),
   };
+}
+
+export function summaryOf({ description, completion, confirmed = false }: Summary): Summary {
+  return { description, completion, confirmed };
 }
 
 /**
  * Builds the task text for a new run, including the conversation so far. If it is too long, the oldest messages are left out and
  * the text says so.
  */
-export function taskText({ text = '' }: CodingRequest, remarks: readonly Remark[], isContinued: boolean): string {
+export function taskText({ text = '' }: CodingRequest, { earlier: remarks, isContinued, notes = [] }: TaskState): string {
   const parts = remarks.flatMap((one) => (one.text === '' ? [] : `${one.by} wrote:\n${one.text}`));
   for (let omitted = 0; ; omitted++) {
     const sections = [
       text,
-      isContinued ? 'Earlier work on this task is already committed. Continue from it.' : '',
+      isContinued === true ? 'Earlier work on this task is already committed. Continue from it.' : '',
+      ...notes,
       parts.length === 0 ? '' : 'The conversation about this task follows, oldest first. Act on the latest replies.',
       omitted === 0 ? '' : `(${omitted} earlier messages are left out.)`,
       ...parts.slice(omitted),

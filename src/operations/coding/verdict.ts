@@ -58,7 +58,8 @@ export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'cos
   const limit =
     run.reason === 'budget' ? `${formatDollars(run.spent)} of ${formatDollars(run.spec.limits.costMax ?? 0)} is spent` : '';
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
-  return { ...common, state: 'not-done', message: [...reasons].join('; ') || `the run has stopped: ${run.reason}` };
+  const message = [...reasons].join('; ') || `the run has stopped: ${run.reason}`;
+  return { ...common, state: 'not-done', message, ...(limit === '' ? {} : { isOverBudget: true }) };
 }
 
 /**

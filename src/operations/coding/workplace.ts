@@ -12,6 +12,8 @@ import type { RunRequest } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
 import { openRuns, type Runs } from '../repo/index.ts';
+import { attachmentsDirectory, storeAttachments } from './attachments.ts';
+import type { Attachment } from './contract.ts';
 import type { CodingAgentOptions } from './options.ts';
 import { Remote } from './remote.ts';
 
@@ -44,8 +46,8 @@ export class Workplace {
     this.remote = new Remote(runs.repository, options);
   }
 
-  /** Builds the request that `skein run --agent` would make. `costMax` is the limit of a whole task. */
-  async request(): Promise<RunRequest & { readonly costMax: number }> {
+  /** Builds the request that `skein run --agent` would make. `costMax` is the limit of a whole task, which `costUsd` replaces. */
+  async request(costUsd?: number): Promise<RunRequest & { readonly costMax: number }> {
     const { agent, maxCostUsd, request: overrides, reproduce, candidates, require: label, evidence } = this.#options;
     const { repository } = this.runs;
     // A stand-in for a command line with the options that are also flags.
@@ -62,7 +64,16 @@ export class Workplace {
     );
     const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
     const request = { ...directory, ...configured, ...overrides };
-    return { ...request, costMax: Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity) };
+    const costMax = Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity);
+    const highestUsd = this.#options.maxRequestedCostUsd ?? costMax / 1e6;
+    if (costUsd !== undefined && costUsd > highestUsd)
+      throw new NonRetryableError(`maxCostUsd is ${costUsd}, and the agent's maxRequestedCostUsd allows ${highestUsd}`);
+    return { ...request, costMax: costUsd === undefined ? costMax : Math.round(costUsd * 1e6) };
+  }
+
+  /** Stores the files of a task, whose unique id is `conversation`. An empty list removes them. */
+  attach(conversation: string, attachments: readonly Attachment[], signal: AbortSignal): Promise<void> {
+    return storeAttachments(attachmentsDirectory(this.places, conversation), attachments, this.#options.download, signal);
   }
 
   /**

@@ -32,7 +32,7 @@ export function mergeIntoRun(site: ReplySite, run: string, revision: string, opt
       if (view.tasks.some((task) => hasMerge(task, id))) return { run, resumed };
       const objects = await objectStoreOptions(io, repository);
       const mergeBaseCommit = await mergeBase(io, objects, view.run.tip, commit);
-      if (mergeBaseCommit === commit) return { run, resumed };
+      if (mergeBaseCommit === commit && options.isForced !== true) return { run, resumed };
       if (mergeBaseCommit === null)
         throw failure(
           'refused',

@@ -72,9 +72,10 @@ export class Replies {
   #receiveMerge(task: work.TaskRecord, request: work.MergeRequest, by: string, replaces: string | undefined): void {
     // The task is an earlier merge that was given up, and the request replaces that merge's commit.
     const isRetry = task.state === 'open' && replaces !== undefined && task.merge?.commit === replaces;
-    // `replaces` names the request's own commit if the run's base already has the task's work. A task without attempts is then
-    // used for the merge.
-    const replacesTask = replaces === request.commit && task.attempts.length === 0 && task.merge === undefined;
+    // `replaces` names the request's own commit if the run's branch already has the task's work. The task is then used for the
+    // merge if it has had no attempt, or if it has only answered a person.
+    const isIdle = task.attempts.length === 0 || task.state === 'needs-input';
+    const replacesTask = replaces === request.commit && isIdle && task.merge === undefined;
     const next = isRetry || replacesTask ? { merge: request, hasNewReply: true } : { merges: [...(task.merges ?? []), request] };
     this.#state.putTask({ ...task, ...next });
     const body = { run: this.#state.active.spec.run, task: task.spec.id, by, merge: request.commit };
