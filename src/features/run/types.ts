@@ -297,7 +297,8 @@ export interface RunRequest {
   /**
    * A directory of files for the agents to read, such as images and logs; absolute, or relative to `cwd`. Each attempt gets a
    * copy of what it holds at that time, outside the working tree, and the prompt lists up to 50 files of 64 MiB in total. The
-   * text of its file `.notes` follows that list. Other hidden files are ignored, and the directory need not exist.
+   * text of its file `.notes` follows that list. Other hidden files are ignored, and the directory need not exist. While
+   * it has files, attempts run on this machine and not on `machines`.
    */
   readonly attachments?: string;
   /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */

@@ -83,6 +83,8 @@ export interface AgentPayload {
   /** The first of the checks that will judge the change, and the number of the others. */
   readonly checks?: readonly Pick<CheckSpec, 'command' | 'directory'>[];
   readonly checksOmitted?: number;
+  /** The directory with the run's attachments. */
+  readonly attachments?: string;
   /** Set if the task depends on other tasks. */
   readonly dependencies?: Dependencies;
   /**
@@ -152,7 +154,7 @@ export interface AgentResult {
  */
 export interface ReviewerPayload extends Pick<
   AgentPayload,
-  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox'
+  'run' | 'repository' | 'task' | 'fence' | 'agent' | 'budget' | 'sandbox' | 'attachments'
 > {
   readonly base: string;
   readonly change: string;

@@ -111,6 +111,7 @@ export function agentPayload(
     sandbox,
     continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(conversation === null ? {} : { conversation }),
+    ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
     ...(task.spec.needs.length === 0 ? {} : { dependencies: dependencyResults(task.spec, tasks) }),
     ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
@@ -188,6 +189,7 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
     change: change!,
     patch: patch!,
     setup,
+    ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
   };
 }
 

@@ -16,6 +16,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { Sandbox } from '../../../../runtime/embedded/exec.ts';
 import { claimsFromStart } from './task-directory.ts';
 import { serializeAcpJob, acpClientCommand, acpReadablePaths } from './acp/agent.ts';
+import { copyAttachments } from './attachments.ts';
 import { hasProxy, settingNames } from './agent-variables.ts';
 import {
   expandCommand,
@@ -73,7 +74,12 @@ export async function prepareLaunch(
 ): Promise<(isResuming: boolean) => Launch> {
   const { agent, task, workspace } = payload;
   const preset = presetForAgent(agent) ?? presetInShellCommand(agent);
-  const fullValues = commandValues(payload, dependencies, scratch, memoriesText(memory.memories));
+  // The copies are in the temporary directory, whose path is the same in a resumed session.
+  const attachments = join(temp, 'attachments');
+  const readFlag = agent.kind === 'preset' ? preset?.readFlag : undefined;
+  const ability = agent.kind === 'model' ? 'text' : readFlag === undefined ? 'any' : 'inline';
+  const attached = await copyAttachments(payload.attachments, attachments, ability);
+  const fullValues = commandValues(payload, dependencies, scratch, memoriesText(memory.memories), attached.text);
   const values = spillLongValues(fullValues);
   const taskFile = join(scratch, 'task.json');
   const { id, title, text, claims, checks, goal, input, directory, startedIn } = task;
@@ -116,7 +122,8 @@ export async function prepareLaunch(
   const { SKEIN_MCP_CONFIG: _config, ...withoutConfig } = memory.env;
   const memoryEnv = preset?.managedSettings?.some((path) => existsSync(path)) === true ? withoutConfig : memory.env;
   const attemptEnv = { TMPDIR: temp, TMP: temp, TEMP: temp, SKEIN_TASK_FILE: taskFile, SKEIN_WORKSPACE: workspace };
-  const env = { ...baseEnv, ...state.env, ...memoryEnv, ...attemptEnv };
+  const attachmentsEnv = attached.paths.length === 0 ? {} : { SKEIN_ATTACHMENTS: attachments };
+  const env = { ...baseEnv, ...state.env, ...memoryEnv, ...attemptEnv, ...attachmentsEnv };
   const hidden = payload.sandbox === 'full' ? ((await dependencies.hidden?.()) ?? []) : [];
   const readable = [
     ...(hidden.length === 0 ? [] : [dirname(workspace)]),
@@ -174,6 +181,7 @@ export async function prepareLaunch(
       usd: values.usd,
       // A program with a `fileFlag` cannot open files itself, so name the claimed files that exist.
       files: preset.fileFlag === undefined ? [] : claimsFromStart(payload).filter((_, i) => isFileIn(workspace, claims[i]!)),
+      attachments: attached.paths,
       env,
     });
     return {
@@ -201,6 +209,7 @@ function commandValues(
   dependencies: AgentActivityDependencies,
   scratch: string,
   memories: string,
+  attachments: string,
 ): CommandValues {
   const { task, budget } = payload;
   const failure = failureText(payload.failures);
@@ -209,15 +218,16 @@ function commandValues(
     payload.role === 'reviewer' ? task.text : payload.role === undefined ? null : reproductionPrompt(payload, failure);
   const conversationText = payload.conversation === undefined ? '' : `\n\n${payload.conversation}`;
   const instructions = (): string => dependencies.prompt?.(task, failure) ?? promptText(task, failure, payload);
-  // A reviewer's prompt must end with the required verdict format, so the memories go first.
-  const parts = rolePrompt === null ? [instructions(), memories] : [memories, rolePrompt];
+  // A reviewer's prompt must end with the required verdict format, so the memories and attachments go first.
+  const withContext = (text: string, ...context: string[]): string =>
+    (rolePrompt === null ? [text, ...context] : [...context, text]).filter((part) => part !== '').join('\n\n') + conversationText;
   return {
-    task: (rolePrompt ?? taskText(task)) + conversationText,
+    task: withContext(rolePrompt ?? taskText(task), attachments),
     files: payload.role === 'reproduction' ? '' : filesText({ ...task, claims: claimsFromStart(payload) }),
     failure,
     workspace: payload.workspace,
     session: payload.session ?? '',
-    prompt: parts.filter((part) => part !== '').join('\n\n') + conversationText,
+    prompt: withContext(rolePrompt ?? instructions(), memories, attachments),
     scratch,
     usd: budget === null ? '' : (Math.floor(budget / 1e4) / 100).toFixed(2),
   };

@@ -10,6 +10,7 @@ import type { StagedAgents } from '../../../../platform/halt/halt-watch.ts';
 import { haltId } from '../../../../core/protocol/index.ts';
 import type { ActivityFunction, ActivityIo, HaltRegister } from '../../../../runtime/embedded/index.ts';
 import type { AskMemory } from '../io/activity-dependencies.ts';
+import { hasAttachments } from '../io/attachments.ts';
 import { importPack } from '../../workspace/io/index.ts';
 import type { WorkTable } from '../../activities.ts';
 import type { OnUsage } from '../../activity-options.ts';
@@ -80,7 +81,8 @@ export function withRemoteAgents(
     // Report the usage without the id of the agent program's conversation (`session`), so that no later attempt resumes it. The
     // edits of an interrupted attempt stay on the remote machine.
     const recordUsage = (usage: work.AgentUsage): void => void usageReports.push(onUsage(payload, { ...usage, session: null }));
-    const remoteAttempt = machine.runAttempt({ workspace: request, agent: payload, limits }, io, {
+    const { attachments: _localPath, ...remotePayload } = payload;
+    const remoteAttempt = machine.runAttempt({ workspace: request, agent: remotePayload, limits }, io, {
       halted: describeHalt,
       isStolen,
       onUsage: recordUsage,
@@ -107,11 +109,13 @@ export function withRemoteAgents(
     const clone = clones.get(payload.workspace);
     // Agents that belong to a goal (`only` names it) need files on this machine. So do recorded agents, which apply stored
     // patches. A reproduction stays here because a worker returns its edits as git objects, which other agents can read.
+    // Attachments are files on this machine too.
     if (
       clone === undefined ||
       payload.agent.only !== null ||
       payload.agent.kind === 'recorded' ||
-      payload.role === 'reproduction'
+      payload.role === 'reproduction' ||
+      (await hasAttachments(payload.attachments))
     )
       return local['work.agent'](payload, io);
     const reportWait = (why: string): Promise<void> =>

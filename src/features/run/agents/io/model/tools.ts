@@ -1,7 +1,7 @@
 /**
  * The tools of Skein's built-in model agent: list, read, search, edit, write and remove files in one directory, and run the
- * task's checks. Paths cannot leave the directory or enter `.git`, even through symbolic links, and the model cannot run commands
- * of its own. Results are size-limited text. Errors are returned as results so that the model can correct its call.
+ * task's checks. Paths cannot leave the directory or enter `.git`, even through symbolic links, except to read the attempt's
+ * attachments. The model cannot run commands of its own. Results are size-limited text. Errors are returned as results so that the model can correct its call.
  */
 import { execFile } from 'node:child_process';
 import { lstatSync, mkdirSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, writeFileSync } from 'node:fs';
@@ -51,6 +51,12 @@ const Text = Type.String({ maxLength: FILE_BYTES_MAX });
 export function createModelTools(context: ToolContext): Readonly<Record<string, Tool>> {
   const root = realpathSync(context.root);
   const resolvePath = (path: string): string => resolveInside(root, path);
+  const attachments = context.env['SKEIN_ATTACHMENTS'];
+  const isAttached = (path: string): boolean => attachments !== undefined && `${resolve(root, path)}/`.startsWith(`${attachments}/`);
+  const resolveReadable = (path: string): string =>
+    isAttached(path) ? resolveInside(realpathSync(attachments!), resolve(root, path)) : resolvePath(path);
+  // An attached log may be larger than a source file.
+  const sizeLimit = (path: string): number => (isAttached(path) ? Infinity : FILE_BYTES_MAX);
   const tools: Record<string, Tool> = {
     list: defineTool(
       'The files below a directory, without node_modules and .git.',
@@ -67,7 +73,7 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
       `A text file with line numbers, at most ${LINES_MAX} lines at once.`,
       Type.Object({ path: Path, from: Type.Optional(Line), to: Type.Optional(Line) }, noExtraProperties),
       ({ path, from = 1, to = from + LINES_MAX - 1 }) => {
-        const lines = readTextFile(resolvePath(path)).split('\n');
+        const lines = readTextFile(resolveReadable(path), sizeLimit(path)).split('\n');
         const last = Math.min(lines.length, to, from + LINES_MAX - 1);
         if (from > lines.length) return failure(`${path} has ${lines.length} lines`);
         const shown = lines.slice(from - 1, last).map((line, i) => `${from + i}\t${line.slice(0, LINE_CHARS_MAX)}`);
@@ -81,13 +87,13 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
         const found: string[] = [];
         let files = 0;
         const searchFile = (file: string): boolean => {
-          const content = (files += 1) > SEARCHED_MAX ? null : tryReadTextFile(file);
+          const content = (files += 1) > SEARCHED_MAX ? null : tryReadTextFile(file, sizeLimit(path));
           for (const [i, line] of (content ?? '').split('\n').entries())
             if (line.includes(text) && found.length < MATCHES_MAX)
-              found.push(`${relative(root, file)}:${i + 1}: ${line.trim().slice(0, LINE_CHARS_MAX)}`);
+              found.push(`${isAttached(path) ? file : relative(root, file)}:${i + 1}: ${line.trim().slice(0, LINE_CHARS_MAX)}`);
           return found.length < MATCHES_MAX && files <= SEARCHED_MAX;
         };
-        const start = resolvePath(path);
+        const start = resolveReadable(path);
         const isTruncated = statSync(start).isDirectory() ? walk(start, searchFile) : void searchFile(start);
         return success(
           `${found.join('\n')}${isTruncated === true ? '\n[there may be more: name a directory]' : ''}` || 'no line contains it',
@@ -228,19 +234,19 @@ function walk(directory: string, visit: (file: string) => boolean): boolean {
   return false;
 }
 
-function readTextFile(file: string): string {
+function readTextFile(file: string, bytesMax: number = FILE_BYTES_MAX): string {
   const found = statSync(file);
   if (!found.isFile()) throw new ToolError('it is not a regular file');
   const { size } = found;
-  if (size > FILE_BYTES_MAX) throw new ToolError(`it has ${size} bytes, over ${FILE_BYTES_MAX}`);
+  if (size > bytesMax) throw new ToolError(`it has ${size} bytes, over ${bytesMax}`);
   const bytes = readFileSync(file);
   if (bytes.includes(0)) throw new ToolError('it is not a text file');
   return bytes.toString('utf8');
 }
 
-function tryReadTextFile(file: string): string | null {
+function tryReadTextFile(file: string, bytesMax: number): string | null {
   try {
-    return readTextFile(file);
+    return readTextFile(file, bytesMax);
   } catch {
     return null;
   }

@@ -27,6 +27,8 @@ export interface PresetLaunchContext {
   readonly usd: string;
   /** The existing files that the task's claims name exactly, without a glob. */
   readonly files: readonly string[];
+  /** The paths of the attempt's attachments. */
+  readonly attachments?: readonly string[];
   readonly env: Readonly<Record<string, string>>;
 }
 
@@ -38,7 +40,7 @@ export function presetCommand(
 ): { readonly argv: string[]; readonly env: Record<string, string> } {
   const flags = storedFlags(preset, agent.argv);
   const env: Record<string, string> = {};
-  const { budgetFlag, fileFlag } = preset;
+  const { budgetFlag, fileFlag, readFlag } = preset;
   // Pass the remaining budget, unless the user's flags already set a lower cap. The last occurrence of the flag wins, so adding
   // it would raise that cap. The comparison is negated because an absent flag gives NaN.
   if (
@@ -48,6 +50,7 @@ export function presetCommand(
   )
     flags.push(budgetFlag, launch.usd);
   if (fileFlag !== undefined) flags.push(...launch.files.map((file) => `${fileFlag}=${file}`));
+  if (readFlag !== undefined) flags.push(...(launch.attachments ?? []).map((file) => `${readFlag}=${file}`));
   for (const option of preset.options) {
     if (!applies(option, launch) || isOverridden(option, flags)) continue;
     const args = option.args.map((argument) => argument.replace(/\$(\w+)/, (_, name: string) => launch.env[name]!));

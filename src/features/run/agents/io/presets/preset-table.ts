@@ -38,6 +38,8 @@ export interface Preset {
   readonly budgetFlag?: string;
   /** The flag that names a file to edit, for a program that cannot open files itself. */
   readonly fileFlag?: string;
+  /** The flag that names a file to read, for such a program. */
+  readonly readFlag?: string;
   /** The stop signal after which the program still reports its cost. */
   readonly stopSignal?: 'SIGINT';
   /** The format of the program's output, from which its usage is parsed. */
