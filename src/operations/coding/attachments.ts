@@ -5,21 +5,10 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Type } from '../../core/protocol/index.ts';
 import { ForgeError } from '../../features/forges/index.ts';
 import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../features/run/agents/io/attachments.ts';
 import { type Places, syncPath, writeAtomic } from '../../runtime/embedded/index.ts';
-
-/** A file for the agent to read: a text, or an image that is downloaded from `source`. `name` may be any text. */
-export type Attachment = { readonly name: string; readonly text: string } | { readonly name: string; readonly source: string };
-
-/** It sets no limits, because an attachment that is too large must not fail its task. */
-export const Attachment: ReturnType<typeof Type.Unsafe<Attachment>> = Type.Unsafe<Attachment>(
-  Type.Union([
-    Type.Object({ name: Type.String(), text: Type.String() }, { additionalProperties: false }),
-    Type.Object({ name: Type.String(), source: Type.String() }, { additionalProperties: false }),
-  ]),
-);
+import type { Attachment } from './contract.ts';
 
 /** Resolves with the file at `source`, or with null if that is not a source from which it downloads. */
 export type Download = (source: string, bytesMax: number) => Promise<Uint8Array | null>;

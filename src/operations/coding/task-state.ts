@@ -60,6 +60,8 @@ export interface TaskState {
   readonly hasPushes?: true | undefined;
   /** Whether the current run started from work that was pushed earlier. */
   readonly isContinued?: boolean;
+  /** Whether that work has people's commits that were not checked against the base. */
+  readonly startsUnchecked?: boolean;
   /**
    * Set if the task's work landed in an earlier run, and the current run exists only to merge other commits into it. The value is
    * the commit of that work.

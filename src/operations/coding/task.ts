@@ -22,18 +22,24 @@ import { type AgentContext, type Meter, meters, NonRetryableError } from '../../
 import { noteCall, readCaller, updateCaller } from '../../features/run/caller.ts';
 import { learnPending } from '../../features/run/agents/context/learn-pending.ts';
 import { Notifier } from '../../features/run/delivery/notifications.ts';
-import type { LiveRun, MergeOptions, RunView } from '../../features/run/index.ts';
-import { Halts, type Outcome } from '../../platform/index.ts';
+import { type LiveRun, type MergeOptions, type RunView, usageLimitWait } from '../../features/run/index.ts';
+import type { Outcome } from '../../platform/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
 import { type Runs, usingMemory } from '../repo/index.ts';
+import { attachmentsDirectory } from './attachments.ts';
+import { afterDiscard, type Discard, findRemovedBase, findRewrite, lastSeen, withBase } from './branch-history.ts';
 import type { CodingRequest, CodingVerdict } from './contract.ts';
 import { fleetMemory } from './memory.ts';
-import { readChange } from './stored-change.ts';
+import type { ProgressReporter } from './progress.ts';
+import { isUnchecked, PUSHED_MERGE, pushWork, UPDATE_MERGE } from './push.ts';
+import type { Tip } from './remote.ts';
+import { diffForReview, readChange } from './stored-change.ts';
 import {
   costSoFar,
   newState,
   collectRemarks,
   spendBetween,
+  summaryOf,
   type TaskState,
   taskText,
   totalCost,
@@ -41,10 +47,12 @@ import {
   withNewRun,
 } from './task-state.ts';
 import { attemptNotes, formatDollars, emptyVerdict, hasWorkLeft, isInterrupted, buildVerdict } from './verdict.ts';
-import { formatProblem, orFail, orRetry, type Workplace } from './workplace.ts';
+import { orFail, orRetry, type Workplace } from './workplace.ts';
 
 const MERGES_KEPT = 16;
 const KILL_MS = 3000;
+/** A session that has to wait longer than this for a usage limit is ended, so that other tasks can use its slot and budget. */
+const LIMIT_WAIT_MS_MAX = 30_000;
 
 /** The task's run on this machine: its number, its records, and a `version` that changes whenever the run does. */
 interface CurrentRun {
@@ -62,6 +70,7 @@ export class CodingTask {
   readonly #request: CodingRequest;
   readonly #ctx: AgentContext<null, never>;
   readonly #meter: Meter;
+  readonly #progress: ProgressReporter;
   readonly #cluster: { readonly cluster: string } | null;
   #state: TaskState;
   #saving = Promise.resolve();
@@ -70,8 +79,9 @@ export class CodingTask {
   #runs!: Runs;
   #signal!: AbortSignal;
 
-  constructor(open: () => Promise<Workplace>, request: CodingRequest, ctx: AgentContext<null, never>) {
+  constructor(open: () => Promise<Workplace>, request: CodingRequest, ctx: AgentContext<null, never>, progress: ProgressReporter) {
     [this.#openWorkplace, this.#request, this.#ctx, this.#meter] = [open, request, ctx, meters.get(ctx)!];
+    this.#progress = progress;
     this.#state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
     const cluster = fleetMemories.get(ctx)?.cluster;
     this.#cluster = cluster === undefined ? null : { cluster };
@@ -86,26 +96,31 @@ export class CodingTask {
       const chars = this.#request.reply?.text.length ?? 0;
       if (chars > work.REPLY_CHARS_MAX)
         throw new NonRetryableError(`the reply has ${chars} characters; the limit is ${work.REPLY_CHARS_MAX}`);
-      let currentRun = await this.#findCurrentRun();
-      if (currentRun !== null && (await this.#approve(currentRun))) currentRun = await this.#findCurrentRun();
-      const pushed = await this.#remoteTip();
+      this.#progress.report({ is: 'working' });
+      let { currentRun, pushed } = await this.#followRemote();
+      if (currentRun !== null && (await this.#approve(currentRun))) ({ currentRun, pushed } = await this.#followRemote());
       if ((await this.#nextSession(currentRun, pushed)) === null)
-        return currentRun === null ? this.#state.verdict! : this.#pushAndStoreVerdict(currentRun, pushed);
-      return { usd: Math.max(0, (await this.#workplace.request()).costMax - totalCost(this.#state)) / 1e6 };
+        return currentRun === null ? this.#withBranch(this.#state.verdict!) : this.#pushAndStoreVerdict(currentRun, pushed);
+      const { attachments } = this.#request;
+      if (attachments !== undefined) await this.#workplace.attach(this.#state.conversation, attachments, this.#signal);
+      const { costMax } = await this.#runRequest();
+      this.#progress.expectAdmission();
+      return { usd: Math.max(0, costMax - totalCost(this.#state)) / 1e6 };
     });
   }
 
   /**
-   * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If the session ran out of
-   * money because a budget's current window had too little left, returns the time at which that window ends.
+   * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If the session met a usage
+   * limit, or a budget's current window had too little left, returns the time at which it can continue.
    */
   work(): Promise<number | null> {
     return this.#step(async () => {
+      this.#progress.report({ is: 'working' });
       const [reserved, before] = [await this.#meter.reservation(), totalCost(this.#state)];
-      const currentRun = await this.#findCurrentRun();
-      const session = await this.#nextSession(currentRun, await this.#remoteTip());
+      const { currentRun, pushed } = await this.#followRemote();
+      const session = await this.#nextSession(currentRun, pushed);
       if (session === null) return null;
-      const { costMax, costDayMax = null } = await this.#workplace.request();
+      const { costMax, costDayMax = null } = await this.#runRequest();
       const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
       // The run's cost limit is the task's limit minus what its other runs have cost. If a new run starts, that is all runs so
       // far.
@@ -118,6 +133,11 @@ export class CodingTask {
       const { reason, detail } = view.run;
       // `mergesInto` means that the new run exists only for a merge, and `#start` has stopped it on purpose.
       if (currentRun === null && this.#state.mergesInto !== undefined) return null;
+      const limit = isInterrupted(view) ? usageLimitWait(view, Date.now()) : null;
+      if (limit !== null) {
+        this.#progress.report({ is: 'usage-limit', ...limit });
+        return limit.until;
+      }
       if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
       // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
       // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
@@ -125,6 +145,7 @@ export class CodingTask {
       const isOutOfBudget = (reason === 'budget' || reason === 'limit') && hasWorkLeft(view) && mayProgress;
       if (!isOutOfBudget || reserved?.renewsAt == null) return null;
       await this.#save({ ...this.#state, awaitsBudget: true });
+      this.#progress.report({ is: 'budget' });
       return reserved.renewsAt;
     });
   }
@@ -153,6 +174,7 @@ export class CodingTask {
         await remote.delete(branch, pushed.commit, this.#signal);
       for (const { run, id } of this.#workplace.runsForConversation(conversation)) await this.#drop(run, id);
       if (pushed !== undefined) await remote.untrack(pushed.branch);
+      await this.#workplace.attach(conversation, [], this.#signal);
       const last = runId === null ? this.#state : withCost(this.#state, runId, running);
       await this.#meter.checkpoint(null, spendBetween(this.#state, last), [{ note: 'the task was forgotten' }]);
       return emptyVerdict(totalCost(last));
@@ -244,6 +266,65 @@ export class CodingTask {
     return branch === undefined ? null : this.#workplace.remote.pushed(branch, this.#signal);
   }
 
+  /** Fetches the base of this task. */
+  #base(): Promise<Tip> {
+    return this.#workplace.remote.base(this.#signal, this.#request.base ?? this.#state.call?.terms.base);
+  }
+
+  #runRequest(): ReturnType<Workplace['request']> {
+    return this.#workplace.request(this.#request.maxCostUsd ?? this.#state.call?.terms.maxCostUsd);
+  }
+
+  /**
+   * Returns the task's run and the newest commit of its branch. First discards the run if it has commits that people have removed
+   * from the remote, or if the call asks for that.
+   */
+  async #followRemote(): Promise<{ currentRun: CurrentRun | null; pushed: string | null }> {
+    const { branch } = this.#request;
+    const { remote } = this.#workplace;
+    const [currentRun, pushed] = [await this.#findCurrentRun(), await this.#remoteTip()];
+    if (branch === undefined) {
+      if (this.#request.discard !== undefined) throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
+      return { currentRun, pushed };
+    }
+    const discard = await this.#findDiscard(currentRun?.view ?? null, branch, pushed);
+    if (discard === null && pushed === lastSeen(this.#state, branch)) return { currentRun, pushed };
+    // People may have brought the branch up to date themselves.
+    const base = pushed === null ? null : await this.#base();
+    const forkPoint = base === null ? null : await remote.mergeBase(pushed!, base.commit);
+    const state = forkPoint === null ? this.#state : await withBase(remote, this.#state, { ...base!, commit: forkPoint });
+    if (discard === null) {
+      await this.#save({ ...state, seen: { branch, commit: pushed } });
+      return { currentRun, pushed };
+    }
+    await this.#save(afterDiscard(state, discard, { branch, pushed, hasWork: pushed !== null && forkPoint !== pushed }), [
+      { note: `the run is discarded, because ${discard.reason}${discard.isRedone ? '; its latest work is done again' : ''}` },
+    ]);
+    return { currentRun: await this.#findCurrentRun(), pushed };
+  }
+
+  async #findDiscard(view: RunView | null, branch: string, pushed: string | null): Promise<Discard | null> {
+    const { remote } = this.#workplace;
+    const state = this.#state;
+    const rewrite = await findRewrite(remote, state, view, { branch, pushed });
+    if (rewrite !== null) return rewrite;
+    const { discard } = this.#request;
+    if (discard !== undefined && state.runId !== null && state.verdict?.state !== 'landed') {
+      const note = 'A person rejected an earlier change that was not committed. Do not make it again unless a later reply asks for it.';
+      return { reason: `${discard.by} rejected the change`, note, isRedone: false, isRewrite: false };
+    }
+    if (pushed !== null && state.runId === null && state.verdict?.commit === null && pushed !== lastSeen(state, branch))
+      return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
+    const mayPush = view !== null && view.run.landed > 0 && view.run.tip !== pushed && !remote.isLocal;
+    return mayPush ? findRemovedBase(remote, state, view, { base: await this.#base(), pushed }) : null;
+  }
+
+  /** Adds what is known of the remote branch to a verdict. */
+  #withBranch(verdict: CodingVerdict): CodingVerdict {
+    const [{ branch }, { bases = [] }] = [this.#request, this.#state];
+    return branch === undefined ? verdict : { ...verdict, branchHead: lastSeen(this.#state, branch), bases };
+  }
+
   /**
    * Returns the next session that the call needs, or null if there is none. Without a run on this machine, `#restart` decides.
    * Otherwise the first of these that applies:
@@ -255,7 +336,7 @@ export class CodingTask {
   async #nextSession(currentRun: CurrentRun | null, pushed: string | null): Promise<Session | null> {
     if (currentRun === null) return this.#restart(pushed);
     const { reply, update } = this.#request;
-    const { awaitsBudget, merges, mergesInto } = this.#state;
+    const { awaitsBudget, merges } = this.#state;
     const { id } = this.#ctx.message;
     const hasUnsentReply = this.#hasUnsentReply();
     const { run, view } = currentRun;
@@ -267,20 +348,31 @@ export class CodingTask {
     const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
     const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
     const isStopped = isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view));
-    // True if the run exists only for a merge that was not requested yet. Its task landed in an earlier run, so do not resume it.
-    const isDone = mergesInto !== undefined && view.tasks[0]!.attempts.length === 0 && view.tasks[0]!.merge === undefined;
+    const isDone = this.#awaitsItsMerge(view);
     if (isStopped && !isDone) return hasUnsentReply ? send : resume;
-    // Returns a session that merges `commit`, or null if that merge was already requested or is not needed.
-    const merge = async (name: string, commit: string): Promise<Session | null> =>
-      merges.includes(name) || (await this.#workplace.remote.contains(view.run.tip, commit))
-        ? null
-        : (limits) => this.#merge(run, commit, { ...limits, id: name, isDone });
-    const isUpdating = update === true && !merges.includes(`update-${id}`);
-    return (
-      (pushed === null ? null : await merge(`pushed-${pushed}`, pushed)) ??
-      (isUpdating ? await merge(`update-${id}`, (await this.#workplace.remote.base(this.#signal)).commit) : null) ??
-      (hasUnsentReply ? send : isStopped ? resume : null)
-    );
+    const { remote } = this.#workplace;
+    const { tip, landed } = view.run;
+    const lacksPushes = pushed !== null && !(await remote.contains(tip, pushed));
+    if (lacksPushes && !merges.includes(PUSHED_MERGE + pushed))
+      return (limits) => this.#merge(run, pushed, { ...limits, id: PUSHED_MERGE + pushed, isDone });
+    if (update === true && !merges.includes(UPDATE_MERGE + id)) {
+      const base = await this.#base();
+      // People's commits need a merge even if the base has not moved: to be checked against it, or to get past a question.
+      const isForced = lacksPushes || isUnchecked(this.#state, view);
+      const options = { id: UPDATE_MERGE + id, isDone: landed > 0 || this.#state.isContinued === true, isForced };
+      if (isForced || !(await remote.contains(tip, base.commit)))
+        return async (limits) => {
+          await this.#save(await withBase(remote, this.#state, base));
+          return this.#merge(run, base.commit, { ...limits, ...options });
+        };
+    }
+    return hasUnsentReply ? send : null;
+  }
+
+  /** Whether the run exists only for a merge that was not requested yet. Its task landed in an earlier run, so no agent starts. */
+  #awaitsItsMerge({ tasks: [first] }: RunView): boolean {
+    const isUntouched = first!.attempts.length === 0 && first!.merge === undefined && first!.messages === undefined;
+    return this.#state.mergesInto !== undefined && isUntouched;
   }
 
   #hasUnsentReply(): boolean {
@@ -304,10 +396,12 @@ export class CodingTask {
     const isApproved = approve !== undefined && verdict?.heldChange?.startsWith(approve.change) === true;
     const needsRun = this.#hasUnsentReply() || isWorkMissing || isApproved;
     if (verdict !== null && !needsRun) {
-      const isBehind = async (): Promise<boolean> => !(await remote.contains(commit!, (await remote.base(this.#signal)).commit));
+      const isOutdated = async (): Promise<boolean> =>
+        (verdict.isUnchecked ?? verdict.hasPushes) === true || !(await remote.contains(commit!, (await this.#base()).commit));
       // Nobody else has pushed, and no requested update is due.
-      const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isBehind()));
-      if (isCurrent || verdict.state !== 'landed') return null;
+      const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isOutdated()));
+      const mayMerge = verdict.state === 'landed' || (verdict.state === 'needs-input' && update === true && commit !== null);
+      if (isCurrent || !mayMerge) return null;
     }
     if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
     // If the landed work only needs other commits merged into it, the new run starts from its commit (`mergesInto`). Without a
@@ -336,15 +430,23 @@ export class CodingTask {
   ): Promise<LiveRun> {
     const { task, attributes = {}, reply } = this.#request;
     const { conversation, runId, mergesInto } = fresh;
-    const base = await this.#workplace.remote.base(this.#signal);
-    const from = mergesInto ?? (pushed === null || (await this.#workplace.remote.contains(base.commit, pushed)) ? null : pushed);
-    const earlier = this.#hasUnsentReply() ? [...fresh.earlier, { id: this.#ctx.message.id, ...reply! }] : fresh.earlier;
-    const text = taskText(this.#request, earlier, from !== null);
+    const { remote, places } = this.#workplace;
+    const base = await this.#base();
+    const from = mergesInto ?? (pushed === null || (await remote.contains(base.commit, pushed)) ? null : pushed);
+    const isForeign = from !== null && from !== fresh.pushed?.commit;
+    const state: TaskState = {
+      ...(from === null ? await withBase(remote, fresh, base) : fresh),
+      ...(isForeign ? { hasPushes: true } : {}),
+      earlier: this.#hasUnsentReply() ? [...fresh.earlier, { id: this.#ctx.message.id, ...reply! }] : fresh.earlier,
+      call: this.#callRecord(),
+      isContinued: from !== null,
+      startsUnchecked: isForeign || (from !== null && (fresh.pushed!.isUnchecked ?? fresh.hasPushes === true)),
+    };
+    const text = taskText(this.#request, state);
     const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
-    const request = { ...(await this.#workplace.request()), tasks, costMax, base: { ...base, commit: from ?? base.commit } };
-    const prepared = orFail(await this.#runs.prepare(request));
-    const pushesFlag = from !== null && from !== fresh.pushed?.commit ? { hasPushes: true as const } : {};
-    await this.#save({ ...fresh, ...pushesFlag, earlier, call: this.#callRecord(), isContinued: from !== null }, notes);
+    const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
+    const prepared = orFail(await this.#runs.prepare({ ...(await this.#runRequest()), ...start, tasks, costMax }));
+    await this.#save(state, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
       await this.#runs.start(prepared, {
@@ -357,7 +459,7 @@ export class CodingTask {
   }
 
   async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
-    if (options.id.startsWith('pushed-')) await this.#save({ ...this.#state, hasPushes: true });
+    if (options.id.startsWith(PUSHED_MERGE)) await this.#save({ ...this.#state, hasPushes: true });
     const { resumed } = await this.#unwrapOrRetry(
       run,
       await this.#runs.merge(run, commit, { ...options, by: this.#workplace.name }),
@@ -400,6 +502,9 @@ export class CodingTask {
     const target = process.env['SKEIN_NOTIFY'] ?? '';
     const notifier = target === '' ? null : new Notifier(this.#runs.repository, live.run, target);
     const unsubscribe = live.onChange((view) => {
+      const limit = usageLimitWait(view, Date.now());
+      if (limit !== null && limit.until - Date.now() > LIMIT_WAIT_MS_MAX) live.drain();
+      this.#progress.report(limit === null ? { is: 'working' } : { is: 'usage-limit', ...limit });
       notifier?.update(view);
       record(() => this.#recordProgress(view, view.run.spent));
     });
@@ -431,40 +536,47 @@ export class CodingTask {
   /** Pushes the landed work if the call names a branch, then stores and returns the verdict. */
   async #pushAndStoreVerdict({ run, view, version }: CurrentRun, pushed: string | null): Promise<CodingVerdict> {
     const { branch } = this.#request;
-    const { remote, places } = this.#workplace;
     const { tip, landed } = view.run;
-    const outcome = buildVerdict(view);
-    let commit = landed > 0 || this.#state.isContinued === true ? tip : null;
-    if (branch !== undefined && commit !== null && pushed !== null && !(await remote.contains(tip, pushed))) {
+    const { summary, isContinued } = this.#state;
+    // A run that has only merged says nothing about the work, which an earlier run did.
+    const isOnlyMerged = isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
+    const outcome = {
+      ...buildVerdict(view),
+      ...(isOnlyMerged && summary),
+      ...(this.#awaitsItsMerge(view) && { state: 'landed' as const, message: '' }),
+    };
+    let commit = landed > 0 || isContinued === true ? tip : null;
+    if (branch !== undefined && commit !== null && pushed !== null && !(await this.#workplace.remote.contains(tip, pushed))) {
       // Others have pushed commits that the run has not merged yet, so push nothing and report the commit that was last pushed.
       // The verdict says why the merge has not landed.
       commit = this.#state.pushed?.commit ?? null;
       if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
     } else if (branch !== undefined && commit !== null) {
-      // A halt that covers the run also forbids the push.
-      const problem = pushed === tip ? null : await new Halts(places).refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])]);
-      if (problem !== null) throw new Error(formatProblem(problem));
-      updateCaller(places, run, { branch });
-      if (pushed !== tip) await remote.push(tip, branch, this.#signal);
-      await this.#save({ ...this.#state, pushed: { branch, commit } });
+      const save = (state: TaskState): Promise<void> => this.#save(state);
+      commit = await pushWork({ workplace: this.#workplace, state: this.#state, save, view, branch, pushed, signal: this.#signal });
     }
     const [cost, before] = [totalCost(this.#state), this.#state.verdict];
     const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${formatDollars(cost)}.\n` : '';
-    const pushesFlag = this.#state.hasPushes === true ? { hasPushes: true as const } : {};
-    const verdict = {
+    const isUnchanged = before?.version === version && before.commit === commit;
+    const change = isUnchanged ? this.#state.change : await readChange(this.#runs.repository, view);
+    const verdict = this.#withBranch({
       ...outcome,
-      ...pushesFlag,
+      ...(this.#state.hasPushes === true && { hasPushes: true, isUnchecked: isUnchecked(this.#state, view) }),
+      ...(outcome.state === 'held' && change !== undefined && { heldDiff: diffForReview(change) }),
       description: outcome.description + restarted,
       commit,
       costUsd: cost / 1e6,
       version,
-    };
-    if (before?.version === version && before.commit === commit) return verdict;
+    });
+    if (isUnchanged) return verdict;
     // A new verdict is noted in the fleet's ledger, with the Merkle root of the run's ledger.
     const { root, sound } = orFail(await this.#runs.verify(run));
     const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
-    const change = await readChange(this.#runs.repository, view);
-    await this.#save({ ...this.#state, call: this.#callRecord(), verdict, change, mergesInto: undefined }, [
+    const kept = {
+      summary: commit === null ? undefined : summaryOf(outcome),
+      mergesInto: this.#awaitsItsMerge(view) ? this.#state.mergesInto : undefined,
+    };
+    await this.#save({ ...this.#state, ...kept, call: this.#callRecord(), verdict, change }, [
       { note, run, verdict: verdict.state, commit, cost, root },
     ]);
     return verdict;
@@ -475,7 +587,7 @@ export class CodingTask {
    * the same values.
    */
   #callRecord(): NonNullable<TaskState['call']> {
-    const { task, title, text, attributes, branch } = { ...this.#state.call?.terms, ...this.#request };
+    const { task, title, text, attributes, branch, base, maxCostUsd } = { ...this.#state.call?.terms, ...this.#request };
     const { correlation, user = this.#state.call?.user } = this.#ctx.message;
     const terms = {
       task,
@@ -483,6 +595,8 @@ export class CodingTask {
       ...(text && { text }),
       ...(attributes && { attributes }),
       ...(branch && { branch }),
+      ...(base && { base }),
+      ...(maxCostUsd === undefined ? {} : { maxCostUsd }),
     };
     return { terms, ...(user && { user }), correlation, at: Date.now() };
   }

@@ -143,7 +143,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   merge: {
     run,
     commit: text,
-    options: is.optional(is.shape({ by: text, id: text, task: text, isDone: is.boolean, costMax: micros, costDayMax: micros })),
+    options: is.optional(is.shape({ by: text, id: text, task: text, isDone: is.boolean, isForced: is.boolean, costMax: micros, costDayMax: micros })),
   },
   open: { run, task: text },
   land: { run, tasks: is.listOf(text), options: deliveryOptions },
