@@ -5,6 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { ForgeError } from '../../core/ports/forge-error.ts';
+import { logExcerpt } from './log-excerpt.ts';
+import type { Upload } from './types.ts';
 
 const TIMEOUT_MS = 60_000;
 const REDIRECTS_MAX = 5;
@@ -15,7 +17,10 @@ const HOUR_MS = 3_600_000;
 const PAUSE_MS = 60_000;
 /** The fraction of a service's hourly rate limit that polling may use. */
 const HOURLY_SHARE_MAX = 0.08;
-const LOG_CHARACTERS_MAX = 6000;
+/** Enough to reach back to the error past the later steps of a job, which may print whole server logs. */
+const LOG_CHARACTERS_MAX = 4_000_000;
+/** A caller may store the result, and shortens it further with `logExcerpt`. */
+const LOG_EXCERPT_CHARACTERS_MAX = 16_000;
 const PAGES_MAX = 2000;
 const GONE_STATUSES = [404, 410];
 /**
@@ -34,6 +39,13 @@ export interface Reply {
   readonly text: string;
   /** The parsed body, or null if the body is empty. */
   readonly json: unknown;
+}
+
+/** How to fetch a file, which unlike an API response may be on a storage host. */
+interface FileRequest {
+  /** Reads a successful response. What it returns becomes the reply's text. */
+  readonly read: (response: Response) => Promise<string>;
+  readonly isAnonymous?: boolean;
 }
 
 export class Connection {
@@ -70,7 +82,7 @@ export class Connection {
    * Sends a request. Resolves with a successful response or a 4xx rejection. Rejects for a rate limit, a bad token or an outage.
    */
   send(url: string, init: RequestInit = {}): Promise<Reply> {
-    return this.#exchange(url, init, false);
+    return this.#exchange(url, init);
   }
 
   /** `send` in the form of `fetch`, for an SDK. */
@@ -81,12 +93,40 @@ export class Connection {
   };
 
   /**
-   * Downloads the tail of a CI log. Returns null if it is gone or the token may not read it. It follows a redirect to a storage
-   * host, without the token.
+   * Downloads a CI log, and returns the part around its error. Returns null if it is gone or the token may not read it. It follows
+   * a redirect to a storage host, without the token.
    */
   async downloadLog(url: string): Promise<string | null> {
-    const { status, text } = await this.#exchange(url, {}, true);
-    return status < 400 ? text : null;
+    const { status, text } = await this.#exchange(url, {}, { read: readLogTail });
+    return status < 400 ? logExcerpt(text, LOG_EXCERPT_CHARACTERS_MAX) : null;
+  }
+
+  /**
+   * Downloads an uploaded file. The token goes to the origin of `url`, so the caller builds that from the service's own address, or
+   * else sets `isAnonymous`. It follows a redirect to a storage host, without the token. Rejects with the code `refused` if the file
+   * is gone, forbidden or larger than `bytesMax`.
+   */
+  async download(url: string, bytesMax: number, options: { readonly isAnonymous?: boolean } = {}): Promise<Upload> {
+    // The query is left out, because it may be a signature.
+    const name = new URL(url).pathname;
+    const chunks: Uint8Array[] = [];
+    const read = async ({ headers, body }: Response): Promise<string> => {
+      // The services never send an upload as a page, because its scripts would run on their site.
+      if (/^text\/html\b/i.test(headers.get('content-type') ?? '')) {
+        await body?.cancel();
+        throw this.error('refused', `sent a web page in place of ${name}: the token may not be able to read it`);
+      }
+      let size = 0;
+      for await (const chunk of (body ?? []) as AsyncIterable<Uint8Array>) {
+        size += chunk.length;
+        if (size > bytesMax) throw this.error('refused', `has more than ${bytesMax} bytes in ${name}`);
+        chunks.push(chunk);
+      }
+      return '';
+    };
+    const reply = await this.#exchange(url, {}, { ...options, read });
+    if (reply.status >= 300) throw this.refusal(`the download of ${name}`, reply);
+    return { bytes: new Uint8Array(Buffer.concat(chunks)) };
   }
 
   /** Reads JSON from a web route, without the token. Returns null if the server does not show it to the public. */
@@ -125,16 +165,17 @@ export class Connection {
     return Math.round((share / HOURLY_SHARE_MAX) * HOUR_MS);
   }
 
-  async #exchange(url: string, init: RequestInit, isLog: boolean): Promise<Reply> {
+  async #exchange(url: string, init: RequestInit, file?: FileRequest): Promise<Reply> {
     if (Date.now() < this.#pausedUntil) throw this.#rateLimitError();
     const token = this.token();
     const timeout = new AbortController();
     const timer = setTimeout(() => timeout.abort(new Error(`no response within ${TIMEOUT_MS / 1000} s`)), TIMEOUT_MS);
     let response: Response;
+    let hadToken: boolean;
     let text: string;
     try {
-      response = await this.#fetchWithRedirects(new URL(url), { ...init, signal: timeout.signal }, token, isLog);
-      text = isLog && response.ok ? await readLogTail(response) : await response.text();
+      [response, hadToken] = await this.#fetchWithRedirects(new URL(url), { ...init, signal: timeout.signal }, token, file);
+      text = file !== undefined && response.ok ? await file.read(response) : await response.text();
     } catch (error) {
       if (error instanceof ForgeError) throw error;
       const cause = errorMessage((error as Error).cause ?? error) || errorMessage(error);
@@ -143,26 +184,32 @@ export class Connection {
       clearTimeout(timer);
     }
     const { status, headers } = response;
-    if (isLog && (response.ok || GONE_STATUSES.includes(status))) return { status, headers, text, json: null };
+    if (file !== undefined && (response.ok || GONE_STATUSES.includes(status))) return { status, headers, text, json: null };
     if (!response.ok) text = text.replaceAll(token, '[token]');
-    return this.#classify({ status, headers, text, json: parseJson(text) });
+    // A file is refused with a page or with XML. A storage host's 401 says nothing about the token.
+    const isFileRefused = file !== undefined && [400, 401, 403].includes(status);
+    if (isFileRefused && !hadToken) return { status, headers, text, json: null };
+    const json = parseJson(text);
+    return this.#classify({ status, headers, text, json: isFileRefused ? (json ?? null) : json });
   }
 
   /**
-   * Sends a request and follows its redirects. The token only goes to the first origin, and only a log download may be redirected
-   * to another.
+   * Sends a request and follows its redirects. Only a file may be redirected to another origin, and from then on the token is left
+   * out. Returns the last response, and whether its request had the token.
    */
-  async #fetchWithRedirects(first: URL, init: RequestInit, token: string, isLog: boolean): Promise<Response> {
+  async #fetchWithRedirects(first: URL, init: RequestInit, token: string, file?: FileRequest): Promise<[Response, boolean]> {
     let url = first;
+    let hasToken = file?.isAnonymous !== true;
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects++) {
       const headers = new Headers(init.headers);
-      if (url.origin === first.origin) headers.set('authorization', this.#authorization(token));
+      hasToken &&= url.origin === first.origin;
+      if (hasToken) headers.set('authorization', this.#authorization(token));
       const response = await fetch(url, { ...init, headers, redirect: 'manual' });
       const location = response.headers.get('location');
-      if (response.status < 300 || response.status >= 400 || location === null) return response;
+      if (response.status < 300 || response.status >= 400 || location === null) return [response, hasToken];
       await response.body?.cancel();
       url = new URL(location, url);
-      if (url.origin !== first.origin && !(isLog && ['https:', first.protocol].includes(url.protocol)))
+      if (url.origin !== first.origin && !(file !== undefined && ['https:', first.protocol].includes(url.protocol)))
         throw this.error('refused', `redirects to ${url.origin}, which does not get the token: check the server's address`);
     }
     throw this.error('unavailable', `redirects more than ${REDIRECTS_MAX} times`);
@@ -239,8 +286,11 @@ function logTail(text: string): string {
 
 async function readLogTail({ body }: Response): Promise<string> {
   let text = '';
-  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) text = logTail(text + chunk);
-  return text;
+  for await (const chunk of body?.pipeThrough(new TextDecoderStream()) ?? []) {
+    text += chunk;
+    if (text.length > 2 * LOG_CHARACTERS_MAX) text = logTail(text);
+  }
+  return logTail(text);
 }
 
 function parseJson(text: string): unknown {

@@ -3,7 +3,7 @@
  * and possible editors of each text, so that the caller can decide whether to trust it; the empty string is an unknown account.
  */
 import { collectPages, type Connection, type Reply } from './connection.ts';
-import { commentKey } from './markers.ts';
+import { commentKey, normalize } from './markers.ts';
 import type { Comment } from './types.ts';
 
 const PAGE_SIZE = 50;
@@ -19,6 +19,11 @@ export interface GiteaText {
   readonly updated_at: string;
 }
 
+export interface TimelineEvent extends GiteaText {
+  readonly type: string;
+  readonly label: { readonly name: string } | null;
+}
+
 /**
  * The ids of an issue's edited comments, with 0 for its description. Null if that is unknown, because Gitea shows it only for a
  * public repository.
@@ -29,7 +34,8 @@ export class GiteaApi {
   readonly connection: Connection;
   /** `owner/name` */
   readonly repository: string;
-  readonly #server: string;
+  /** The address of the web pages. */
+  readonly server: string;
   readonly #root: string;
   #pageSize: number | undefined;
   #identity: { readonly token: string; readonly account: string } | undefined;
@@ -37,7 +43,7 @@ export class GiteaApi {
   constructor(connection: Connection, server: string, repository: string) {
     this.connection = connection;
     this.repository = repository;
-    this.#server = server;
+    this.server = server;
     this.#root = `${server}/api/v1`;
   }
 
@@ -101,14 +107,39 @@ export class GiteaApi {
     return this.#identity.account;
   }
 
-  /**
-   * The comments of an issue or a pull request. A comment that Skein wrote starts with a hidden marker, and `key` is the name in
-   * that marker. It is undefined for other comments. This list is not paged.
-   */
-  async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
+  /** The events of an issue or a pull request, oldest first. */
+  async timeline(number: number | string): Promise<TimelineEvent[]> {
+    // A page can consist of hidden events, such as line comments, and then looks like the end. Without a page number, Gitea ignores
+    // the limit and sends everything. A single event leaves open whether this server does so.
+    const path = `/issues/${number}/timeline`;
+    const { json } = await this.request('GET', `${path}?limit=1`);
+    const events = Array.isArray(json) ? (json as (TimelineEvent | null)[]).filter((event) => event !== null) : [];
+    if (events.length > 1) return events;
+    const paged = await this.list<TimelineEvent>(path, { hasGaps: true });
+    return paged.length > events.length ? paged : events;
+  }
+
+  /** The accounts with write access. In an organisation, Gitea also lists the teams that can only read pull requests. */
+  async writers(): Promise<string[]> {
+    return (await this.get<GiteaText['user'][]>('/assignees')).map((user) => authorAccount({ user }));
+  }
+
+  /** A comment that Skein wrote starts with a hidden marker, and `key` is the name in that marker. It is undefined for others. */
+  async withKeys<T extends GiteaText>(comments: readonly T[]): Promise<(T & { readonly key: string | undefined })[]> {
     const account = await this.account();
-    const comments = await this.get<GiteaText[]>(`/issues/${number}/comments`);
     return comments.map((each) => ({ ...each, key: authorAccount(each) === account ? commentKey(each.body) : undefined }));
+  }
+
+  /** The conversation of an issue or a pull request. This list is not paged. */
+  async comments(number: number | string): Promise<(GiteaText & { readonly key: string | undefined })[]> {
+    return this.withKeys(await this.get<GiteaText[]>(`/issues/${number}/comments`));
+  }
+
+  /** Adds a comment to the conversation, or updates `existing`, which may also be a line comment. */
+  async writeComment(number: number | string, existing: GiteaText | undefined, body: string): Promise<void> {
+    if (existing === undefined) await this.post(`/issues/${number}/comments`, { body });
+    else if (normalize(existing.body) !== normalize(body))
+      await this.request('PATCH', `/issues/comments/${existing.id}`, { body });
   }
 
   async othersComments(number: number): Promise<GiteaText[]> {
@@ -120,7 +151,7 @@ export class GiteaApi {
    * no token. Call this after reading the texts, so that no edit is missed.
    */
   async edits(number: number): Promise<Edits> {
-    const url = `${this.#server}/${this.repository}/issues/${number}/content-history/overview`;
+    const url = `${this.server}/${this.repository}/issues/${number}/content-history/overview`;
     const overview = (await this.connection.readPublic(url)) as { editedHistoryCountMap?: object | null } | null;
     const counts = overview?.editedHistoryCountMap ?? null;
     return counts === null ? null : new Set(Object.keys(counts).map(Number));
@@ -133,8 +164,8 @@ export class GiteaApi {
    */
   async descriptionEditors(edits: Edits): Promise<string[]> {
     if (edits !== null) return edits.has(0) ? [''] : [];
-    const [account, writers] = [await this.account(), await this.get<GiteaText['user'][]>('/assignees')];
-    return writers.map((user) => authorAccount({ user })).filter((writer) => writer !== account);
+    const account = await this.account();
+    return (await this.writers()).filter((writer) => writer !== account);
   }
 
   async #readPageSize(): Promise<number> {
@@ -158,6 +189,12 @@ export class GiteaApi {
 export function authorAccount({ user, original_author = '' }: Pick<GiteaText, 'user' | 'original_author'>): string {
   if (user?.id === ACTIONS_USER_ID) return `${user.login.toLowerCase()}[bot]`;
   return user === null || user.id <= 0 || original_author !== '' ? '' : user.login.toLowerCase();
+}
+
+/** The account that last reopened an issue or a pull request, if any of these events did. */
+export function lastReopening(events: readonly TimelineEvent[]): { reopenedBy?: string } {
+  const event = events.findLast(({ type }) => type === 'reopen');
+  return event === undefined ? {} : { reopenedBy: authorAccount(event) };
 }
 
 /**

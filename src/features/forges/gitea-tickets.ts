@@ -3,8 +3,9 @@
  * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden `key`, by which they are
  * updated instead of repeated.
  */
-import { authorAccount, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
-import { markComment, normalize } from './markers.ts';
+import { authorAccount, type GiteaApi, type GiteaText, lastReopening, toComment } from './gitea-api.ts';
+import { downloadUpload } from './gitea-uploads.ts';
+import { markComment } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
@@ -19,11 +20,6 @@ interface Issue extends GiteaText {
   readonly repository: { readonly id: number; readonly full_name: string } | null;
 }
 
-interface TimelineEvent extends GiteaText {
-  readonly type: string;
-  readonly label: { readonly name: string } | null;
-}
-
 export function giteaTickets(api: GiteaApi, label: string): Tracker {
   const isLabel = (each: { name: string } | null): boolean => each?.name.toLowerCase() === label.toLowerCase();
   const isActive = (issue: Issue): boolean => issue.state === 'open' && (issue.labels ?? []).some(isLabel);
@@ -32,7 +28,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
 
   async function toTicket(issue: Issue): Promise<Ticket> {
     const path = `/issues/${issue.number}`;
-    const events = await api.list<TimelineEvent>(`${path}/timeline`, { hasGaps: true });
+    const events = await api.timeline(issue.number);
     // The list is missing in a repository that has dependencies switched off.
     const dependencies = await api.list<Issue>(`${path}/dependencies`, { isOptional: true });
     // A label event has the body `1` if the label was added.
@@ -48,6 +44,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
       authors: [...new Set([...writers, ...(await api.descriptionEditors(edits))])],
       isActive: isActive(issue),
       labelledBy: labelled === undefined ? '' : authorAccount(labelled),
+      ...lastReopening(labelled === undefined ? events : events.slice(events.indexOf(labelled))),
       blockers: dependencies
         .filter(({ state }) => state !== 'closed')
         .map(({ repository, number }) =>
@@ -88,11 +85,10 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     async comment(id, key, markdown) {
       const body = markComment(key, markdown);
       if ((await findIssue(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
-      const existingComment = (await api.comments(id)).find((each) => each.key === key);
-      if (existingComment === undefined) await api.post(`/issues/${id}/comments`, { body });
-      else if (normalize(existingComment.body) !== normalize(body))
-        await api.request('PATCH', `/issues/comments/${existingComment.id}`, { body });
+      const existing = (await api.comments(id)).find((each) => each.key === key);
+      await api.writeComment(id, existing, body);
     },
+    download: (id, url, bytesMax) => downloadUpload(api, id, url, bytesMax),
     async complete(id) {
       if ((await findIssue(id))?.state === 'open') await api.request('PATCH', `/issues/${id}`, { state: 'closed' });
     },

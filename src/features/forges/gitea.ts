@@ -4,10 +4,12 @@
  * a `VersionCache` rereads pull requests, and more often those marked `isWaiting`.
  */
 import { type Connection, describeBody } from './connection.ts';
-import { authorAccount, GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
+import { authorAccount, GiteaApi, type GiteaText, lastReopening } from './gitea-api.ts';
+import { readPullComments, writePullComment } from './gitea-comments.ts';
 import { giteaTickets } from './gitea-tickets.ts';
+import { downloadUpload } from './gitea-uploads.ts';
 import { publish, type PullRequestWriter, versionsByBranch } from './publish.ts';
-import type { Comment, CommitCheck, ForgeClient, ForgePullRequest } from './types.ts';
+import type { CommitCheck, ForgeClient, ForgePullRequest } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
 /**
@@ -17,11 +19,6 @@ import { VersionCache } from './version-cache.ts';
 const CONFLICT_CHECK_MS = 10_000;
 /** For this long after a change, CI may still start or be rerun, so the pull request is polled more often. */
 const RECENT_MS = 30 * 60_000;
-const REVIEW_STATES: Readonly<Record<string, Comment['review']>> = {
-  APPROVED: 'approved',
-  REQUEST_CHANGES: 'changes-requested',
-  COMMENT: 'commented',
-};
 
 interface Branch {
   /** The branch's name. Unlike `ref`, it survives the deletion of the branch. */
@@ -44,14 +41,6 @@ interface Pull extends GiteaText {
   readonly base: Branch;
 }
 
-interface Review extends GiteaText {
-  readonly state: string;
-  readonly dismissed: boolean;
-  readonly comments_count: number;
-  readonly submitted_at: string;
-}
-
-type LineComment = GiteaText & { readonly path: string; readonly position: number; readonly original_position: number };
 type Status = Readonly<Record<'context' | 'status' | 'description' | 'target_url', string>>;
 
 export function openGitea(connection: Connection, server: string, repository: string): Omit<ForgeClient, 'gitEnvironment'> {
@@ -79,35 +68,10 @@ export function openGitea(connection: Connection, server: string, repository: st
     const statuses = await api.list<Status>(`/commits/${encodeURIComponent(head)}/status`, { field: 'statuses' });
     return statuses
       .map(({ context, status, description, target_url }): CommitCheck => {
-        const state = status === 'pending' ? 'pending' : status === 'success' || status === 'skipped' ? 'passed' : 'failed';
         const url = target_url.startsWith('/') ? new URL(server).origin + target_url : target_url;
-        return { name: context, state, summary: description, url };
+        return { name: context, state: checkState(status, description), summary: description, url };
       })
       .toSorted((a, b) => (a.name < b.name ? -1 : 1));
-  }
-
-  async function readComments(number: number): Promise<Comment[]> {
-    const texts = (await api.othersComments(number)).map((each): [GiteaText, Partial<Comment>] => [each, {}]);
-    for (const each of await api.list<Review>(`/pulls/${number}/reviews`)) {
-      const review = REVIEW_STATES[each.state];
-      if (review === undefined) continue;
-      // Despite its name, `submitted_at` is when the review was started. `updated_at` is when it was submitted, unless the review
-      // was dismissed later.
-      const at = Date.parse(each.dismissed ? each.submitted_at : each.updated_at);
-      const lines = each.comments_count === 0 ? [] : await api.get<LineComment[]>(`/pulls/${number}/reviews/${each.id}/comments`);
-      for (const line of lines.toSorted((a, b) => a.id - b.id)) {
-        const location = { path: line.path, line: line.position || line.original_position };
-        texts.push([line, { ...location, at: Math.max(at, Date.parse(line.created_at)) }]);
-      }
-      // Editing a review changes only its copy in the issue's timeline. This API returns the text as it was submitted, so no
-      // editor is listed.
-      texts.push([
-        each,
-        { id: `review-${each.id}`, authors: [authorAccount(each)], at, review: each.dismissed ? 'commented' : review },
-      ]);
-    }
-    const edits = texts.length === 0 ? null : await api.edits(number);
-    return texts.map(([text, fields]) => ({ ...toComment(text, edits), ...fields })).toSorted((a, b) => a.at - b.at);
   }
 
   async function toPullRequest(pull: Pull): Promise<ForgePullRequest> {
@@ -116,15 +80,18 @@ export function openGitea(connection: Connection, server: string, repository: st
       url: pull.html_url,
       state: pull.merged ? 'merged' : pull.state,
       head: pull.head.sha,
+      base: pull.base.label,
+      isDraft: pull.draft,
+      ...lastReopening(await api.timeline(pull.number)),
       hasConflict: hasConflict(pull),
       checks: pull.head.sha === '' ? [] : await readChecks(pull.head.sha),
-      comments: await readComments(pull.number),
+      comments: await readPullComments(api, pull.number),
     };
   }
 
   const createCache = (): VersionCache<Pull> =>
     new VersionCache<Pull>(
-      ({ head, mergeable, draft }) => [head.sha, mergeable, draft],
+      ({ head, base, mergeable, draft }) => [head.sha, base.label, mergeable, draft],
       async (listed) => {
         // Gitea postpones the conflict check of an inactive pull request until that pull request is fetched individually.
         const pull = listed.mergeable ? listed : await api.get<Pull>(`/pulls/${listed.number}`);
@@ -166,6 +133,8 @@ export function openGitea(connection: Connection, server: string, repository: st
     tickets: (label) => giteaTickets(api, label),
     publish: (draft) => publish(writer, draft),
     read: async (number) => toPullRequest(await api.get<Pull>(`/pulls/${number}`)),
+    comment: (number, key, markdown, thread) => writePullComment(api, number, key, markdown, thread),
+    download: (number, url, bytesMax) => downloadUpload(api, String(number), url, bytesMax),
     async versions(prefix) {
       const account = await api.account();
       const open = await listOpen();
@@ -201,4 +170,15 @@ export function openGitea(connection: Connection, server: string, repository: st
       return status < 400 || (await api.get<Pull>(`/pulls/${number}`)).merged ? null : describeBody(json);
     },
   };
+}
+
+/**
+ * Gitea has no status for a cancelled job, and older versions have none for a skipped one, so only the description from Gitea
+ * Actions shows them. A `warning` does not block a merge on Gitea, but is no evidence that the change works.
+ */
+function checkState(status: string, description: string): CommitCheck['state'] {
+  if (status === 'pending') return 'pending';
+  if (status === 'skipped' || status === 'warning') return 'skipped';
+  if (status === 'success') return description === 'Has been skipped' ? 'skipped' : 'passed';
+  return /^(?:Has been cancelled$|Cancell?ed after \d)/.test(description) ? 'cancelled' : 'failed';
 }

@@ -97,7 +97,7 @@ describe('GitHub', () => {
       'Release / test (push) pending',
     ]);
     expect(hasConflict).toBeNull();
-    expect(await forge.log(head, 'CI / test (push)')).toBe(`…${'é'.repeat(5988)}\nFAIL total`);
+    expect(await forge.log(head, 'CI / test (push)')).toMatch(/é{5988}\nFAIL total$/);
     expect(storage.requests).toEqual([{ url: `/${failed}`, authorization: undefined, isWrite: false }]);
     storage.fault = { status: 410, body: '<Error>Expired</Error>' };
     expect(await forge.log(head, 'CI / test (push)')).toBeNull();
