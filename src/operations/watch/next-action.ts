@@ -1,236 +1,120 @@
 /**
- * Decides what `skein watch` does next for an active ticket. It is a pure function of the ticket's stored state and the latest
- * `Observation`, which is what was just read from the ticket and its pull request.
+ * Decides what `skein watch` does next for a ticket. It is a pure function of what was just read from the forge (`Observation`)
+ * and of the ticket's stored state, which says only what Skein has already done. What people did on the forge is never undone.
  *
- * - A round is one call of the coding agent.
- * - A `verdict` here is the agent's report from its last round, not the result of a check.
- * - A remark is a comment or review by a trusted person. It may carry the command `/skein retry` or `/skein approve`.
- * - Text is `withheld` from the agent if an untrusted person may have edited it.
- * - An action's `handles` lists the inputs, such as remarks, that it marks as handled.
- * - The forge is the service that hosts the pull request, such as GitHub.
+ * - A round is one call of the coding agent, and the `verdict` is its report from the last round.
+ * - A remark is a comment or review by a named person.
+ * - Text is `withheld` from the agent if someone else may have edited it.
  */
-import { work } from '../../core/contracts/index.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
-import type { CommitCheck } from '../../features/forges/index.ts';
-import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
-import { descriptionId, type Observation, type Remark, type Withheld } from './observation.ts';
-import type { Handled, TicketState } from './ticket-state.ts';
-import { editText, remarkText, type Status } from './ticket-text.ts';
+import type { CodingVerdict } from '../coding/contract.ts';
+import { commandAction } from './command-actions.ts';
+import { firstRound, openQuestion, roundForComments, roundForPullRequest } from './feedback.ts';
+import { mergeAction } from './merge-rules.ts';
+import { descriptionId, type Observation, type Withheld } from './observation.ts';
+import { type Action, type Rules, wait } from './rules.ts';
+import { isHandled, lastReply, type TicketState } from './ticket-state.ts';
+import { answerComment, commentKey, withheldComment } from './ticket-text.ts';
 
-export interface Rules {
-  /** `true` merges after passing CI or an approving review, `'approved'` only after a review, and `false` never. */
-  readonly merge: boolean | 'approved';
-  /** The most feedback rounds on a pull request before a person must comment `/skein retry`. */
-  readonly rounds: number;
-  readonly hasForge: boolean;
+/** `state` must be the result of `remember` for this observation. */
+export function nextAction(state: TicketState, observation: Observation, rules: Rules, now: number): Action {
+  const action = decide(state, observation, rules, now);
+  if (observation.pull?.mergeQueue !== 'queued') return action;
+  // A pull request in the forge's queue must not change. Skein takes out only what it has put in.
+  const isChange = action.is === 'round' || action.is === 'stop' || (action.is === 'wait' && action.keepsPlace !== true);
+  if (isChange && state.enqueuedHead != null) return { is: 'dequeue' };
+  return isChange && action.is !== 'stop' ? wait({ state: 'in-review', obstacle: "the forge's merge queue" }) : action;
 }
 
-export interface RoundAction {
-  readonly is: 'round';
-  readonly handles: Handled;
-  /** The task's title and text, for the first round. */
-  readonly task?: NonNullable<TicketState['task']>;
-  readonly reply?: { readonly text: string; readonly by: string };
-  readonly approve?: { readonly by: string; readonly change: string };
-  /** Asks the agent to bring the branch up to date, to resolve a merge conflict. */
-  readonly update?: true;
-  /** The failed checks to report to the agent. */
-  readonly failed?: readonly CommitCheck[];
-  /** Whether the round counts towards `Rules.rounds`. */
-  readonly isFeedback?: boolean;
-}
-
-export type Action =
-  | RoundAction
-  | { readonly is: 'wait'; readonly status: Status; readonly handles?: Handled }
-  | { readonly is: 'report'; readonly handles: Handled; readonly withheld: Withheld }
-  | { readonly is: 'retry'; readonly handles: Handled }
-  /** Rejects a comment that is too long for a reply. */
-  | { readonly is: 'refuse'; readonly handles: Handled; readonly by: string; readonly chars: number }
-  | { readonly is: 'publish'; readonly handles: Handled; readonly content: string }
-  // Merges the pull request, whose latest commit is `head`.
-  | { readonly is: 'merge'; readonly head: string };
-
-const TITLE_CHARS_MAX = 200;
-const SEPARATOR = '\n\n';
-
-/**
- * Returns the first action that applies, in this order: report withheld text, accept a retry, start the task, publish new work,
- * start a round for new input, merge, and wait.
- */
-export function nextAction(state: TicketState, observation: Observation, rules: Rules): Action {
-  const { verdict, handled } = state;
-  const { pull } = observation;
-  const unhandled = observation.remarks.filter(({ id }) => handled.remarks?.includes(id) !== true);
-  if (state.round !== null) return wait({ state: 'working' });
-  const handledIds = [...(handled.remarks ?? []), handled.description && descriptionId(handled.description)];
-  // Ignore withheld text that the agent had already received before it was edited.
-  const unseenWithheld = observation.withheld.filter(({ id }) => !handledIds.includes(id));
-  // Report each withheld text once. The exception is the ticket's description (`at` is null) before the first round (`task` is
-  // null), which the ticket's status reports instead.
-  const withheld = unseenWithheld.find((one) => !handledIds.includes(reportId(one)) && (one.at !== null || state.task !== null));
-  if (withheld !== undefined) return { is: 'report', withheld, handles: { remarks: [reportId(withheld)] } };
-  const retries = unhandled.filter(({ command }) => command === 'retry');
-  if (retries.length > 0) return { is: 'retry', handles: { remarks: remarkIds(retries), failedHead: null, conflictHead: null } };
+/** Returns the first action that applies. */
+function decide(state: TicketState, observation: Observation, rules: Rules, now: number): Action {
+  const { verdict, round } = state;
+  const { pull, isActive, problem, reopenedByStranger } = observation;
+  if (pull?.state === 'merged') return { is: 'finish' };
+  const command = commandAction(state, observation, rules);
+  if (command?.is === 'post') return command;
+  if (!isActive) return { is: 'stop' };
+  const isDeclined = pull?.state === 'closed' || reopenedByStranger !== null;
+  if (round !== null)
+    return isDeclined ? { is: 'cancel-round' } : wait({ state: 'working' }, { keepsPlace: round.isUpdate === true });
+  const withheld = unreadWithheld(state, observation);
+  const report = reportWithheld(state, withheld);
+  if (report !== null) return report;
   if (state.failure !== null) return wait({ state: 'failed', error: state.failure });
-  if (pull?.state === 'closed') return wait({ state: 'declined' });
-  if (state.task === null) return firstRound(observation, unhandled);
-  // There is no current verdict, so start a round to get one, even without new comments.
-  if (verdict === null || state.isInterrupted)
-    return roundForComments(state, observation, unhandled) ?? { is: 'round', handles: {} };
+  if (isDeclined) return wait({ state: 'declined', reopenedBy: pull!.state === 'closed' ? null : reopenedByStranger });
+  if (problem !== undefined) return wait({ state: 'unusable', error: problem });
+  if (state.task === null) return firstRound(state, observation, withheld.map(reportId));
+  if (verdict === null || state.isInterrupted) {
+    const cause = state.isRetried ? '/skein retry' : 'work that was interrupted';
+    return roundForComments(state, observation) ?? { is: 'round', cause, handles: {} };
+  }
 
-  // A hash of what the pull request should show, to compare with what was last published.
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
-  // Publish new work first, and discard earlier approvals: an approval counts only for what was published before it.
-  if (rules.hasForge && verdict.commit !== null && content !== state.published)
-    return { is: 'publish', content, handles: { remarks: remarkIds(unhandled.filter(isApproval)) } };
+  if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
+  const action = postAnswer(state) ?? catchUp(state, observation, verdict) ?? command;
+  if (action !== null) return action;
 
-  const { heldChange } = verdict;
-  // `/skein approve` must name a prefix of the held commit. Without one, '-' makes sure that nothing matches.
-  const approval = unhandled.find(
-    ({ command, change }) => command === 'approve' && heldChange?.startsWith(change ?? '-') === true,
-  );
-  if (approval !== undefined)
-    return { is: 'round', approve: { by: approval.by, change: heldChange! }, handles: { remarks: [approval.id] } };
-  if (
-    // The ticket's run has changed since the last verdict, so start a round to get a new one.
-    observation.runVersion !== null &&
-    observation.runVersion !== verdict.version &&
-    observation.runVersion !== handled.runVersion
-  )
-    return { is: 'round', handles: { runVersion: observation.runVersion } };
-  // Someone else has pushed to the branch, so start a round to merge that commit. `state.heads` has the commits that Skein
-  // pushed.
-  if (pull !== null && !state.heads.includes(pull.head) && pull.head !== handled.pushedHead)
-    return { is: 'round', handles: { pushedHead: pull.head } };
-
-  const feedback = roundForComments(state, observation, unhandled) ?? roundForPullRequest(state, observation, verdict);
+  const feedback = roundForComments(state, observation) ?? roundForPullRequest(state, observation, verdict);
   // Once there is a pull request, feedback rounds are limited.
   if (feedback?.is === 'round' && pull !== null)
     return state.feedbackRounds < rules.rounds
       ? { ...feedback, isFeedback: true }
       : wait({ state: 'paused', rounds: rules.rounds });
   if (feedback !== null) return feedback;
-  if (state.isRetried && verdict.state === 'not-done')
-    return { is: 'round', reply: { text: 'Try again.', by: 'skein' }, handles: {} };
-
-  // Null means that nothing prevents the merge, and '' that automatic merging is off.
-  const obstacle = rules.merge === false ? '' : mergeObstacle(observation, unhandled, unseenWithheld, verdict, rules);
-  if (obstacle === null) return { is: 'merge', head: pull!.head };
-  if (verdict.state === 'landed') return wait({ state: 'in-review', obstacle });
-  return wait({ state: verdict.state === 'forgotten' ? 'not-done' : verdict.state });
+  if (verdict.state === 'held') return wait({ state: 'held' });
+  if (verdict.state === 'not-done' || verdict.state === 'forgotten')
+    return state.isRetried
+      ? { is: 'round', cause: '/skein retry', reply: { text: 'Try again.', by: 'skein' }, handles: {} }
+      : wait({ state: 'not-done', limitUsd: state.budgetUsd ?? rules.maxCostUsd });
+  if (pull === null ? lastReply(state) !== null : openQuestion(state, observation) !== null) return wait({ state: 'needs-input' });
+  if (pull === null || rules.merge === false) return wait({ state: 'in-review', obstacle: '' });
+  return mergeAction(state, { ...observation, pull, withheld }, verdict, rules, now);
 }
 
-/**
- * Starts the task. If an untrusted author wrote the ticket, `description` is null, and the comments of trusted people are the
- * whole task.
- */
-function firstRound({ description, blockers, withheld }: Observation, unhandled: readonly Remark[]): Action {
-  if (blockers.length > 0) return wait({ state: 'blocked', blockers });
-  const remarks = unhandled.filter(isMessage);
-  const title =
-    description?.title ??
-    remarks[0]?.text
-      .split(/[\r\n]/, 1)[0]!
-      .slice(0, TITLE_CHARS_MAX)
-      .toWellFormed();
-  if (title === undefined)
-    return { is: 'wait', status: { state: 'needs-description' }, handles: { remarks: withheld.map(reportId) } };
-  const text = [description?.text ?? '', ...remarks.map(remarkText)].join(SEPARATOR).trim();
-  if (text.length > TEXT_CHARS_MAX)
-    return wait({
-      state: 'unusable',
-      error: `its text and comments have ${text.length} characters; the limit is ${TEXT_CHARS_MAX}`,
-    });
-  return {
-    is: 'round',
-    task: { title, text },
-    handles: { remarks: remarkIds(remarks), ...(description === null ? {} : { description }) },
-  };
+/** Starts a round without a message if the ticket's run or branch has changed since the last verdict. */
+function catchUp({ handled }: TicketState, { runVersion, pull, branch }: Observation, verdict: CodingVerdict): Action | null {
+  if (runVersion !== null && runVersion !== verdict.version && runVersion !== handled.runVersion)
+    return { is: 'round', cause: `a change in run ${verdict.run}`, handles: { runVersion } };
+  const { branchHead = verdict.commit } = verdict;
+  if (pull === null || (branch?.head ?? pull.head) === branchHead) return null;
+  // Just after a push, the forge may still show the earlier commit, so ask git.
+  if (branch === undefined) return { is: 'inspect' };
+  if (branch.head === branchHead) return null;
+  return { is: 'round', cause: 'a push by someone else; the agent starts only for a conflict or a failing check', handles: {} };
 }
 
-/** A round with as many new comments and edits as fit into one reply. The rest follow in the next round. */
-function roundForComments({ handled }: TicketState, { description }: Observation, unhandled: readonly Remark[]): Action | null {
-  const isEdited =
-    description !== null && (description.title !== handled.description?.title || description.text !== handled.description.text);
-  const messages: { readonly text: string; readonly by: string; readonly handles: Handled }[] = [
-    ...(isEdited ? [{ text: editText(description), by: description.by, handles: { description } }] : []),
-    ...unhandled.filter(isMessage).map((one) => ({ text: remarkText(one), by: one.by, handles: { remarks: [one.id] } })),
-  ];
-  const [first] = messages;
-  if (first === undefined) return null;
-  if (first.text.length > work.REPLY_CHARS_MAX)
-    return { is: 'refuse', handles: first.handles, by: first.by, chars: first.text.length };
-  let charsLeft = work.REPLY_CHARS_MAX + SEPARATOR.length;
-  const fittingMessages = messages.filter(({ text }) => (charsLeft -= text.length + SEPARATOR.length) >= 0);
-  return {
-    is: 'round',
-    reply: { text: fittingMessages.map(({ text }) => text).join(SEPARATOR), by: first.by },
-    handles: { ...first.handles, remarks: fittingMessages.flatMap(({ handles }) => handles.remarks ?? []) },
-  };
+/** Posts the agent's answer wherever it was asked. A question is left to the status, which posts it as a request. */
+function postAnswer(state: TicketState): Action | null {
+  const { answer, listeners = [], place } = state;
+  if (answer == null) return null;
+  const isQuestion = openQuestion(state, null) !== null;
+  const posts = listeners
+    .filter(({ isQuiet }) => isQuiet !== true || answer.commit === null)
+    .filter(({ thread, place: where }) => !isQuestion || thread !== place?.thread || where !== place?.place)
+    .map(({ label, isQuiet: _isQuiet, ...where }) => ({
+      ...where,
+      key: commentKey('answer', [answer.key, where]),
+      markdown: answerComment(answer, label),
+    }));
+  return { is: 'post', posts, handles: {}, changes: { answer: null, listeners: [] } };
 }
 
-/** A round that resolves a merge conflict or fixes failed CI checks, once for each head commit. */
-function roundForPullRequest({ handled }: TicketState, { pull }: Observation, verdict: CodingVerdict): Action | null {
-  // Skip a pull request that does not show the agent's latest commit. Also skip a held change, which a reply would withdraw, and
-  // a task that is not done, which waits for a person.
-  if (pull === null || pull.head !== verdict.commit || verdict.state === 'held' || verdict.state === 'not-done') return null;
-  if (pull.hasConflict === true && handled.conflictHead !== pull.head)
-    return { is: 'round', update: true, handles: { conflictHead: pull.head } };
-  const failed = pull.checks.filter(({ state }) => state === 'failed');
-  return failed.length > 0 && handled.failedHead !== pull.head
-    ? { is: 'round', failed, handles: { failedHead: pull.head } }
-    : null;
+/** Leaves out withheld text that the agent had received, or that had been passed over, before it was edited. */
+function unreadWithheld(state: TicketState, { withheld }: Observation): Withheld[] {
+  const { description } = state.handled;
+  return withheld.filter(({ id }) => !isHandled(state, id) && id !== (description && descriptionId(description)));
 }
 
-/** Returns what the merge is waiting for, or null if the pull request can be merged. */
-function mergeObstacle(
-  observation: Observation,
-  unhandled: readonly Remark[],
-  unseenWithheld: readonly Withheld[],
-  verdict: CodingVerdict,
-  rules: Rules,
-): string | null {
-  const { pull, blockers, remarks } = observation;
-  if (pull === null || pull.head !== verdict.commit || pull.hasConflict === null) return 'the forge to examine the latest commit';
-  if (verdict.state !== 'landed' && verdict.state !== 'needs-input') return 'the agent';
-  if (pull.hasConflict) return 'a conflict to be resolved';
-  if (blockers.length > 0) return 'the tickets that block it';
-  if (pull.checks.some(({ state }) => state !== 'passed')) return 'CI to pass';
-  // A comment was withheld, and no trusted remark has followed it.
-  if (unseenWithheld.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
-    return 'a new comment in place of the edited one';
-  const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
-  const latestReviewPerPerson = [...new Map(decisions.map((one) => [one.by, one])).values()];
-  if (!latestReviewPerPerson.every(isApproval)) return 'the approval of everyone who requested changes';
-  // Publishing marks all earlier approvals as handled. An unhandled one is therefore newer, and covers the current commit.
-  if (latestReviewPerPerson.some((one) => unhandled.includes(one))) return null;
-  // Passing CI is not enough in these cases:
-  // - The rules require a review.
-  // - The agent only answered a comment, and the answer may not settle it.
-  // - Someone else, possibly untrusted, has pushed to the branch.
-  if (rules.merge === 'approved' || verdict.state !== 'landed' || verdict.hasPushes === true) return 'an approving review';
-  // No checks at all is not a pass, because CI takes a moment to report its first job.
-  return pull.checks.length > 0 ? null : 'a passing CI check or an approving review';
-}
-
-function wait(status: Status): Action {
-  return { is: 'wait', status };
+/** Reports each withheld text once. Before the first round, the ticket's status reports a withheld description instead. */
+function reportWithheld(state: TicketState, withheld: readonly Withheld[]): Action | null {
+  const found = withheld.find((one) => !isHandled(state, reportId(one)) && (one.at !== null || state.task !== null));
+  if (found === undefined) return null;
+  const handles = { remarks: [reportId(found)] };
+  const post = { place: 'ticket', key: commentKey('withheld', handles), markdown: withheldComment(found) } as const;
+  return { is: 'post', posts: [post], handles };
 }
 
 /** The id that is stored as handled once the withheld text has been reported on the ticket. */
 function reportId({ id }: Withheld): string {
   return `${id}/withheld`;
-}
-
-function isApproval({ review }: Remark): boolean {
-  return review === 'approved';
-}
-
-function isMessage(remark: Remark): boolean {
-  return remark.text !== '' && !isApproval(remark);
-}
-
-function remarkIds(remarks: readonly Remark[]): string[] {
-  return remarks.map(({ id }) => id);
 }

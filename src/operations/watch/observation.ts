@@ -7,9 +7,9 @@
  */
 import { sha256Hex } from '../../core/kernel/index.ts';
 import type { Authored, Comment, Forge, ForgePullRequest, Ticket, Tracker } from '../../features/forges/index.ts';
+import type { BranchFacts } from '../coding/branch-facts.ts';
 import type { CodingRequest } from '../coding/contract.ts';
-
-const COMMAND = /^\s*`?\/skein[ \t]+(retry|approve)\b[ \t]*([0-9a-f]{7,64})?`?/i;
+import { type Command, parseComment, type ParsedComment } from './commands.ts';
 
 /** A ticket. One that comes from a task file also has attributes. */
 export interface TaskTicket extends Ticket, Pick<CodingRequest, 'attributes'> {
@@ -17,13 +17,22 @@ export interface TaskTicket extends Ticket, Pick<CodingRequest, 'attributes'> {
   readonly problem?: string;
 }
 
-/** A comment or review from a named person. */
-export interface Remark extends Omit<Comment, 'authors'> {
-  readonly by: string;
-  readonly command?: 'retry' | 'approve';
-  /** The hash, or a prefix of it, of the held change that `/skein approve` names. */
-  readonly change?: string;
+/** Where a comment was written, and where it is answered. */
+export interface Place {
+  readonly place: 'ticket' | 'pull';
+  readonly thread?: string;
 }
+
+/** A comment or review from a named person. A comment with a command is two remarks, of which the command's has no text. */
+export interface Remark extends Omit<Comment, 'authors'>, Place {
+  readonly by: string;
+  readonly command?: Command;
+  readonly address?: ParsedComment['address'];
+  /** The number of earlier comments in its thread that are not from named people. */
+  readonly unread?: number;
+}
+
+type PlacedComment = Comment & Place;
 
 export interface Description {
   readonly title: string;
@@ -38,13 +47,21 @@ export interface Withheld {
   readonly by: string;
   /** When the comment was written. Null for the ticket's title and description. */
   readonly at: number | null;
+  /** True for a plain comment on the pull request, which is addressed to nobody. */
+  readonly isPlain?: boolean;
+}
+
+/** A command of someone who is not a named person. Only its author is kept. */
+export interface RefusedCommand extends Place {
+  readonly by: string;
 }
 
 export interface Observation {
-  /** Whether the ticket is open and a named person has labelled it. */
+  /** Whether the ticket is open, a named person has labelled it, and nobody else has reopened it since. */
   readonly isActive: boolean;
-  /** The account that labelled the ticket, if that is not a named person. */
-  readonly stranger: string | null;
+  /** The account that made the ticket active, and how. Null if it is closed or has no label. */
+  readonly activation: { readonly by: string; readonly how: 'labelled' | 'reopened' } | null;
+  readonly problem?: string;
   /** The title and description, or null if someone who is not a named person wrote or edited them. */
   readonly description: Description | null;
   /** The text by which a pull request's description refers to the ticket. */
@@ -56,9 +73,20 @@ export interface Observation {
   /** The remarks on the ticket and the pull request, oldest first. */
   readonly remarks: readonly Remark[];
   readonly withheld: readonly Withheld[];
+  readonly refusedCommands: readonly RefusedCommand[];
   readonly pull: Omit<ForgePullRequest, 'comments'> | null;
+  /** The account that reopened the pull request, if that is not a named person. */
+  readonly reopenedByStranger: string | null;
+  /** The writers who are not named people, and whose latest review requests changes. */
+  readonly objectors: readonly string[];
+  /** Skein's account on the forge, or the empty string if it is unknown. */
+  readonly account: string;
   /** A value that changes whenever the ticket's run does. Null if the run is not on this machine. */
   readonly runVersion: string | null;
+  /** What git says about the branch. It is read only when a decision needs it. */
+  readonly branch?: BranchFacts;
+  /** The ticket that is first in the merge queue, or null if this one is. It is known only after joining the queue. */
+  readonly ahead?: string | null;
 }
 
 export interface Sources {
@@ -74,34 +102,58 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   // Read the ticket first. A merge closes it, so if it is closed, the pull request that is read next shows the merge.
   const ticket: TaskTicket | null = await tracker.read(id);
   const pullWithComments = pullNumber === null || forge === null ? null : await forge.read(pullNumber);
-  const isNamed = (account: string): boolean => people.has(account.toLowerCase());
+  const account = pullWithComments === null ? '' : ((await forge!.account?.()) ?? '');
+  const isNamed = (name: string): boolean => people.has(name.toLowerCase());
   const isTrusted = ({ authors }: Authored): boolean => authors.length > 0 && authors.every(isNamed);
   const { comments = [], ...pull } = pullWithComments ?? {};
   // A named person wrote the text, but someone else edited it or may have.
   const isWithheld = (text: Authored): boolean => isNamed(text.authors[0] ?? '') && !isTrusted(text);
-  const all = [...(ticket?.comments ?? []), ...comments].toSorted((a, b) => a.at - b.at);
-  const withheld: Withheld[] = all
-    .filter(isWithheld)
-    .map(({ id: comment, authors, at }) => ({ id: comment, by: authors[0]!, at }));
+  const all: PlacedComment[] = [
+    ...(ticket?.comments ?? []).map((one) => ({ ...one, place: 'ticket' as const })),
+    ...comments.map((one) => ({ ...one, place: 'pull' as const })),
+  ].toSorted((a, b) => a.at - b.at);
+  const withheld: Withheld[] = all.filter(isWithheld).map((one) => {
+    const { command, address } = parseComment(one.text, account);
+    return { id: one.id, by: one.authors[0]!, at: one.at, isPlain: command === null && isPlain({ ...one, address }) };
+  });
   if (ticket !== null && isWithheld(ticket)) withheld.push({ id: descriptionId(ticket), by: ticket.authors[0]!, at: null });
-  const isLabelled = ticket?.isActive === true;
+  const fromStrangers = all.filter(({ authors }) => !isNamed(authors[0] ?? ''));
+  const decisions = fromStrangers.filter(({ review }) => review === 'approved' || review === 'changes-requested');
+  const activation = ticket?.isActive === true ? activationOf(ticket, isNamed) : null;
+  const reopenedBy = pullWithComments?.reopenedBy;
   return {
-    isActive: isLabelled && isNamed(ticket.labelledBy),
-    stranger: isLabelled && !isNamed(ticket.labelledBy) ? ticket.labelledBy : null,
+    isActive: activation !== null && isNamed(activation.by),
+    activation,
+    ...(ticket?.problem === undefined ? {} : { problem: ticket.problem }),
     description: ticket !== null && isTrusted(ticket) ? { title: ticket.title, text: ticket.text, by: ticket.authors[0]! } : null,
     reference: ticket?.reference ?? '',
     url: ticket?.url ?? '',
     blockers: ticket?.blockers ?? [],
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
-    remarks: all.flatMap((one) => {
+    remarks: all.flatMap((one, at) => {
       // A request for changes stays in force even if someone else edits it. Only its text is dropped.
-      if (isWithheld(one) && one.review === 'changes-requested') return parseRemarks({ ...one, text: '' });
-      return isTrusted(one) ? parseRemarks(one) : [];
+      if (isWithheld(one) && one.review === 'changes-requested') return toRemarks({ ...one, text: '' }, account, 0);
+      if (!isTrusted(one)) return [];
+      const before = one.thread === undefined ? [] : all.slice(0, at).filter(({ thread }) => thread === one.thread);
+      return toRemarks(one, account, before.filter((other) => !isTrusted(other)).length);
     }),
     withheld,
+    refusedCommands: fromStrangers
+      .filter(({ text, authors }) => authors[0] !== account && isForSkein(parseComment(text, '')))
+      .map(({ authors, place, thread }) => ({ by: authors[0] ?? '', place, ...(thread === undefined ? {} : { thread }) })),
     pull: pullWithComments === null ? null : (pull as Observation['pull']),
+    reopenedByStranger: reopenedBy === undefined || isNamed(reopenedBy) ? null : reopenedBy,
+    objectors: [...new Map(decisions.map((one) => [one.authors[0] ?? '', one]))].flatMap(([by, { review, isFromWriter }]) =>
+      review === 'changes-requested' && isFromWriter === true ? by : [],
+    ),
+    account,
     runVersion: (await sources.runVersions()).get(taskKey(id)) ?? null,
   };
+}
+
+/** Whether a comment is on the pull request as a whole, requests no changes, and is not addressed to the agent. */
+export function isPlain({ place, path, review, address }: Pick<Remark, 'place' | 'path' | 'review' | 'address'>): boolean {
+  return place === 'pull' && path === undefined && review !== 'changes-requested' && address == null;
 }
 
 export function descriptionId({ title, text }: Pick<Description, 'title' | 'text'>): string {
@@ -118,13 +170,21 @@ export function ticketBranch(id: string): string {
   return `skein/${taskKey(id)}`;
 }
 
+/** Both the label and a later reopening must be a named person's. If one is not, that is the one to report. */
+function activationOf({ labelledBy, reopenedBy }: Ticket, isNamed: (account: string) => boolean): Observation['activation'] {
+  return reopenedBy === undefined || !isNamed(labelledBy) ? { by: labelledBy, how: 'labelled' } : { by: reopenedBy, how: 'reopened' };
+}
+
+function isForSkein({ command, address }: ParsedComment): boolean {
+  return command !== null || address === 'prefix';
+}
+
 /** Splits a comment into a remark for its `/skein` command, if it has one, and a remark for the remaining text. */
-function parseRemarks({ authors, text, ...comment }: Comment): Remark[] {
+function toRemarks({ authors, text: whole, ...comment }: PlacedComment, account: string, unread: number): Remark[] {
+  const { id, at, place, thread } = comment;
   const by = authors[0]!;
-  const [line, command, change] = COMMAND.exec(text) ?? [];
-  const rest = { ...comment, by, text: text.slice(line?.length ?? 0).trim() };
-  if (command === undefined) return [rest];
-  const name = command.toLowerCase() === 'retry' ? 'retry' : 'approve';
-  const named = change === undefined ? {} : { change: change.toLowerCase() };
-  return [{ id: `${comment.id}/command`, at: comment.at, by, text: '', command: name, ...named }, rest];
+  const { command, text, address } = parseComment(whole, account);
+  const rest = { ...comment, by, text, address, ...(unread === 0 ? {} : { unread }) };
+  if (command === null) return [rest];
+  return [{ id: `${id}/command`, at, by, text: '', command, place, ...(thread === undefined ? {} : { thread }) }, rest];
 }

@@ -1,6 +1,7 @@
 /** The state that `skein watch` stores for each ticket. A round is one call of the coding agent for the ticket. */
-import type { CodingVerdict } from '../coding/contract.ts';
-import type { Description } from './observation.ts';
+import type { Attachment, CodingVerdict } from '../coding/contract.ts';
+import type { Progress } from '../coding/progress.ts';
+import type { Description, Place } from './observation.ts';
 
 /** The inputs that a round handles. They are stored only when the round succeeds, so a stopped round is repeated. */
 export interface Handled {
@@ -8,14 +9,40 @@ export interface Handled {
   readonly description?: Description;
   /** The ids of the handled comments and reviews. */
   readonly remarks?: readonly string[];
-  /** The last commit whose CI failure was reported to the agent. */
+  /** The ids of the comments and commands that were never meant for the agent. */
+  readonly noted?: readonly string[];
+  /** The last commit whose CI failures were reported to the agent, and their names. Without names, all count as reported. */
   readonly failedHead?: string | null;
+  readonly failedChecks?: readonly string[];
   /** The last commit whose merge conflict was reported to the agent. */
   readonly conflictHead?: string | null;
   /** The version of the ticket's run for which a round was last started. The version changes whenever the run does. */
   readonly runVersion?: string;
-  /** If someone else pushes to the ticket's branch, a round merges that commit. This is the last such commit. */
-  readonly pushedHead?: string;
+  /** Identifies the commits for which an update from the base was last tried. */
+  readonly update?: string | null;
+}
+
+/** Where someone waits for the agent's answer. */
+export interface Listener extends Place {
+  /** The number by which the agent was told to answer this thread. */
+  readonly label?: number;
+  /** True if an answer is posted only when the agent has changed nothing. */
+  readonly isQuiet?: boolean;
+}
+
+/** What was last seen of the pull request. */
+export interface Seen {
+  readonly head: string;
+  readonly base: string;
+  /** When `head` was first seen. */
+  readonly since: number;
+  /** The names of the CI checks that have run on `head`, and of those that ran on the commit before it and are expected again. */
+  readonly checks: readonly string[];
+  readonly expected: readonly string[];
+  /** By id, the commit that each approval belongs to. */
+  readonly approvals: Readonly<Record<string, string>>;
+  /** The ids of the approvals that are older than the last change of the base. */
+  readonly approvalsOfEarlierBase: readonly string[];
 }
 
 /** One call of the coding agent. */
@@ -25,6 +52,15 @@ export interface Round {
   /** The key that matches the round with its result, the `Worked` message. */
   readonly key: string;
   readonly handles: Handled;
+  /** Why the round was started, for people. */
+  readonly cause?: string;
+  /** What the round is doing. Absent for the first seconds. `queued` means that it waits for a free agent. */
+  readonly progress?: Progress | { readonly is: 'queued' };
+  /** True if it only brings the branch up to date. */
+  readonly isUpdate?: boolean;
+  /** When the newest comment that it gives to the agent was written, or 0 if it reports CI. Absent without a message. */
+  readonly askedAt?: number;
+  readonly listeners?: readonly Listener[];
 }
 
 export interface TicketState {
@@ -37,9 +73,25 @@ export interface TicketState {
   readonly handled: Handled;
   /** The coding agent's report from the last successful round. */
   readonly verdict: CodingVerdict | null;
-  /** The commits that were pushed for the ticket, newest last. A forge may still show an earlier one just after a push. */
-  readonly heads: readonly string[];
+  /** The agent's last message, if it changed nothing in reply to a message from `askedAt`. An update of the branch keeps it. */
+  readonly reply?: { readonly text: string; readonly askedAt: number } | null;
+  /** Those who wait for the agent's answer, and that answer once there is one. `key` makes posting it idempotent. */
+  readonly listeners?: readonly Listener[];
+  readonly answer?: { readonly key: string; readonly text: string; readonly commit: string | null } | null;
+  /** Where the latest message for the agent was written. A request to a person is posted there. */
+  readonly place?: Place | null;
+  /** The ids of the plain comments on the pull request that are for the agent, such as answers to its question. */
+  readonly accepted?: readonly string[];
+  /** The images that named people have put into the ticket and its comments. */
+  readonly images?: readonly Attachment[];
+  /** The ticket's cost limit, if a named person has set one. */
+  readonly budgetUsd?: number;
   readonly pull: { readonly number: number; readonly url: string } | null;
+  readonly seen?: Seen;
+  /** Present while the ticket is in Skein's merge queue: when the turn of the first ticket ends. */
+  readonly queuedUntil?: number | null;
+  /** The commit that Skein has added to the forge's merge queue. */
+  readonly enqueuedHead?: string | null;
   /** A hash of the content that was last published in the pull request. */
   readonly published: string;
   /** The number of feedback rounds on the pull request since the last `/skein retry`. */
@@ -74,7 +126,6 @@ export const NEW_TICKET: TicketState = {
   work: null,
   handled: {},
   verdict: null,
-  heads: [],
   pull: null,
   published: '',
   feedbackRounds: 0,
@@ -87,16 +138,40 @@ export const NEW_TICKET: TicketState = {
   mergedAt: null,
 };
 
-const HEADS_KEPT = 8;
-
 export function withHandled(state: TicketState, more: Handled): TicketState {
-  const remarks = [...new Set([...(state.handled.remarks ?? []), ...(more.remarks ?? [])])];
-  return { ...state, handled: { ...state.handled, ...more, remarks } };
+  const union = (list: 'remarks' | 'noted'): string[] => [...new Set([...(state.handled[list] ?? []), ...(more[list] ?? [])])];
+  return { ...state, handled: { ...state.handled, ...more, remarks: union('remarks'), noted: union('noted') } };
+}
+
+export function isHandled({ handled }: TicketState, id: string): boolean {
+  return handled.remarks?.includes(id) === true || handled.noted?.includes(id) === true;
+}
+
+/** The agent's last message if it changed nothing. The state of an earlier release has it only in the verdict. */
+export function lastReply({ reply, verdict }: TicketState): NonNullable<TicketState['reply']> | null {
+  if (reply !== undefined) return reply;
+  return verdict?.state === 'needs-input' ? { text: verdict.message, askedAt: 0 } : null;
 }
 
 export function withVerdict(state: TicketState, round: Round, verdict: CodingVerdict): TicketState {
-  const { commit } = verdict;
-  const isNew = commit !== null && commit !== state.heads.at(-1);
-  const pushed = isNew ? { heads: [...state.heads, commit].slice(-HEADS_KEPT), mergeRefusals: 0 } : {};
-  return { ...withHandled(state, round.handles), ...pushed, round: null, isInterrupted: false, verdict };
+  const [before, earlierReply] = [state.verdict, lastReply(state)];
+  const isNewCommit = verdict.commit !== before?.commit;
+  const askedAt = round.askedAt ?? earlierReply?.askedAt ?? 0;
+  // A round that gave the agent no message leaves its last reply standing, unless someone has continued the run itself.
+  const keepsReply = round.askedAt === undefined && (round.isUpdate === true || !isNewCommit);
+  const reply = verdict.state === 'needs-input' ? { text: verdict.message, askedAt } : keepsReply ? earlierReply : null;
+  const listeners = [...(state.listeners ?? []), ...(round.listeners ?? [])];
+  const isAnswered = listeners.length > 0 && (verdict.state === 'landed' || verdict.state === 'needs-input');
+  // If the agent said nothing, the verdict repeats its earlier message.
+  const text = verdict.state === 'landed' && verdict.message === before?.message ? '' : verdict.message;
+  return {
+    ...withHandled(state, round.handles),
+    round: null,
+    isInterrupted: false,
+    verdict,
+    reply,
+    listeners,
+    answer: isAnswered ? { key: round.message, text, commit: verdict.state === 'landed' ? verdict.commit : null } : null,
+    mergeRefusals: isNewCommit ? 0 : state.mergeRefusals,
+  };
 }

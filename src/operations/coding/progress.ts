@@ -1,0 +1,41 @@
+/** Tells the caller of a coding agent what a call is waiting for, while the call is in progress. */
+import type { CodingRequest } from './contract.ts';
+
+export type Progress =
+  | { readonly is: 'working' }
+  | { readonly is: 'budget' }
+  | { readonly is: 'usage-limit'; readonly agent: string; readonly until: number };
+
+export type ProgressListener = (request: CodingRequest, progress: Progress) => Promise<unknown>;
+
+/** A step that reserves money starts at once if the budget has room. If it has not started after this time, it is waiting. */
+const ADMISSION_MS = 3000;
+
+/** By message id, because a handler runs again from the top after each wait. */
+const admissionTimers = new Map<string, NodeJS.Timeout>();
+
+export class ProgressReporter {
+  readonly #listener: ProgressListener | undefined;
+  readonly #request: CodingRequest;
+  readonly #message: string;
+  #last = '';
+  #sending: Promise<unknown> = Promise.resolve();
+
+  constructor(listener: ProgressListener | undefined, request: CodingRequest, message: string) {
+    [this.#listener, this.#request, this.#message] = [listener, request, message];
+  }
+
+  /** Reports are delivered in order. One that fails is dropped, because it affects only what people are shown. */
+  report(progress: Progress): void {
+    clearTimeout(admissionTimers.get(this.#message));
+    admissionTimers.delete(this.#message);
+    if (this.#last === (this.#last = JSON.stringify(progress))) return;
+    this.#sending = this.#sending.then(() => this.#listener?.(this.#request, progress)).catch(() => {});
+  }
+
+  /** Reports a wait for the budget, unless another report comes first. */
+  expectAdmission(): void {
+    clearTimeout(admissionTimers.get(this.#message));
+    admissionTimers.set(this.#message, setTimeout(() => this.report({ is: 'budget' }), ADMISSION_MS).unref());
+  }
+}

@@ -1,0 +1,121 @@
+/**
+ * Decides whether a pull request may be merged, and names what it waits for. What is merged is exactly what was checked: its head
+ * contains the newest commit of its base, and has passed both the repository's checks and CI.
+ */
+import type { CommitCheck } from '../../features/forges/index.ts';
+import type { BranchFacts } from '../coding/branch-facts.ts';
+import type { CodingVerdict } from '../coding/contract.ts';
+import type { Observation, Remark } from './observation.ts';
+import { type Action, type Rules, wait, type WaitAction } from './rules.ts';
+import { lastReply, type Seen, type TicketState } from './ticket-state.ts';
+import { listed, RETRY } from './ticket-text.ts';
+
+/** If some CI checks have passed on a commit, those that only the previous commit had are awaited for this long. */
+const MISSING_CHECK_MS = 10 * 60_000;
+
+/** An observation with an open pull request. `withheld` has only the texts that nobody has replaced or handled. */
+type Open = Observation & { readonly pull: NonNullable<Observation['pull']> };
+
+/** Returns the next step towards the merge of a pull request whose agent has nothing to do. */
+export function mergeAction(state: TicketState, observation: Open, verdict: CodingVerdict, rules: Rules, now: number): Action {
+  const { pull, branch, ahead } = observation;
+  const seen = state.seen!;
+  const blocked = objection(observation, verdict);
+  if (blocked !== null) return blocked;
+
+  const approvals = latestDecisions(observation.remarks);
+  const hasPassed = pull.checks.some((check) => check.state === 'passed');
+  const hasCi = hasPassed || seen.expected.length > 0 || pull.checks.some((check) => check.state === 'pending');
+  // Passing CI is not enough if the agent only answered a comment, which may not settle it, or if someone else has pushed.
+  const needsReview = rules.merge === 'approved' || lastReply(state) !== null || verdict.hasPushes === true;
+  const unapproved = (): WaitAction => {
+    const review = approvals.length === 0 ? 'an approving review' : 'an approving review of the latest commit';
+    const skipped = pull.checks.length === 0 ? '' : ', because CI was skipped';
+    return awaits(needsReview ? review : `a passing CI check or ${review}${skipped}`);
+  };
+  if (approvals.length === 0 && (needsReview || !hasCi)) return unapproved();
+  const ci = runningCi(pull.checks, seen, now);
+  // Before it has joined the queue, a ticket loses nothing by waiting here, and git need not be asked.
+  if (ci !== null && state.queuedUntil == null) return ci;
+
+  if (branch === undefined) return { is: 'inspect' };
+  if (branch.baseHead === null) return awaits(`its base ${seen.base}, which no longer exists`, 'Choose another base.');
+  if (branch.head !== pull.head) return awaitsInQueue('the forge to show the latest commit');
+  const valid = approvals.filter(({ id }) => branch.stillApproved.includes(seen.approvals[id]!));
+  if (valid.length === 0 && (needsReview || !hasCi)) return unapproved();
+  const foreign = foreignCommits(branch, seen, valid);
+  if (foreign !== null || ci !== null) return foreign ?? ci!;
+  if (valid.length === 0 && !hasPassed) return unapproved();
+
+  if (pull.mergeQueue === 'queued') return awaitsInQueue("the forge's merge queue");
+  if (pull.mergeQueue === 'required' && state.enqueuedHead === pull.head)
+    return awaits("a person, because it was removed from the forge's merge queue", `To add it again, ${RETRY}.`);
+  const isOutdated = branch.isBehind || pull.head !== verdict.commit || (verdict.isUnchecked ?? verdict.hasPushes) === true;
+  const update = `${pull.head} ${verdict.commit} ${branch.baseHead}`;
+  if (isOutdated && state.handled.update === update)
+    return awaits(`an update from ${seen.base}, which did not succeed`, `Update the branch, or ${RETRY}.`);
+  if (ahead === undefined) return { is: 'queue' };
+  if (ahead !== null) return awaitsInQueue(`its turn, after ticket ${ahead}`);
+  if (isOutdated) {
+    const cause = `an update from ${seen.base} before the merge; the agent starts only for a conflict or a failing check`;
+    return { is: 'round', cause, update: true, handles: { update } };
+  }
+  return pull.hasConflict === null ? awaitsInQueue('the forge to examine the latest commit') : { is: 'merge', head: pull.head };
+}
+
+/** What prevents the merge whoever approves it, or null. */
+function objection({ pull, blockers, remarks, withheld, objectors }: Open, verdict: CodingVerdict): WaitAction | null {
+  if (pull.head !== (verdict.branchHead ?? verdict.commit)) return awaitsInQueue('the forge to show the latest commit');
+  if (pull.isDraft === true) return awaits('the pull request to be marked as ready');
+  if (pull.hasConflict === true) return awaits('a conflict to be resolved');
+  if (blockers.length > 0) return awaits(`the tickets that block it: ${listed(blockers)}`);
+  const requesters = latestDecisions(remarks).flatMap(({ by, review }) => (review === 'approved' ? [] : by));
+  if (requesters.length + objectors.length > 0)
+    return awaits(`the approval of everyone who requested changes: ${listed([...requesters, ...objectors])}`);
+  // A comment was withheld, and no trusted remark has followed it.
+  if (withheld.some(({ at }) => at !== null && remarks.every((one) => one.at <= at)))
+    return awaits('a new comment in place of the edited one');
+  const [failed, cancelled] = [checkNames(pull.checks, 'failed'), checkNames(pull.checks, 'cancelled')];
+  if (failed.length > 0) return awaits(`CI to pass: ${listed(failed)} failed`);
+  return cancelled.length > 0 ? awaits(`CI to run again, because it was cancelled: ${listed(cancelled)}`) : null;
+}
+
+/** The wait for CI that is running or has yet to start, or null. No checks at all is no pass if the previous commit had some. */
+function runningCi(checks: readonly CommitCheck[], { expected, since }: Seen, now: number): WaitAction | null {
+  const pending = checkNames(checks, 'pending');
+  if (pending.length > 0) return awaitsInQueue(`CI to pass: ${listed(pending)}`);
+  const missing = expected.filter((name) => checks.every((check) => check.name !== name));
+  const until = since + MISSING_CHECK_MS;
+  if (missing.length === 0 || (now >= until && checks.length > 0)) return null;
+  const obstacle = `CI to report on the latest commit: ${listed(missing)}`;
+  return now < until ? { ...awaitsInQueue(obstacle), until } : awaits(obstacle, `Start CI. If it no longer applies, ${RETRY}.`);
+}
+
+/** The wait for a person if the merge would bring in commits that are not the ticket's, or null. */
+function foreignCommits({ carriedFrom }: BranchFacts, seen: Seen, approvals: readonly Remark[]): WaitAction | null {
+  const { base, approvalsOfEarlierBase } = seen;
+  if (carriedFrom.includes(base))
+    return awaits(`a rebase, because the branch has commits that were removed from ${base}`, `Rebase it onto ${base}.`);
+  if (carriedFrom.length === 0 || approvals.some(({ id }) => !approvalsOfEarlierBase.includes(id))) return null;
+  const obstacle = `a new approving review, because it would bring commits of ${listed(carriedFrom)} into ${base}`;
+  return awaits(obstacle, `Approve that, or rebase the branch onto ${base}.`);
+}
+
+/** Each person's latest approval or request for changes. */
+function latestDecisions(remarks: readonly Remark[]): Remark[] {
+  const decisions = remarks.filter(({ review }) => review === 'approved' || review === 'changes-requested');
+  return [...new Map(decisions.map((one) => [one.by, one])).values()];
+}
+
+function checkNames(checks: readonly CommitCheck[], state: CommitCheck['state']): string[] {
+  return checks.filter((check) => check.state === state).map(({ name }) => name);
+}
+
+/** `remedy` is what a person has to do, if that is not obvious from the forge. They are notified of it. */
+function awaits(obstacle: string, remedy?: string): WaitAction {
+  return wait({ state: 'in-review', obstacle, ...(remedy === undefined ? {} : { remedy }) });
+}
+
+function awaitsInQueue(obstacle: string): WaitAction {
+  return { ...awaits(obstacle), keepsPlace: true };
+}
