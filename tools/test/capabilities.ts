@@ -9,7 +9,7 @@ const PATTERNS = {
     'test/operations/watch*',
     'test/cluster/{watch,coding}',
     'test/real/{gitea,one-ticket,pull-requests,watch*}',
-    'test/features/run/pull-requests',
+    'test/features/run/pull-request*',
     'examples/watch/**',
   ],
   llm: ['{src,test}/features/{llm,models}/**', 'test/{chaos,manual}/model-servers', 'test/real/{chat-page,kv-admission}'],

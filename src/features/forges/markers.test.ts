@@ -50,3 +50,40 @@ describe('mergeDescription', () => {
     expect([title, visible(body)]).toEqual([`${'😀'.repeat(219)}…`, ['😀'.repeat(300), 'Text']]);
   });
 });
+
+describe('a pull request template', () => {
+  const lines = (body) => body.replaceAll(/<!-- skein:begin[^]*<!-- skein:end -->/g, 'SKEIN').split(/\n+/);
+
+  it.each([
+    [
+      '## Summary\n<!-- Why? -->\n## Checklist\n- [ ] Tested',
+      ['## Summary', '<!-- Why? -->', 'SKEIN', '## Checklist', '- [ ] Tested'],
+    ],
+    ['# Type\r\n- [ ] Fix\r\n### 📝 What does this do?', ['# Type', '- [ ] Fix', '### 📝 What does this do?', 'SKEIN']],
+    ['## Changes\nList them.\n\n---\nThanks', ['## Changes', 'List them.', 'SKEIN', '---', 'Thanks']],
+    ['## What type is it?\n- [ ] Fix', ['SKEIN', '## What type is it?', '- [ ] Fix']],
+    ['<!--\n## Summary\n-->\n```\n# Summary\n```', ['SKEIN', '<!--', '## Summary', '-->', '```', '# Summary', '```']],
+    ['## Summary\n```sh\n# run\n```\n## Risk', ['## Summary', '```sh', '# run', '```', 'SKEIN', '## Risk']],
+    ['## Summary\n<!-- never closed', ['SKEIN', '## Summary', '<!-- never closed']],
+    ['Fixes #123, like `closes #4`; see #5', ['SKEIN', 'Fixes `#123`, like `closes #4`; see #5']],
+    ['<!-- skein:begin 00 QQ -->$&<!-- skein:end -->', ['SKEIN', '<!-- skein begin 00 QQ -->$&<!-- skein end -->']],
+  ])('%j gets the block in its place, and survives an update', (template, expected) => {
+    const opened = mergeDescription(null, { title: 'Fix', body: 'Cost: $1', template });
+    expect(lines(opened.body)).toEqual(expected);
+    const ticked = { ...opened, body: opened.body.replace('[ ]', '[x]') };
+    const updated = mergeDescription(ticked, { ...draft, template: 'A newer template' });
+    expect([lines(updated.body), /Cost: \$\d/.exec(updated.body)[0]]).toEqual([lines(ticked.body), 'Cost: $2']);
+  });
+
+  it('does not repeat the heading that the template already has', () => {
+    const text = { title: 'Fix', body: '## Description\n\nText', template: '## Description\n\n## Risk' };
+    const opened = mergeDescription(null, text);
+    expect(visible(opened.body)).toEqual(['## Description', 'Text', '## Risk']);
+    expect(mergeDescription(opened, text)).toEqual(opened);
+  });
+
+  it('is left out, with a note, if the description would be too long for GitHub', () => {
+    const { body } = mergeDescription(null, { title: 'Fix', body: 'a'.repeat(60_000), template: 'b'.repeat(6000) });
+    expect(lines(body)).toEqual(['SKEIN', expect.stringContaining('template is left out')]);
+  });
+});

@@ -4,12 +4,15 @@
  */
 import { createHash } from 'node:crypto';
 import { ForgeError } from '../../core/ports/forge-error.ts';
+import { splitTemplate, withoutRepeatedHeading } from './template.ts';
 
 /**
  * Gitea truncates titles at 255 characters, and GitHub rejects longer ones. The lower limit leaves room for a prefix that a
  * person adds.
  */
 const TITLE_CHARACTERS_MAX = 220;
+/** GitHub rejects a longer description. */
+const BODY_CHARACTERS_MAX = 65_536;
 /**
  * Matches Skein's block in a description. It captures:
  * 1. The hash of the text as Skein wrote it, which shows whether a person has edited the block.
@@ -30,20 +33,26 @@ export interface Description {
  * - Body: only the block between Skein's markers is replaced. If people edited the block, their version is kept below the new
  * one.
  * - Title: only Skein's previous title is replaced. Additions stay, and a completely rewritten title is left alone.
+ *
+ * A new pull request, for which `existing` is null, starts from the draft's `template`.
  */
-export function mergeDescription(existing: Description | null, draft: Description): Description {
+export function mergeDescription(existing: Description | null, draft: Description & { readonly template?: string }): Description {
   const characters = Array.from(draft.title.toWellFormed().replace(/\s+/g, ' ').trim());
   const isLong = characters.length > TITLE_CHARACTERS_MAX;
   const title = isLong ? `${characters.slice(0, TITLE_CHARACTERS_MAX - 1).join('')}…` : characters.join('');
-  const text = normalize(isLong ? `${characters.join('')}\n\n${draft.body}` : draft.body).replaceAll(
-    '<!-- skein:',
-    '<!-- skein ',
-  );
+  const found = BLOCK.exec(existing?.body ?? '');
+  const [before, after] =
+    existing === null ? splitTemplate(withoutMarkers(draft.template ?? '')) : [existing.body.slice(0, found?.index ?? 0), ''];
+  const text = withoutRepeatedHeading(withoutMarkers(isLong ? `${characters.join('')}\n\n${draft.body}` : draft.body), before);
   const begin = `<!-- skein:begin ${digest(text)} ${Buffer.from(title).toString('base64url')} -->`;
   const block = `${begin}\n\n${text}\n\n<!-- skein:end -->`;
-  if (existing === null) return { title, body: block };
+  if (existing === null) {
+    const body = `${before}\n\n${block}\n\n${after}`.trim();
+    if (body.length <= BODY_CHARACTERS_MAX || draft.template === undefined) return { title, body };
+    const alone = mergeDescription(null, { title: draft.title, body: draft.body }).body;
+    return { title, body: `${alone}\n\nThe pull request template is left out, because the description would be too long.` };
+  }
 
-  const found = BLOCK.exec(existing.body);
   if (found === null) {
     const existingBody = normalize(existing.body);
     return { title: existing.title, body: existingBody === '' || existingBody === text ? block : `${existing.body}\n\n${block}` };
@@ -59,6 +68,10 @@ export function mergeDescription(existing: Description | null, draft: Descriptio
     title: previousTitle === '' ? existing.title : existing.title.replace(previousTitle, () => title),
     body: existing.body.slice(0, found.index) + replacement + existing.body.slice(found.index + whole.length),
   };
+}
+
+function withoutMarkers(text: string): string {
+  return normalize(text).replaceAll('<!-- skein:', '<!-- skein ');
 }
 
 export function markComment(key: string, markdown: string): string {

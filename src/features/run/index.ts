@@ -119,6 +119,7 @@ export {
   shortened,
   shortfallReasons,
 } from './verdict/evidence-display.ts';
+export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goals/engine/goal-modules.ts';

@@ -28,7 +28,10 @@ export function publishRun(
     }
     const { now = view, isPushed = false } = resolve === undefined ? {} : await mergeRemoteChanges(site, service, run, resolve);
     if (!isPushed) await service.push(`refs/heads/${branch}`, branch, `git push ${service.target.remote} ${branch}`);
-    const { url, isNew } = await service.publish({ ...(text ?? pullRequestText(now)), branch, base: service.target.base });
+    // A caller that supplies the text gets exactly that text.
+    const base = await service.fetchBase().catch(() => null);
+    const content = text ?? { ...pullRequestText(now), ...(await service.template(base?.commit ?? view.run.spec.base)) };
+    const { url, isNew } = await service.publish({ ...content, branch, base: service.target.base });
     return { published: true, url, ...(isNew ? {} : { updated: true as const }) };
   });
 }

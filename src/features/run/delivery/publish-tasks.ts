@@ -190,7 +190,8 @@ class TaskPublisher {
           title,
           body: stackList === '' ? body : `Stacked on these pull requests; merge them first:\n\n${stackList}\n${body}`,
         };
-        const { url, isNew } = await service.publish({ ...text, branch, base: target.name }, openUrl);
+        const template = openUrl === undefined ? await service.template(base.commit) : {};
+        const { url, isNew } = await service.publish({ ...text, ...template, branch, base: target.name }, openUrl);
         const ref = `${this.#pullRefPrefix(task)}${/\d+$/.exec(url)?.[0] ?? 0}`;
         await keepRef(site.io, await repositoryAt(site.io, site.repository), ref, built.commit);
         this.results.push({

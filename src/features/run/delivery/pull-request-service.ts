@@ -10,6 +10,7 @@ import type { PublishOptions, RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
 import type { LandSite } from './land-run.ts';
 import { ghFlags, type PullRequestTarget, pullRequestTarget } from './pull-request-target.ts';
+import { readPullRequestTemplate } from './pull-request-template.ts';
 
 export interface Draft {
   readonly branch: string;
@@ -17,6 +18,8 @@ export interface Draft {
   readonly base: string | undefined;
   readonly title: string;
   readonly body: string;
+  /** The text that a new pull request starts from. */
+  readonly template?: string;
 }
 
 export interface RemoteBranch {
@@ -33,6 +36,7 @@ export class PullRequestService {
   readonly #site: LandSite;
   readonly #spec: RunView['run']['spec'];
   readonly #forge: Forge | null;
+  readonly #options: PublishOptions;
   /** The command that error messages suggest for a retry. */
   readonly #retryCommand: string;
 
@@ -51,7 +55,7 @@ export class PullRequestService {
       const url = (await asUser(site.repository, ['git', 'ls-remote', '--get-url', '--', target.receiving])).stdout.toString();
       forge = await openForge({ kind: options.forge, remoteUrl: url.trim(), env: process.env });
     }
-    const service = new PullRequestService(site, spec, target, forge, retryCommand);
+    const service = new PullRequestService(site, spec, target, forge, options, retryCommand);
     await service.checkHalts();
     return service;
   }
@@ -61,14 +65,22 @@ export class PullRequestService {
     spec: RunView['run']['spec'],
     target: PullRequestTarget,
     forge: Forge | null,
+    options: PublishOptions,
     retryCommand: string,
   ) {
     [this.#site, this.#spec, this.target, this.#forge, this.#retryCommand] = [site, spec, target, forge, retryCommand];
+    this.#options = options;
   }
 
   /** Fetches the target branch, or returns null if the remote does not have it. */
   fetchBase(): Promise<RemoteBranch | null> {
     return this.#fetch(this.target.receiving, this.target.base);
+  }
+
+  /** Reads the pull request template of a commit, as a field of `Draft`. */
+  async template(commit: string): Promise<Pick<Draft, 'template'>> {
+    const template = await readPullRequestTemplate(this.#site.repository, commit, this.#options.forge ?? 'github');
+    return template === null ? {} : { template };
   }
 
   async fetchBranch(branch: string): Promise<string | null> {
