@@ -44,7 +44,8 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
   }
   const stillApproved: string[] = [];
   for (const commit of new Set(question.approved))
-    if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint)))) stillApproved.push(commit);
+    if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint))))
+      stillApproved.push(commit);
   return { head, baseHead, isBehind: forkPoint !== baseHead, carriedFrom: [...carriedFrom], stillApproved };
 }
 

@@ -91,7 +91,9 @@ export function afterDiscard(
   const { pushed: own, summary: before, ...fresh } = withNewRun(state, null);
   const commit = hasWork ? pushed : null;
   const isOwn = own?.branch === branch && own.commit === commit;
-  const description = before?.description.startsWith(REWRITTEN) ? before.description : `${REWRITTEN}\n\n${before?.description ?? ''}`;
+  const description = before?.description.startsWith(REWRITTEN)
+    ? before.description
+    : `${REWRITTEN}\n\n${before?.description ?? ''}`;
   const summary = isRewrite ? { description, completion: 'rewritten by a person', confirmed: false } : before;
   const isUnchecked = !isOwn || (own.isUnchecked ?? state.hasPushes === true);
   const next: TaskState = {

@@ -60,6 +60,7 @@ export function isUnchecked(state: TaskState, { tasks }: RunView): boolean {
 async function addsNothing(remote: Remote, { bases = [] }: TaskState, tip: string, pushed: string): Promise<boolean> {
   if (tip === pushed) return true;
   if ((await remote.tree(tip)) !== (await remote.tree(pushed)) || (await remote.countCommits(tip, pushed)) > 0) return false;
-  for (const { commit } of bases) if ((await remote.contains(tip, commit)) && !(await remote.contains(pushed, commit))) return false;
+  for (const { commit } of bases)
+    if ((await remote.contains(tip, commit)) && !(await remote.contains(pushed, commit))) return false;
   return true;
 }

@@ -66,16 +66,13 @@ function outcomeOf(command: Command, { by }: Remark, state: TicketState, observa
       return isContinued ? { answer, changes: { ...changes, ...retry }, isRetry: true } : { answer, changes };
     }
     case 'retry': {
-      const limitUsd = state.budgetUsd ?? rules.maxCostUsd;
-      if (isOverBudget && spent >= limitUsd)
-        return { answer: `a retry needs a higher limit. ${cost(limitUsd)} Comment \`/skein budget USD\`.` };
       const answer = state.round === null ? 'trying again whatever has failed or is paused.' : 'work is in progress.';
-      return { answer, changes: retry, isRetry: true };
+      const limit = isOverBudget ? ' The cost limit stays as it is; `/skein budget USD` raises it.' : '';
+      return { answer: answer + limit, changes: retry, isRetry: true };
     }
     case 'approve': {
       const change = verdict?.heldChange;
-      if (change == null)
-        return { answer: 'no change is held. To approve the pull request, submit an approving review.' };
+      if (change == null) return { answer: 'no change is held. To approve the pull request, submit an approving review.' };
       if (command.change === undefined || !change.startsWith(command.change))
         return { answer: `an approval has to name the held change. Comment ${approveCommand(change)}.` };
       const round = { cause: `an approval by ${by}`, approve: { by, change } };

@@ -67,12 +67,21 @@ export function roundForComments(state: TicketState, observation: Observation): 
     return { text: text + context, by: remark.by, cause: causeOf(remark), handles: { remarks: [remark.id] }, remark };
   });
   if (isEdited)
-    messages.unshift({ text: editText(description), by: description.by, cause: 'an edit of the ticket', handles: { description } });
+    messages.unshift({
+      text: editText(description),
+      by: description.by,
+      cause: 'an edit of the ticket',
+      handles: { description },
+    });
   const [first] = messages;
   if (first === undefined) return null;
   if (first.text.length > charsMax) {
     const { place = 'ticket', thread } = first.remark ?? {};
-    const post = { place, key: commentKey('long', first.handles), markdown: refusalComment(first.by, first.text.length, charsMax) };
+    const post = {
+      place,
+      key: commentKey('long', first.handles),
+      markdown: refusalComment(first.by, first.text.length, charsMax),
+    };
     return { is: 'post', posts: [{ ...post, ...(thread === undefined ? {} : { thread }) }], handles: first.handles };
   }
   let charsLeft = charsMax + SEPARATOR.length;
@@ -86,7 +95,10 @@ export function roundForComments(state: TicketState, observation: Observation): 
   return {
     is: 'round',
     cause: listed(fitting.map(({ cause }) => cause)),
-    reply: { text: [...fitting.map(({ text }) => text), ...(hasThreads ? [ANSWER_IN_THREADS] : [])].join(SEPARATOR), by: first.by },
+    reply: {
+      text: [...fitting.map(({ text }) => text), ...(hasThreads ? [ANSWER_IN_THREADS] : [])].join(SEPARATOR),
+      by: first.by,
+    },
     remarks,
     listeners: pull === null ? [] : listeners,
     handles: { ...first.handles, remarks: remarks.map(({ id }) => id) },
@@ -125,13 +137,13 @@ export function roundForPullRequest(state: TicketState, observation: Observation
  * The agent's question, or null. A named person who approves the pull request settles it, unless the approval is older than the
  * comment that led to the question.
  */
-export function openQuestion(state: TicketState, observation: Observation | null): string | null {
+export function openQuestion(state: TicketState, observation: Observation): string | null {
   const reply = lastReply(state);
   if (reply === null || !isQuestion(reply.text)) return null;
-  const isSettled = observation?.remarks.some(
+  const isSettled = observation.remarks.some(
     ({ id, review, at }) => review === 'approved' && at >= reply.askedAt && state.seen?.approvals[id] !== '',
   );
-  return isSettled === true ? null : reply.text;
+  return isSettled ? null : reply.text;
 }
 
 /** The comments for the agent that it has not received. */

@@ -5,6 +5,7 @@
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import type { StepOptions } from '../../features/flow/index.ts';
 import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
+import type { Round, TicketState } from './ticket-state.ts';
 
 /** Retries a step without limit, so that an outage, a rate limit or an expired token only delays a ticket. */
 export const RETRY_FOREVER: StepOptions = {
@@ -29,10 +30,43 @@ export const Changed: Contract<{ ticket: string; isLocal?: boolean }> = defineCo
   BY_TICKET,
 );
 
-/** Asks for a `Changed` after a pause. */
-export const Remind: Contract<{ ticket: string; afterMs: number }> = defineContract(
+/** Asks for a `Changed` after a pause. With the key of a `round`, it asks for that round's `Progressed` as `queued` instead. */
+export const Remind: Contract<{ ticket: string; afterMs: number; round?: string }> = defineContract(
   'watch.intent.remind.v1',
-  Type.Object({ ticket, afterMs: Type.Number() }),
+  Type.Object({ ticket, afterMs: Type.Number(), round: Type.Optional(Type.String()) }),
+);
+
+/** What the `Work` with the key `round` is doing. */
+export const Progressed: Contract<{ ticket: string; round: string; progress: NonNullable<Round['progress']> }> = defineContract(
+  'watch.event.progressed.v1',
+  Type.Object({ ticket, round: Type.String(), progress: Type.Unsafe<NonNullable<Round['progress']>>({ type: 'object' }) }),
+  BY_TICKET,
+);
+
+export interface QueuePlace {
+  /** The first ticket of the merge queue, or null if it is this one. */
+  readonly ahead: string | null;
+  /** When the turn of the first ticket ends. */
+  readonly until: number;
+}
+
+/** Joins or leaves the merge queue. */
+export const Queue: Contract<{ ticket: string; isJoining: boolean }, QueuePlace> = defineContract(
+  'watch.intent.queue.v1',
+  Type.Object({ ticket, isJoining: Type.Boolean() }),
+  { result: Type.Unsafe<QueuePlace>({ type: 'object' }) },
+);
+
+/** `enqueued` means that the forge's own merge queue has it, and `changed` that a merge is no longer the next action. */
+export type MergeOutcome =
+  | { readonly is: 'merged' | 'enqueued' | 'changed' }
+  | { readonly is: 'refused'; readonly reason: string };
+
+/** Merges the commit `head` of a ticket whose state is `stored`. */
+export const Merge: Contract<{ ticket: string; stored: TicketState; head: string }, MergeOutcome> = defineContract(
+  'watch.intent.merge.v1',
+  Type.Object({ ticket, stored: Type.Unsafe<TicketState>({ type: 'object' }), head: Type.String() }),
+  { result: Type.Unsafe<MergeOutcome>({ type: 'object' }) },
 );
 
 /**
@@ -68,7 +102,7 @@ export interface TicketStatus {
   state: string;
   /** One line for people. */
   summary: string;
-  /** The agent's question, the reasons for a hold, or an error. May be empty. */
+  /** The cause of a round, the agent's question, the reasons for a hold, or an error. May be empty. */
   detail: string;
   /** The number of the ticket's run, once the coding agent has reported a result. */
   run: string | null;

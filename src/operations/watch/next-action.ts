@@ -51,7 +51,7 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
-  const action = postAnswer(state) ?? catchUp(state, observation, verdict) ?? command;
+  const action = postAnswer(state, observation) ?? catchUp(state, observation, verdict) ?? command;
   if (action !== null) return action;
 
   const feedback = roundForComments(state, observation) ?? roundForPullRequest(state, observation, verdict);
@@ -66,7 +66,8 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
     return state.isRetried
       ? { is: 'round', cause: '/skein retry', reply: { text: 'Try again.', by: 'skein' }, handles: {} }
       : wait({ state: 'not-done', limitUsd: state.budgetUsd ?? rules.maxCostUsd });
-  if (pull === null ? lastReply(state) !== null : openQuestion(state, observation) !== null) return wait({ state: 'needs-input' });
+  if (pull === null ? lastReply(state) !== null : openQuestion(state, observation) !== null)
+    return wait({ state: 'needs-input' });
   if (pull === null || rules.merge === false) return wait({ state: 'in-review', obstacle: '' });
   return mergeAction(state, { ...observation, pull, withheld }, verdict, rules, now);
 }
@@ -84,11 +85,11 @@ function catchUp({ handled }: TicketState, { runVersion, pull, branch }: Observa
 }
 
 /** Posts the agent's answer wherever it was asked. A question is left to the status, which posts it as a request. */
-function postAnswer(state: TicketState): Action | null {
+function postAnswer(state: TicketState, observation: Observation): Action | null {
   const { answer, listeners = [], place } = state;
   if (answer == null) return null;
-  const isQuestion = openQuestion(state, null) !== null;
-  const posts = listeners
+  const isQuestion = openQuestion(state, observation) !== null;
+  const posts = [...new Map(listeners.map((one) => [`${one.place} ${one.thread}`, one])).values()]
     .filter(({ isQuiet }) => isQuiet !== true || answer.commit === null)
     .filter(({ thread, place: where }) => !isQuestion || thread !== place?.thread || where !== place?.place)
     .map(({ label, isQuiet: _isQuiet, ...where }) => ({

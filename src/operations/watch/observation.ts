@@ -172,7 +172,9 @@ export function ticketBranch(id: string): string {
 
 /** Both the label and a later reopening must be a named person's. If one is not, that is the one to report. */
 function activationOf({ labelledBy, reopenedBy }: Ticket, isNamed: (account: string) => boolean): Observation['activation'] {
-  return reopenedBy === undefined || !isNamed(labelledBy) ? { by: labelledBy, how: 'labelled' } : { by: reopenedBy, how: 'reopened' };
+  return reopenedBy === undefined || !isNamed(labelledBy)
+    ? { by: labelledBy, how: 'labelled' }
+    : { by: reopenedBy, how: 'reopened' };
 }
 
 function isForSkein({ command, address }: ParsedComment): boolean {

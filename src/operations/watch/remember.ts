@@ -17,7 +17,10 @@ export function remember(state: TicketState, observation: Observation, rules: Ru
     review !== undefined && remarks.some((other) => other.path !== undefined && other.by === by && other.at === at);
   const takesAll = rules.comments === 'all' || state.shown.startsWith('needs-input');
   const accepted = plain.filter((one) => takesAll || hasLineComments(one));
-  const chat = [...plain.filter((one) => !accepted.includes(one)), ...withheld.filter((one) => one.isPlain === true && !takesAll)];
+  const chat = [
+    ...plain.filter((one) => !accepted.includes(one)),
+    ...withheld.filter((one) => one.isPlain === true && !takesAll),
+  ];
   return {
     ...withHandled(state, { noted: chat.map(({ id }) => id).filter(isNew) }),
     accepted: [...(state.accepted ?? []).filter((id) => !isHandled(state, id)), ...accepted.map(({ id }) => id)],
@@ -25,7 +28,13 @@ export function remember(state: TicketState, observation: Observation, rules: Ru
   };
 }
 
-function see(state: TicketState, pull: NonNullable<Observation['pull']>, remarks: readonly Remark[], rules: Rules, now: number): Seen {
+function see(
+  state: TicketState,
+  pull: NonNullable<Observation['pull']>,
+  remarks: readonly Remark[],
+  rules: Rules,
+  now: number,
+): Seen {
   const { head, base = rules.base } = pull;
   const start = { head, base: rules.base, since: now, checks: [], expected: [], approvals: {}, approvalsOfEarlierBase: [] };
   const before: Seen = state.seen ?? start;

@@ -58,7 +58,7 @@ export interface Round {
   readonly progress?: Progress | { readonly is: 'queued' };
   /** True if it only brings the branch up to date. */
   readonly isUpdate?: boolean;
-  /** When the newest comment that it gives to the agent was written, or 0 if it reports CI. Absent without a message. */
+  /** When its message for the agent was written. Absent if it has none. */
   readonly askedAt?: number;
   readonly listeners?: readonly Listener[];
 }

@@ -1,16 +1,28 @@
 /**
  * The agents of `skein watch` besides its coding agent. `poll` detects changed tickets, `ticket` decides what to do for each,
- * `round` makes one call of the coding agent, and `reminder` wakes a ticket after a delay.
+ * `round` makes one call of the coding agent, `merger` merges one ticket at a time, and `reminder` wakes a ticket after a delay.
  */
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
-import type { Contract } from '../../core/protocol/index.ts';
 import type { Agent, AgentContext } from '../../features/flow/index.ts';
+import { metered } from '../../features/flow/meter.ts';
 import { agent } from '../../features/flow/open.ts';
-import type { CodingRequest, CodingVerdict } from '../coding/contract.ts';
-import { Changed, FROM_PERSON, RETRY_FOREVER, Poll, Remind, StatusChanged, Work, Worked } from './messages.ts';
+import type { QueueState } from './merge-queue.ts';
+import {
+  Changed,
+  FROM_PERSON,
+  Merge,
+  Poll,
+  Progressed,
+  Queue,
+  Remind,
+  RETRY_FOREVER,
+  StatusChanged,
+  Work,
+  Worked,
+} from './messages.ts';
 import { ticketBranch, taskKey } from './observation.ts';
+import type { Service } from './service.ts';
 import { NEW_TICKET, type TicketState, withVerdict } from './ticket-state.ts';
-import type { Service } from './ticket-turn.ts';
 
 /**
  * One entry per ticket. `remote` is a hash of the ticket's version in the tracker, its pull request's version and the settings.
@@ -22,7 +34,8 @@ type Versions = readonly (readonly [ticket: string, remote: string, local: strin
 const UNBOUNDED = { waitingMax: Infinity } as const;
 const TICKETS_AT_ONCE = 4; // GitHub asks for few concurrent requests
 
-export function watchAgents(service: Service, coding: Contract<CodingRequest, CodingVerdict>, pauseMs: () => number): Agent[] {
+export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
+  const { contract: coding, repositoryLabels: placement } = service.coder;
   const state = { versions: [] as Versions };
   const poll = agent('poll', { offers: [Poll], outputs: [Changed], order: 'all', state }, async (_poll, ctx) => {
     const before = new Map(ctx.state.versions.map((one) => [one[0], one]));
@@ -37,13 +50,23 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
     return pauseMs();
   });
 
-  const options = { inputs: [Changed, Worked], outputs: [Changed, Remind, StatusChanged], state: NEW_TICKET, ...UNBOUNDED };
+  const options = {
+    inputs: [Changed, Worked, Progressed],
+    outputs: [Changed, Remind, StatusChanged],
+    state: NEW_TICKET,
+    ...UNBOUNDED,
+  };
   // A message without `key` is a `Changed`, which updates the ticket. A message with `key` is a `Worked`: the result of a round,
   // with the coding agent's report in `verdict`.
-  const tickets = agent('ticket', { ...options, concurrency: TICKETS_AT_ONCE }, async (message, context) => {
+  const tickets = agent('ticket', { ...options, placement, concurrency: TICKETS_AT_ONCE }, async (message, context) => {
     const ctx = context as AgentContext<TicketState>;
     const { round } = ctx.state;
-    if (!('key' in message)) {
+    if ('progress' in message) {
+      // The reminder that a round is queued is outdated once the round has reported anything.
+      if (round?.key !== message.round || (message.progress.is === 'queued' && round.progress !== undefined)) return;
+      const { TicketTurn } = await import('./ticket-turn.ts');
+      ctx.setState(await new TicketTurn(service, ctx, message.ticket).showProgress(message.progress));
+    } else if (!('key' in message)) {
       // `isLocal` means that only the ticket's run has changed, which is expected while a round is in progress.
       if (message.isLocal === true && round !== null) return;
       const { TicketTurn } = await import('./ticket-turn.ts');
@@ -73,7 +96,7 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
       async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey),
       RETRY_FOREVER,
     );
-    const outcome = await ctx.call(coding, request).then(
+    const outcome = await ctx.call(coding, { ...request, progressKey: [ticket, key] }).then(
       (verdict) => ({ verdict }),
       (error: unknown) => ({ error: errorMessage(error) }),
     );
@@ -82,13 +105,26 @@ export function watchAgents(service: Service, coding: Contract<CodingRequest, Co
 
   const reminders = agent(
     'reminder',
-    { inputs: [Remind], outputs: [Changed], ...UNBOUNDED },
-    async ({ ticket, afterMs }, ctx) => {
+    { inputs: [Remind], outputs: [Changed, Progressed], ...UNBOUNDED },
+    async ({ ticket, afterMs, round }, ctx) => {
       await ctx.sleep(afterMs);
-      ctx.emit(Changed, { ticket });
+      if (round === undefined) ctx.emit(Changed, { ticket });
+      else ctx.emit(Progressed, { ticket, round, progress: { is: 'queued' } });
     },
   );
-  return [poll, tickets, rounds, reminders];
+
+  const queue: QueueState = { tickets: [], until: 0 };
+  const merger = agent(
+    'merger',
+    { offers: [Queue, Merge], outputs: [Changed], order: 'all', state: queue, placement, ...UNBOUNDED },
+    async (message, context) => {
+      const ctx = context as AgentContext<QueueState>;
+      const { changeQueue, mergeTicket } = await import('./merge-queue.ts');
+      return 'head' in message ? mergeTicket(service, ctx, message) : changeQueue(ctx, message.ticket, message.isJoining);
+    },
+  );
+  // The ticket agent is metered only so that it can read the steps that an earlier release has stored.
+  return [poll, metered(tickets), rounds, merger, reminders];
 }
 
 /**

@@ -261,6 +261,10 @@ export const SkeinFile = Type.Object(
             '`true` merges once CI has passed or a named person has approved. `approved` always waits for that person. Default: false.',
             Type.Union([Type.Boolean(), Type.Literal('approved')]),
           ),
+          comments: option(
+            "Which plain comments of named people on a pull request go to the agent. `addressed` means those that mention Skein's account, start with `/skein` or answer a question. Default: `addressed`.",
+            Type.Unsafe<'addressed' | 'all'>({ type: 'string', enum: ['addressed', 'all'] }),
+          ),
           rounds: option(
             'Rounds of feedback on one pull request, after which a person has to allow more. Default: 5.',
             Type.Integer({ minimum: 0, maximum: 1000 }),

@@ -72,7 +72,12 @@ async function createWatchFleet(
       'skein doctor; or accept that with --no-sandbox',
     );
 
-  const { merge = false, rounds = WATCH_DEFAULTS.rounds, seconds = WATCH_DEFAULTS.intervalMs / 1000 } = file.watch ?? {};
+  const {
+    merge = false,
+    comments = 'addressed',
+    rounds = WATCH_DEFAULTS.rounds,
+    seconds = WATCH_DEFAULTS.intervalMs / 1000,
+  } = file.watch ?? {};
   const definition = watchFleet({
     ...sources,
     ...(isClustered ? { name } : {}),
@@ -81,6 +86,7 @@ async function createWatchFleet(
     agent: agents.map((agent) => agent.spec),
     request,
     merge,
+    comments,
     rounds,
     maxCostUsd,
     dailyBudgetUsd,
