@@ -48,7 +48,7 @@ export const SLOW: readonly string[] = [
   'test/features/simulate/command.test.ts',
   'test/features/run/context/{memory,run}.test.ts',
   'test/core/governance/{alerts,contracts,run}.test.ts',
-  'test/platform/halt/fleet.test.ts',
+  'test/platform/halt/{fleet,later-runs}.test.ts',
   'test/runtime/bus/{members,moves,refused,socket-bus}.test.ts',
   'test/features/run/model-agent/run.test.ts',
   'test/features/run/repository/{commit-rules,filters,landing,open,take,trees,workspace}.test.ts',

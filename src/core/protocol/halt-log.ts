@@ -74,6 +74,8 @@ export class HaltLog {
   readonly #crypto: Crypto;
   readonly #orders: HaltOrder[] = [];
   readonly #halts = new Map<number, HaltOrder>();
+  /** When each resume was appended, by its epoch. A relayed order's own time is from another machine's clock. */
+  readonly #resumeTimes = new Map<number, Millis>();
   /** The first signer's public key, by the order's epoch. */
   readonly #signers = new Map<number, string>();
   /** The machine on which each key was first used. */
@@ -164,6 +166,7 @@ export class HaltLog {
       if (refused !== null) return refused;
     }
     this.#append(order.kind === 'relay' ? this.#translateRelayed(order) : order, signatures);
+    if (this.#orders.at(-1)!.kind === 'resume') this.#resumeTimes.set(order.epoch, order.at);
     return null;
   }
 
@@ -197,14 +200,16 @@ export class HaltLog {
 
   /**
    * Returns the percentage of work that may run in these scopes (`share`). While a staged resume is in progress, `names` is the
-   * epoch of the halt being resumed, and otherwise it is null.
+   * epoch of the halt being resumed, and otherwise it is null. `since` is when the caller's work began: a halt that was
+   * lifted earlier did not stop it, and so has no stages for it.
    *
    * If several halts were resumed, only the latest resume counts, because its stages also test the recovery from the earlier
    * halts. Thaws are ignored, because they go to 100% at once and would cut short the stages of another resume.
    */
-  stage(scopes: readonly string[]): { readonly share: number; readonly names: number | null } {
+  stage(scopes: readonly string[], since: Millis = 0): { readonly share: number; readonly names: number | null } {
     let last = { share: 100, names: 0, by: 0 };
     for (const [haltEpoch, { scope, share, by }] of this.#resumed) {
+      if (this.#resumeTimes.get(by)! < since) continue;
       if (scopes.includes(scope) && by > last.by && HALT_MODES[this.#halts.get(haltEpoch)!.level!].liftedBy !== 'thaw')
         last = { share, names: haltEpoch, by };
     }

@@ -262,6 +262,14 @@ describe('a log that follows the one of another machine', () => {
     return log;
   };
 
+  it('has stages only for work that began before the resume arrived, whatever the other clock says', () => {
+    const log = following();
+    expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();
+    expect(log.admit(relay(3, boss({ ...resume(2, 1, 'global'), at: AT + 60_000 })), AT)).toBeNull();
+    expect(log.stage(['global'], AT)).toEqual({ share: 10, names: 2 });
+    expect(log.stage(['global'], AT + 1)).toEqual({ share: 100, names: null });
+  });
+
   it('is halted by it, and only what was signed there ends that', () => {
     const log = following();
     expect(log.admit(relay(2, boss(halt(1, 'global'))), AT)).toBeNull();

@@ -67,6 +67,7 @@ export class MeshPrograms {
   readonly #options: ProgramsOptions;
   #supervisor: Promise<SupervisorClient> | null = null;
   #staged: { readonly agents: StagedAgents; readonly register: HaltRegister } | null = null;
+  readonly #openedAt = Date.now();
   readonly #durations: number[] = [];
   readonly #spending: Spending;
 
@@ -157,6 +158,7 @@ export class MeshPrograms {
       register,
       scope: 'mesh',
       scopes: ['global', 'mesh'],
+      since: () => this.#openedAt,
       full: this.#spending.places,
       operator: () => openHome({ home, operatorSeed: join(home, 'operator.seed') }),
       durations: () => this.#durations,

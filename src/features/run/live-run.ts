@@ -34,6 +34,7 @@ import { join } from 'node:path';
 import type { AgentMemory, LiveProcess, LiveRun, RunNews, RunView } from './types.ts';
 import { goalServiceExec } from './goals/engine/goal-programs.ts';
 import { createPureThread, type WorkTable, createWorkActivities } from './activities.ts';
+import { unfinishedSince } from './core/resume-stages.ts';
 import { StagedAgents, watchRun } from '../../platform/halt/halt-watch.ts';
 import { openHome } from '../../platform/halt/halts.ts';
 import { agentScopes } from './agents/core/halted-agents.ts';
@@ -129,6 +130,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     const neighbours = new ConcurrentRuns();
     closers.push(async () => neighbours.leave());
     const { agentsMax, agentsShared = false } = options.limits;
+    let workingSince = Date.now();
     // Decides when an agent may start. The machine must have a free slot (`places` gives their number), and after a halt the
     // agents resume in stages. With `agentsShared`, the concurrent runs on this machine (`neighbours`) divide `agentsMax` among
     // them.
@@ -136,6 +138,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
       register: halts,
       scope: `run/${run}`,
       scopes: ['global', ...scopes],
+      since: () => workingSince,
       full: agentsMax,
       cancelsOnHalt: true,
       places: () => Math.min(agentsShared ? neighbours.fairShare(agentsMax) : agentsMax, meter.maxConcurrency),
@@ -241,6 +244,8 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
     // Open the store first, because its lock proves that no other process has this run. A supervisor that connected earlier could
     // kill that process's agents.
     await host.open();
+    const previous = host.view();
+    if (previous !== null) workingSince = unfinishedSince(previous.run, previous.tasks) ?? workingSince;
     closers.unshift(() => memory.close()); // closed after the agents have ended
     closers.push(() => host.close());
     host.onChange((view) => memory.onChange(view));

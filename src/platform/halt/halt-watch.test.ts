@@ -13,6 +13,7 @@ it('an agent for which the machine has no room says that it waits, and when it b
     register,
     scope: 'run/1',
     scopes: ['run/1'],
+    since: () => 0,
     full: 2,
     places: () => places,
     operator: () => {

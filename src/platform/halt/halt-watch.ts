@@ -6,8 +6,8 @@
  * finish, and at a higher level it stops. A halt of only some agents suspends those agents. The process supervisor kills the
  * processes; this module informs the run's actor so that interrupted work can continue later.
  *
- * After a resume, `StagedAgents` admits 10 %, then 50 %, then 100 % of the agents. It halts again if an agent fails or the agents
- * are slow.
+ * After a resume, `StagedAgents` admits 10 %, then 50 %, then 100 % of the agents that the halt stopped. It halts again if an
+ * agent fails or the agents are slow.
  */
 import { setTimeout as timeout } from 'node:timers/promises';
 import { abortsWork } from '../../core/protocol/halt-levels.ts';
@@ -86,6 +86,8 @@ export interface StagedOptions {
   readonly scope: string;
   /** The scopes that cover all of these agents, including `global`. */
   readonly scopes: readonly string[];
+  /** When the work of these agents began. A halt that was lifted before then does not limit them. */
+  readonly since: () => number;
   /** The number of agents that run concurrently when no staged resume is in progress. */
   readonly full: number;
   /** How many agents the machine can run at the moment, given the other runs on it. Default: unlimited. */
@@ -166,6 +168,11 @@ export class StagedAgents {
     return this.#waitReason([...this.#options.scopes, ...scopes]) === '';
   }
 
+  /** Whether a staged resume limits the agents with these scopes. */
+  isStaged(scopes: readonly string[]): boolean {
+    return this.#currentStage([...this.#options.scopes, ...scopes]) !== null;
+  }
+
   #willBeCancelled(scopes: readonly string[]): boolean {
     const { cancelsOnHalt = false, register } = this.#options;
     return cancelsOnHalt && register.read().inForce(scopes).some(abortsWork);
@@ -213,7 +220,7 @@ export class StagedAgents {
 
   /** The resume stage that applies to these scopes, or null. `names` is the epoch of the halt that is being resumed. */
   #currentStage(scopes: readonly string[]): { readonly names: number; readonly stage: Stage } | null {
-    const { share, names } = this.#options.register.read().stage(scopes);
+    const { share, names } = this.#options.register.read().stage(scopes, this.#options.since());
     if (names === null) return null;
     const present = this.#stages.get(names);
     if (present?.share === share) return { names, stage: present };

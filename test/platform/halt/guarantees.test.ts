@@ -392,6 +392,7 @@ describe('a halt, whatever the network does', () => {
         register,
         scope: 'run/1',
         scopes: ['run/1'],
+        since: () => 0,
         full,
         operator: () => operator,
         durations: () => [],
@@ -436,7 +437,7 @@ describe('a halt, whatever the network does', () => {
     register.append({ ...draft, kind: 'halt', level: 'HALTED', names: null, share: 0 }, operator.sign);
     register.append({ ...draft, kind: 'resume', level: null, names: 1, share: 10 }, operator.sign);
     const own = { register, scope: 'run/1', scopes: ['run/1'], full: 1, operator: () => operator, durations: () => [] };
-    const staged = new StagedAgents(own);
+    const staged = new StagedAgents({ ...own, since: () => 0 });
     const shares: number[] = [];
     for (const well of [null, true]) {
       // oxlint-disable-next-line no-await-in-loop -- one after another

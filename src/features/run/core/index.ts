@@ -11,6 +11,7 @@ export {
   screenNewCode,
   type NewCodeFindings,
 } from '../verdict/core/screening/screen.ts';
+export { unfinishedSince } from './resume-stages.ts';
 export { commitMessage, templateProblem, verdictText } from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { clip } from './record-size.ts';

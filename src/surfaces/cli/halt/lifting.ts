@@ -58,7 +58,7 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue on every node`;
     if (share === 100 || (!hasRuns && !isMeshScope(scope)))
       return `${id} is lifted: ${scope === 'global' ? 'everything' : scope} may continue`;
-    const subject = scope === 'global' ? 'every run' : scope;
+    const subject = scope === 'global' ? 'every stopped run' : scope;
     return `${id} is lifted: ${isMeshScope(scope) ? 'programs' : 'agents'} of ${subject} restart in stages: ${share} %, then 50 %, then all`;
   };
   const { scope, still } = reports.at(-1)!;

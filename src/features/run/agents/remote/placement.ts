@@ -31,8 +31,8 @@ export interface PlacementOptions {
   /** The run's halt scopes, in addition to `global`. */
   readonly scopes: readonly string[];
   readonly limits: work.Limits;
-  /** Tells whether this machine has a free slot for an agent. */
-  readonly staged: Pick<StagedAgents, 'hasSlot'>;
+  /** Tells whether this machine has a free slot for an agent, and whether a staged resume limits it. */
+  readonly staged: Pick<StagedAgents, 'hasSlot' | 'isStaged'>;
   readonly onUsage: OnUsage;
   readonly askMemory: AskMemory;
   /** Reports why an attempt is waiting. An empty `why` means that the wait has ended. */
@@ -127,9 +127,9 @@ export function withRemoteAgents(
     const hasIdleMachine = (): boolean => !isHalted() && (hasLocalSlot() || machines.free(triedMachines) !== null);
     for (let isWaiting = false; ;) {
       io.signal.throwIfAborted();
-      // After a halt, work may resume in stages, each of which allows a percentage (`share`) of the agents. During those stages
+      // After a halt, work may resume in stages, each of which allows a percentage of the agents. During those stages
       // agents run only on this machine, which enforces them.
-      const isStaged = halts.read().stage(haltScopesFor(payload)).share < 100;
+      const isStaged = staged.isStaged(agentScopes(payload.agent));
       const machine = isStaged ? null : machines.free(isWaiting ? new Set() : triedMachines);
       // Wait in two cases:
       // - No machine has a free slot.
