@@ -39,9 +39,11 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
   const configNotes = isSame ? [] : [`the ${CONFIG_FILE} in your working tree was not used: settings come from the base commit`];
 
   const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });
-  const request = toRunRequest(top, options, file);
+  const asked = toRunRequest(top, options, file);
+  const isDefaultDepth = asked.evidence === undefined && (asked.require ?? 'none') === 'none' && reproduction.length === 0;
+  const request = { ...asked, evidence: asked.evidence ?? 'full' };
   const { spec, notes } = unwrap(await prepare(io, { top, head, headTree, branch: null, notes: configNotes }, request));
-  return checkChange({ spec, notes, range, reproduction, options });
+  return checkChange({ spec, notes, range, reproduction, options, isDefaultDepth });
 }
 
 async function parseBaseConfig(text: string, commit: string): Promise<SkeinFile> {
@@ -71,5 +73,5 @@ function toRunRequest(top: string, options: CheckOptions, { reproduce: _reproduc
   };
   const env = { SKEIN_PASS_ENV: process.env.SKEIN_PASS_ENV };
   const request = unwrap(buildRunRequest(top, flags, env, file, unwrap(resolveSettings(flags, env, file))));
-  return { ...request, evidence: request.evidence ?? 'full', wallTimeMs: NO_TIME_LIMIT_MS };
+  return { ...request, wallTimeMs: NO_TIME_LIMIT_MS };
 }

@@ -315,3 +315,16 @@ describe('other surfaces', { timeout: 300_000 }, () => {
     expect(snapshot(at.directory)).toEqual(before);
   });
 });
+
+it('runs mutants outside the sandbox only if full evidence was asked for', { timeout: 600_000 }, async ({ annotate }) => {
+  await annotate('runs real tests once for each fault');
+  const at = project();
+  await shell(at, `sed 's/a - b/b + a/' add.mjs > new && mv new add.mjs`);
+  const measure = async (flag: string) => JSON.parse((await at.run(`skein check --no-sandbox --json ${flag}`)).stdout).evidence;
+  expect(await measure('')).toMatchObject({
+    hunks: { total: 1, survived: 1 },
+    mutants: { total: 1, caught: 0, survived: 0 },
+    notMeasured: [{ what: 'mutants', why: expect.stringContaining('without the full sandbox') }],
+  });
+  expect(await measure('--evidence full')).toMatchObject({ mutants: { total: 1, caught: 1 }, notMeasured: [] });
+});

@@ -142,5 +142,7 @@ export interface EvidenceRequest {
    * generous limit, and `off` measures nothing.
    */
   readonly depth: 'off' | 'quick' | 'full';
+  /** True if the user did not ask for this depth. Outside the full sandbox, mutants run only if the user asked for `full`. */
+  readonly isDefaultDepth?: boolean;
   readonly reproduction?: Reproduction;
 }

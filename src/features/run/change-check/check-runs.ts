@@ -20,6 +20,7 @@ export interface CheckSite {
   readonly spec: Prepared['spec'];
   readonly task: work.TaskSpec;
   readonly installOnline: boolean;
+  readonly isDefaultDepth: boolean;
 }
 
 interface Version {
@@ -87,7 +88,7 @@ export async function runChecksWithEvidence(
 }
 
 function runChecks(
-  { table, io, run, spec, task, installOnline }: CheckSite,
+  { table, io, run, spec, task, installOnline, isDefaultDepth }: CheckSite,
   base: Baseline,
   { commit, tree, altersChecks }: Version & { readonly altersChecks: boolean },
   evidence: Omit<work.EvidenceRequest, 'parent'>,
@@ -113,7 +114,7 @@ function runChecks(
     serial: base.result.serial,
     unusable: unusable.map(({ check }) => check),
     single: { parent: base.commit, claims: [], altersChecks, ...asked },
-    evidence: { ...evidence, parent: base.commit },
+    evidence: { ...evidence, isDefaultDepth, parent: base.commit },
   };
   return table['work.check'](payload, io);
 }

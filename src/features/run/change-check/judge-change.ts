@@ -23,15 +23,17 @@ export interface CheckJob {
   readonly range: ChangeRange;
   readonly reproduction: readonly ReproductionFile[];
   readonly options: CheckOptions;
+  /** True if no option or setting asked for the depth of the evidence. */
+  readonly isDefaultDepth: boolean;
 }
 
 export async function judgeChange(
   activities: Pick<CheckSite, 'table' | 'io' | 'places' | 'run'>,
   job: CheckJob,
 ): Promise<CheckReport> {
-  const { spec, options } = job;
+  const { spec, options, isDefaultDepth } = job;
   const task = taskFromMessage(options.message?.trim() ?? '');
-  const site: CheckSite = { ...activities, spec, task, installOnline: mayInstallOnline({ spec }, task) };
+  const site: CheckSite = { ...activities, spec, task, isDefaultDepth, installOnline: mayInstallOnline({ spec }, task) };
   const { taken, notes: takeNotes } = await takeChange(site, job.range.change.commit);
   const empty: CheckReport = { ...NOTHING_FOUND, ...job.range, notes: takeNotes };
   if (taken === null) return empty;

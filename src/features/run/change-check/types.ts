@@ -23,7 +23,7 @@ export interface CheckOptions {
   readonly hold?: readonly ('new-dependency' | 'network-call' | 'special-case')[];
   /** A change with a weaker label is held. Default: `none`. */
   readonly require?: 'verified' | 'confirmed' | 'none';
-  /** How much to measure of what the tests pin down. Default: `full`. */
+  /** How much to measure of what the tests pin down. Default: `full`, but without mutants outside the full sandbox. */
   readonly evidence?: 'off' | 'quick' | 'full';
   /** The names of environment variables that the checks receive. */
   readonly passEnv?: readonly string[];

@@ -1,7 +1,7 @@
 /** Gathers the evidence about a change that has passed the checks: the result of its reproduction, and the strength of its tests. */
 import type { work } from '../../../core/contracts/index.ts';
 import { tryReproduction } from './reproduction/run-reproduction.ts';
-import { measureTestStrength } from './strength/measure-strength.ts';
+import { measureTestStrength, MUTANTS_NEED_SANDBOX } from './strength/measure-strength.ts';
 import { OUT_OF_TIME, SETUP_TOO_SLOW } from './strength/time-budget.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
@@ -24,7 +24,7 @@ export async function measureChange(runs: TrialRuns, request: work.EvidenceReque
   const strength = await measureTestStrength(runs, { ...request, depth }, null);
   const notMeasured = strength.notMeasured.map(({ what, why }) => ({
     what,
-    why: why === OUT_OF_TIME || why === SETUP_TOO_SLOW ? 'the reproduction fails' : why,
+    why: [OUT_OF_TIME, SETUP_TOO_SLOW, MUTANTS_NEED_SANDBOX].includes(why) ? 'the reproduction fails' : why,
   }));
   return { ...strength, notMeasured, reproduction: result };
 }

@@ -1,7 +1,11 @@
 /** Measures real changes with real test runners, through the check activity. */
 import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Checks } from '../../../../src/features/run/checks/io/checker.ts';
+import { TimeBudget } from '../../../../src/features/run/verdict/strength/time-budget.ts';
+import { temporary } from '../repositories.ts';
 import { project } from './changes.ts';
 
 const has = (program) => spawnSync('sh', ['-c', `command -v ${program}`]).status === 0;
@@ -12,6 +16,12 @@ const nodeTest = (body) =>
 const fn = (name, body) => `export function ${name}(n) {\n  ${body}\n}\n`;
 const nodeProject = (code, body, more = {}) =>
   project({ 'package.json': PACKAGE, 'm.js': code, 'm.test.js': nodeTest(body), ...more });
+
+/** Keeps a loaded machine from using up the quick budget. */
+function allowTime() {
+  const left = vi.spyOn(TimeBudget.prototype, 'leftMs', 'get').mockReturnValue(600_000);
+  onTestFinished(() => left.mockRestore());
+}
 
 describe('the strength of the tests', { timeout: 600_000 }, () => {
   it('Node: names the lines, hunks and mutants that no test pins down', async ({ annotate }) => {
@@ -33,7 +43,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(measured.mutants.survivors).toContainEqual({ path: 'm.js', line: 2, change: '> were >=' });
   });
 
-  it('runs nothing for comments or when switched off, and always measures coverage', async ({ annotate }) => {
+  it('runs nothing for comments or when switched off, and measures coverage by default', async ({ annotate }) => {
     await annotate('runs real tests once for each fault');
     const { change, started } = await nodeProject(fn('f', 'return n;'), 'assert.ok(m.f);');
     const testRuns = () => started.filter((line) => line.includes('--test')).length;
@@ -43,8 +53,44 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     const off = await change({ 'm.js': fn('f', 'return n - n;') }, { depth: 'off', altersChecks: false });
     expect(off.measured.notMeasured.map(({ why }) => why)).toEqual(Array(3).fill('it is switched off'));
     expect(testRuns()).toBe(1);
+    allowTime();
     const quick = await change({ 'm.js': fn('f', 'return n + n;') }, { depth: 'quick', altersChecks: false });
     expect(quick.measured).toMatchObject({ lines: { total: 1, ran: 0 }, mutants: { total: 1, survived: 1 } });
+  });
+
+  it.for([
+    [100, 1500, 200],
+    [750, 1500, 1500],
+    [2000, 4000, 4000],
+  ])(
+    'gives checks of %i ms a quick budget of %i ms for coverage, and of %i ms for trials',
+    ([checksMs, coverageMs, trialsMs]) => {
+      const budget = new TimeBudget('quick', checksMs, 0);
+      expect(budget.leftMs).toBe(coverageMs);
+      budget.startTrials();
+      expect(budget.leftMs).toBe(trialsMs);
+    },
+  );
+
+  it.for([
+    { sandbox: 'none', depth: 'quick', runs: false },
+    { sandbox: 'network only', depth: 'quick', runs: false },
+    { sandbox: 'full', depth: 'quick', runs: true },
+    { sandbox: 'none', depth: 'full', runs: true },
+  ])('with the sandbox "$sandbox" at depth $depth, runs mutants: $runs', async ({ sandbox, depth, runs }) => {
+    allowTime();
+    const seen = join(temporary('mutants'), 'seen');
+    const files = {
+      'package.json': JSON.stringify({ scripts: { test: `cat m.c >> ${seen}` } }),
+      'm.c': 'int f(int n) {\n  return n;\n}\n',
+    };
+    const { change } = await project(files, undefined, sandbox);
+    const { measured } = await change({ 'm.c': 'int f(int n) {\n  return n > m;\n}\n' }, { depth });
+    expect(readFileSync(seen, 'utf8').includes('n >= m')).toBe(runs);
+    expect(measured.hunks).toMatchObject({ total: 1, survived: 1 });
+    expect(measured.notMeasured.filter(({ what }) => what === 'mutants').map(({ why }) => why)).toEqual(
+      runs ? [] : ['without the full sandbox, mutants run only with --evidence full'],
+    );
   });
 
   it('counts a hang as caught, and reverts data files', async ({ annotate }) => {

@@ -22,6 +22,8 @@ export interface PassingReproduction {
   readonly verdicts: readonly VerdictWithSpec[];
 }
 
+export const MUTANTS_NEED_SANDBOX = 'without the full sandbox, mutants run only with --evidence full';
+
 const REASON_CHARS_MAX = 160;
 const NOT_SEEN = 'the tests use the file in a way that coverage does not show';
 const TOO_LARGE = 'the change is too large to read in full';
@@ -29,7 +31,7 @@ const TOO_LARGE = 'the change is too large to read in full';
 /** Rejects only if it is cancelled. Any other failure is reported in `notMeasured`, because it says nothing about the change. */
 export async function measureTestStrength(
   runs: TrialRuns,
-  { parent, depth }: Pick<work.EvidenceRequest, 'parent' | 'depth'>,
+  { parent, depth, isDefaultDepth = false }: Omit<work.EvidenceRequest, 'reproduction'>,
   reproduction: PassingReproduction | null,
 ): Promise<work.TestStrength> {
   if (depth === 'off') return nothingMeasured('it is switched off');
@@ -39,7 +41,9 @@ export async function measureTestStrength(
     const shared = sharedVerdicts(runs);
     const checksMs = totalDuration(shared.length > 0 ? shared : runs.accepted.taskChecks);
     const budget = new TimeBudget(depth, checksMs, performance.now() - startedAt);
-    return await new Measurement(runs, change, reproduction, budget).run();
+    // A mutant can turn a test against the user's files, for example by inverting the condition before a deletion.
+    const mayMutate = runs.accepted.payload.sandbox === 'full' || (depth === 'full' && !isDefaultDepth);
+    return await new Measurement(runs, change, reproduction, budget, mayMutate).run();
   } catch (error) {
     return nothingMeasured(failureReason(error, runs));
   }
@@ -52,6 +56,7 @@ class Measurement {
   readonly #budget: TimeBudget;
   readonly #suite: Suite;
   readonly #faults: Faults;
+  readonly #mutantRefusal: Outcome | null;
   /** The changed lines of each file that a coverage tool may be able to measure. */
   readonly #coverable: ReadonlyMap<string, ReadonlySet<number>>;
   #coverage: Omit<CoverageRun, 'verdicts'> = {
@@ -61,13 +66,20 @@ class Measurement {
     unloaded: new Set(),
   };
 
-  constructor(runs: TrialRuns, change: ChangedSources, reproduction: PassingReproduction | null, budget: TimeBudget) {
+  constructor(
+    runs: TrialRuns,
+    change: ChangedSources,
+    reproduction: PassingReproduction | null,
+    budget: TimeBudget,
+    mayMutate: boolean,
+  ) {
     this.#runs = runs;
     this.#change = change;
     this.#reproduction = reproduction;
     this.#budget = budget;
     this.#suite = selectSuite(runs, reproduction);
     this.#faults = listFaults(change.files);
+    this.#mutantRefusal = mayMutate ? null : { result: null, why: MUTANTS_NEED_SANDBOX };
     const specs = this.#suite.tests.map(({ spec }) => spec);
     const coverable = change.files.filter((file) => hasChangedCode(file) && canMeasureCoverage(file.path, specs));
     this.#coverable = new Map(coverable.map(({ path, hunks }) => [path, new Set(hunks.flatMap(({ lines }) => lines))]));
@@ -93,7 +105,7 @@ class Measurement {
         const touched = [...files.map(({ path }) => path), ...this.#change.tests];
         const likely = (path: string): string[] => [...new Set([...touched, ...(this.#coverage.testFiles.get(path) ?? [])])];
         const unloaded = this.#budget.depth === 'full' ? this.#coverage.unloaded : new Set<string>();
-        this.#discardCoverage(await tryFaults(this.#faults, runner, likely, unloaded));
+        this.#discardCoverage(await tryFaults(this.#faults, runner, likely, unloaded, this.#mutantRefusal));
       });
       return this.#summarize(OUT_OF_TIME);
     } catch (error) {
@@ -138,11 +150,12 @@ class Measurement {
     const unread = isPartial ? [TOO_LARGE] : [];
     const withOutcomes = <Place>(
       faults: readonly { place: Place; outcome: Outcome | null }[],
+      refusal: Outcome | null = null,
     ): { place: Place; outcome: Outcome }[] =>
-      faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? { result: null, why } }));
+      faults.map(({ place, outcome }) => ({ place, outcome: outcome ?? refusal ?? { result: null, why } }));
     const reasons = (faults: readonly { outcome: Outcome }[]): string[] =>
       faults.flatMap(({ outcome }) => (outcome.result === null ? [outcome.why] : []));
-    const [hunks, mutants] = [withOutcomes(this.#faults.hunks), withOutcomes(this.#faults.mutants)];
+    const [hunks, mutants] = [withOutcomes(this.#faults.hunks), withOutcomes(this.#faults.mutants, this.#mutantRefusal)];
     const code = files.filter(hasChangedCode).map(({ path }) => path);
     const uncovered = code.filter((path) => !this.#coverage.files.has(path));
     const lineReasons = uncovered.map((path) =>

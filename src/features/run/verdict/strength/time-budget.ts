@@ -9,10 +9,10 @@ const FULL_FACTOR = 30;
 const FULL_MS_MIN = 120_000;
 const FULL_MS_MAX = 1_800_000;
 /**
- * The checkout and the coverage run are not cut off before this. They cost about one run of the checks, but on a busy machine a
- * run of a fraction of a second can wait many times as long for a processor.
+ * The checkout and the coverage run are not cut off before this. Their fixed costs, such as starting git, may not fit twice the
+ * time of checks that take a fraction of a second. Checks of at least half this duration get no extra time.
  */
-const COVERAGE_CUTOFF_MS_MIN = 10_000;
+const COVERAGE_CUTOFF_MS_MIN = 1500;
 
 export class TimeBudget {
   readonly depth: 'quick' | 'full';
