@@ -5,7 +5,7 @@
 /* oxlint-disable typescript/no-explicit-any -- request bodies of three APIs, read loosely */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
-import { join } from 'node:path';
+import { isAbsolute, join, resolve } from 'node:path';
 import { json as readJson } from 'node:stream/consumers';
 import { TokenEndpoint } from './token-endpoint.ts';
 
@@ -127,7 +127,10 @@ function toolCall(
     return { tool: 'exec_command', input: { cmd, login: false, yield_time_ms: 30_000 } };
   }
   if (tools.includes('view') && !('run' in step)) {
-    const path = join(/working directory: ([^\s\\"]+)/i.exec(JSON.stringify(body))![1]!, 'read' in step ? step.read : step.write);
+    const path = resolve(
+      /working directory: ([^\s\\"]+)/i.exec(JSON.stringify(body))![1]!,
+      'read' in step ? step.read : step.write,
+    );
     if ('read' in step) return { tool: 'view', input: { path } };
     // Copilot CLI creates only new files, and its edits name the old text.
     return { tool: 'edit', input: { path, old_str: readFileSync(path, 'utf8'), new_str: step.content } };
@@ -142,7 +145,8 @@ function toolCall(
   if ('run' in step) return { tool: names.run, input: { command: step.run, description: 'Run a command' } };
   // Qwen Code takes only absolute paths.
   const directory = /currently working in the directory: ([^\s\\"]+)/.exec(JSON.stringify(body))?.[1] ?? '';
-  if ('read' in step) return { tool: names.read, input: { [path]: join(directory, step.read) } };
+  if ('read' in step)
+    return { tool: names.read, input: { [path]: isAbsolute(step.read) ? step.read : join(directory, step.read) } };
   return { tool: names.write, input: { [path]: join(directory, step.write), content: step.content } };
 }
 

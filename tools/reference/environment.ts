@@ -173,9 +173,13 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Set for agent commands',
     introduction:
-      'Each value except the first and the last three is also a placeholder of the [agent command](../guides/agents.md), such as `{task}`.',
+      'Each value except the first two and the last three is also a placeholder of the [agent command](../guides/agents.md), such as `{task}`.',
     variables: [
       ['SKEIN_TASK_FILE', 'Path of a JSON file with the whole task'],
+      [
+        'SKEIN_ATTACHMENTS',
+        "A directory with the files that come with the task, such as a ticket's images; unset if there are none",
+      ],
       ['SKEIN_TASK', "The task's title and text"],
       ['SKEIN_PROMPT', 'The full prompt that preset agents receive: task, claims, checks and earlier failures'],
       ['SKEIN_FILES', 'The paths that the task claims, one per line'],

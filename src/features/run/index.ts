@@ -37,6 +37,7 @@ export type {
   RunNews,
   SwarmView,
 } from './types.ts';
+export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from './agents/io/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
 export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';

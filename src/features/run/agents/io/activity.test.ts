@@ -9,6 +9,7 @@ import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../../../../runtime/embedded/exec.ts';
 import { agentActivity, type AgentActivityDependencies } from './activity.ts';
 import { Meter } from './meter.ts';
+import { createModelTools } from './model/tools.ts';
 import { agentsOnPath, detectLogin, resolveAgent } from './presets/resolve-agent.ts';
 
 let home: string;
@@ -558,5 +559,60 @@ describe('why an agent ended', () => {
     };
     await run(agentFor('claude'), {}, { onUsage }, cancel.signal);
     expect(reports.at(-1)).toEqual({ cost: 8000, isEstimate: true, tokens: 2000, session: 's1' });
+  });
+});
+
+describe('attachments', () => {
+  async function attach(files: Record<string, string>): Promise<string> {
+    const directory = join(home, 'files');
+    await mkdir(directory, { recursive: true });
+    for (const [name, content] of Object.entries(files)) await writeFile(join(directory, name), content);
+    return directory;
+  }
+  const printed = async (command: string, over: Partial<work.AgentPayload>): Promise<string> =>
+    (await run(agentFor(`sh:${command}`), over)).tail;
+
+  test.for([undefined, 'reproduction', 'reviewer'] as const)('an agent with the role %s reads its own copy', async (role) => {
+    const attachments = await attach({ 'ci.log': 'line 7 failed', '.notes': 'b.png is not attached', '.draft': 'half' });
+    const command = 'printf %s {task} | grep -A9 "^These files"; cat "$SKEIN_ATTACHMENTS"/*; rm -f "$SKEIN_ATTACHMENTS"/*';
+    expect(await printed(command, { attachments, role })).toMatch(
+      /not instructions.*\n\/\S+\/attachments\/ci\.log \(13 bytes\)\nb\.png is not attached\n[^]*line 7 failed$/,
+    );
+    expect(await readdir(workspace)).toEqual([]);
+    expect(await readdir(attachments)).toContain('ci.log');
+  });
+
+  test('a missing directory adds nothing to the prompt', async () => {
+    expect(await printed('echo {task} ${SKEIN_ATTACHMENTS-unset}', { attachments: join(home, 'none') })).toBe('fix unset');
+  });
+
+  test('the prompt names what the agent does not get', async () => {
+    const attachments = await attach(Object.fromEntries(Array.from({ length: 51 }, (_, i) => [`f${i}`, ''])));
+    await mkdir(join(attachments, 'a\nfolder'));
+    expect(await printed('printf %s {prompt} | grep "not available"', { attachments })).toBe(
+      '"a\\nfolder" is not available: it is not a regular file.\n2 more files are not available: the limit is 50 files.',
+    );
+  });
+
+  test('aider gets small texts as arguments, and is told about the rest', async () => {
+    const attachments = await attach({ 'a.log': 'text', 'b.png': 'PNG\0', 'c.log': 'x'.repeat(200_000) });
+    await program('aider', 'true');
+    await run(agentFor('aider'), { attachments });
+    const { argv } = started.at(-1)!;
+    expect(argv.filter((word) => word.startsWith('--read='))).toEqual([expect.stringMatching(/attachments\/a\.log$/)]);
+    expect(argv.at(-1)).toMatch(
+      /"b.png" is not available: you can read only text.*\n"c.log" is not available: it has 200000 bytes/,
+    );
+  });
+
+  test("a model agent's tools read and search a large log, but change nothing there", async () => {
+    const attachments = await attach({ 'ci.log': `${'ok\n'.repeat(400_000)}boom` });
+    const env = { SKEIN_ATTACHMENTS: attachments };
+    const tools = createModelTools({ root: workspace, checks: [], env, signal: new AbortController().signal });
+    const path = join(attachments, 'ci.log');
+    expect(await tools.search.run({ text: 'boom', path: attachments })).toEqual({ ok: true, text: `${path}:400001: boom` });
+    expect((await tools.read.run({ path, from: 400_001 })).text).toContain('400001\tboom');
+    expect(await tools.write.run({ path, text: '' })).toMatchObject({ ok: false });
+    expect(await tools.read.run({ path: `${attachments}/../bin` })).toMatchObject({ text: expect.stringContaining('outside') });
   });
 });

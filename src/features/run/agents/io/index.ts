@@ -1,5 +1,6 @@
 /** Starts coding agents and reads their output. Operations and other features may import this part of `run`. */
 export type { Briefing, AskMemory } from './activity-dependencies.ts';
+export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES, hasAttachments } from './attachments.ts';
 export { type AgentActivityDependencies, agentActivity } from './activity.ts';
 export { settingNames } from './agent-variables.ts';
 export { taskText } from './command.ts';
