@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openForge } from '../../src/features/forges/index.ts';
@@ -7,6 +8,8 @@ import { temporary } from '../features/run/repositories.ts';
 import { type Gitea, GiteaRepository, type GiteaUser, hasGitea, startGitea } from './gitea.ts';
 
 const PAGE_SIZE = 3;
+const NEEDS = { tickets: true, merge: true, base: 'main', people: ['ada', 'bob'] };
+const WORKFLOW = 'name: CI\non: push\njobs:\n  test:\n    runs-on: any\n    steps: [{ run: "false" }]\n';
 
 describe.skipIf(!hasGitea)('with Gitea', () => {
   let [gitea, repository]: [Gitea, GiteaRepository] = [];
@@ -18,6 +21,24 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     const isNew = !branches.has(where.path + branch) && branch !== 'main';
     branches.add(where.path + branch);
     return where.commit(where.owner, branch, file, `${where.path} ${branch} ${isNew}\n`, isNew ? 'main' : undefined);
+  };
+
+  const tokenWith = async (...scopes: string[]): Promise<string> =>
+    (await users.bot.api('POST', '/users/bot/tokens', { name: randomUUID(), scopes })).sha1;
+  const lineComments = async (number: number) => {
+    const all = [];
+    for (let page = 1; ; page++) {
+      const reviews = await users.Ada.api('GET', `${repository.path}/pulls/${number}/reviews?page=${page}`);
+      if (reviews.length === 0) return all;
+      for (const { id } of reviews)
+        all.push(...(await users.Ada.api('GET', `${repository.path}/pulls/${number}/reviews/${id}/comments`)));
+    }
+  };
+  /** Attaches a file to a comment, and links to it as Gitea's editor does. */
+  const uploadTo = async (comment: number, bytes: Uint8Array, where = repository): Promise<string> => {
+    const link = new URL(await where.upload(users.Ada, `comments/${comment}`, bytes)).pathname.slice(1);
+    await users.Ada.api('PATCH', `${where.path}/issues/comments/${comment}`, { body: `![](${link})` });
+    return link;
   };
 
   beforeAll(async () => {
@@ -47,12 +68,24 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
       comment: (by, id, body) => repository.comment(users[by], Number(id), body),
       copyComment: async (by, id) => repository.comment(users[by], Number(id), (await repository.comments(Number(id)))[0].body),
       bodies: async (id) => (await repository.comments(Number(id))).map(({ body }) => body),
+      upload: async (id, bytes, place) => {
+        if (place === 'comment') return uploadTo(await repository.comment(users.Ada, Number(id), 'See'), bytes);
+        const link = await repository.upload(users.Ada, id, bytes);
+        await repository.edit(users.Ada, Number(id), { body: `![](${link})` });
+        return link;
+      },
+      foreignUpload: async (bytes) => {
+        const other = await gitea.repository(users.Ada, 'foreign', { writers: [users.bot], isEmpty: true, isPrivate: true });
+        return other.upload(users.Ada, await other.issue(users.Ada, 'Secret'), bytes);
+      },
     })));
 
   describe('as a forge', () =>
     forgeConformance(() => ({
       url: gitea.url,
+      revealsApprovedCommit: true,
       open: (url) => open({ SKEIN_FORGE_URL: url }),
+      openReadOnly: (url) => open({ SKEIN_FORGE_URL: url, GITEA_TOKEN: users.eve.token }),
       push: (branch, file) =>
         branch.startsWith('eve:')
           ? push(branch.slice(4), file, new GiteaRepository(gitea.url, users.eve, 'shop'))
@@ -64,11 +97,28 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
         const { title, body, base } = await users.Ada.api('GET', `${repository.path}/pulls/${number}`);
         return { title, body, base: base.ref };
       },
-      edit: (by, ...edit) => repository.edit(users[by], ...edit),
+      edit: (by, number, fields) =>
+        fields.base === undefined
+          ? repository.edit(users[by], number, fields)
+          : users[by].api('PATCH', `${repository.path}/pulls/${number}`, fields),
+      setDraft: (number, isDraft) => repository.edit(users.Ada, number, { title: `${isDraft ? 'WIP: ' : ''}Fix the total` }),
       comment: (by, ...comment) => repository.comment(users[by], ...comment),
       review: (by, number, state, ...rest) =>
         repository.review(users[by], number, state === 'CHANGES_REQUESTED' ? 'REQUEST_CHANGES' : state, ...rest),
-      status: (...status) => repository.status(...status),
+      reply: (by, number, path, body) => repository.review(users[by], number, 'COMMENT', '', [{ path, line: 1, body }]),
+      ownComments: async (number) =>
+        [...(await repository.comments(number)), ...(await lineComments(number))]
+          .filter(({ user }) => user.login === 'bot')
+          .map(({ body, path }) => ({ body, file: path })),
+      status: (commit, name, state, summary) =>
+        state === 'cancelled'
+          ? repository.status(commit, name, 'failure', 'Has been cancelled')
+          : repository.status(commit, name, state, summary),
+      upload: async (number, bytes, path) => {
+        if (path === undefined) return uploadTo(await repository.comment(users.Ada, number, 'See'), bytes);
+        await repository.review(users.Ada, number, 'COMMENT', '', [{ path, line: 1, body: 'See' }]);
+        return uploadTo((await lineComments(number)).at(-1).id, bytes);
+      },
     })));
 
   it('reads every page of checks and reviews past hidden ones, and takes a draft for undecided', async () => {
@@ -84,6 +134,92 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now() + 60_000);
     const { checks, comments, hasConflict } = await forge.read(number).finally(() => now.mockRestore());
     expect([checks.length, comments.length, hasConflict]).toEqual([PAGE_SIZE + 1, PAGE_SIZE + 1, null]);
+  });
+
+  it('sees a reopening behind pages of hidden events, and does not take a warning for a pass or a failure', async () => {
+    const head = await push('hidden', 'hidden.txt');
+    const forge = await open();
+    const { number } = await forge.publish({ branch: 'hidden', base: 'main', title: 'Hidden', body: '' });
+    const lines = Array.from({ length: 2 * PAGE_SIZE }, () => ({ path: 'hidden.txt', line: 1, body: 'Line' }));
+    await repository.review(users.eve, number, 'PENDING', 'Unsent', lines);
+    for (const state of ['closed', 'open'] as const) await repository.edit(users.bob, number, { state });
+    await repository.status(head, 'lint', 'warning');
+    await repository.status(head, 'older Actions', 'success', 'Has been skipped');
+    expect(await forge.read(number)).toMatchObject({ reopenedBy: 'bob', checks: [{ state: 'skipped' }, { state: 'skipped' }] });
+  });
+
+  it("replies on the old side of a diff, finishes a reply that failed halfway, and submits no person's unsent review", async () => {
+    await push('replies', 'README.md');
+    const forge = await open();
+    const { number } = await forge.publish({ branch: 'replies', base: 'main', title: 'Replies', body: '' });
+    const comments = ['old', 'new'].map((side) => ({ path: 'README.md', [`${side}_position`]: 1, body: side }));
+    await users.Ada.api('POST', `${repository.path}/pulls/${number}/reviews`, { event: 'COMMENT', comments });
+    const before = (await forge.read(number)).comments;
+    const [{ thread }, other] = before;
+    expect(other.thread).not.toBe(thread);
+    const unsent = (body: string) =>
+      repository.review(users.bot, number, 'PENDING', 'Unsent', [{ path: 'README.md', line: 1, body }]);
+    // Gitea stores a reply in an unsent review before it submits that review.
+    await unsent('<!-- skein:comment first -->\n\nFirst');
+    await forge.comment!(number, 'first', 'First', thread);
+    await unsent('Thinking');
+    await forge.comment!(number, 'second', 'Second', thread);
+    expect((await lineComments(number)).filter(({ user }) => user.login === 'bot')).toMatchObject([
+      { body: expect.stringMatching(/First$/), position: 0, original_position: 1 },
+    ]);
+    expect(await repository.comments(number)).toMatchObject([{ body: expect.stringMatching(/Second$/) }]);
+    expect((await forge.read(number)).comments).toEqual(before);
+  });
+
+  it('names each missing scope', async () => {
+    const missing = async (env: object) => (await (await open(env)).checkAccess!(NEEDS)).missing;
+    for (const [scopes, expected] of [
+      [
+        ['read:repository', 'read:issue', 'read:user'],
+        ['write:repository', 'write:issue'],
+      ],
+      [['write:issue'], ['read:user', 'write:repository']],
+    ])
+      expect(await missing({ GITEA_TOKEN: await tokenWith(...scopes) })).toEqual(expected);
+    expect(await missing({ SKEIN_FORGE_REPOSITORY: 'Ada/absent' })).toEqual(['write access to Ada/absent']);
+  });
+
+  it('works in a private repository with a protected base, and warns of what will not', async () => {
+    const { Ada, bob, bot } = users;
+    const place = await gitea.repository(Ada, 'guarded', { writers: [bob, bot], isPrivate: true });
+    const forge = await open({ SKEIN_FORGE_REPOSITORY: 'Ada/guarded' });
+    const warnings = async (needs = {}, client = forge) => (await client.checkAccess!({ ...NEEDS, ...needs })).warnings;
+    const [edits, unnamed] = [expect.stringContaining('who edited'), expect.stringMatching(/description.* bob could/)];
+    expect(await warnings({ people: ['ada'] }, await open())).toEqual([edits]);
+    expect(await warnings({ people: ['ada'] })).toEqual([edits, unnamed]);
+    const id = await place.issue(Ada, 'Title');
+    expect(await warnings({ people: ['ada'] })).toEqual([edits, unnamed]);
+    expect(await warnings({ people: ['ada'], tickets: false })).toEqual([edits]);
+
+    await place.commit(Ada, 'main', '.gitea/workflows/ci.yml', WORKFLOW);
+    await place.commit(Ada, 'release/1', 'a.txt', 'a\n', 'main');
+    const allowlists = { enable_merge_whitelist: true, enable_approvals_whitelist: true, approvals_whitelist_username: ['Ada'] };
+    await Ada.api('POST', `${place.path}/branch_protections`, { rule_name: 'release/*', ...allowlists });
+    const logs = expect.stringContaining('logs of failed CI jobs');
+    expect(await warnings({ base: 'release/1' })).toEqual([
+      edits,
+      logs,
+      expect.stringContaining('bot may not merge into release/1'),
+    ]);
+    expect(await warnings({ base: 'release/1', merge: false })).toEqual([edits, logs]);
+    const owners = await open({ SKEIN_FORGE_REPOSITORY: 'Ada/guarded', GITEA_TOKEN: Ada.token });
+    expect(await warnings({ tickets: false }, owners)).toEqual([edits]);
+
+    await place.commit(Ada, 'work', 'b.txt', 'b\n', 'main');
+    const { number } = await forge.publish({ branch: 'work', base: 'release/1', title: 'Work', body: '' });
+    await place.review(bob, number, 'REQUEST_CHANGES', 'Not yet');
+    expect((await forge.read(number)).comments).toMatchObject([{ authors: ['bob'], isFromWriter: true }]);
+    const bytes = Uint8Array.of(1, 2, 255);
+    const { id: review } = (await Ada.api('GET', `${place.path}/issues/${number}/timeline`)).find(
+      ({ type }) => type === 'review',
+    );
+    expect(await forge.download!(number, await uploadTo(review, bytes, place), 3)).toEqual({ bytes });
+    expect(await forge.tickets('any').download!(String(id), await place.upload(Ada, id, bytes), 3)).toEqual({ bytes });
   });
 
   it.for(['public', 'private'])("never takes what a collaborator edited in a %s repository for its author's", async (name) => {
@@ -144,8 +280,7 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
   });
 
   it('gets the log of a job of Gitea Actions, which only an owner may find', async () => {
-    const workflow = 'name: CI\non: push\njobs:\n  test:\n    runs-on: any\n    steps: [{ run: "false" }]\n';
-    const head = await repository.commit(users.Ada, 'actions', '.gitea/workflows/ci.yml', workflow, 'main');
+    const head = await repository.commit(users.Ada, 'actions', '.gitea/workflows/ci.yml', WORKFLOW, 'main');
     // The test plays the runner, in the JSON form of its protocol.
     let identity = {};
     const call = async (method: string, body: object) => {
@@ -157,12 +292,20 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     const { runner } = await call('Register', { name: 'test', token, labels: ['any'] });
     identity = { 'x-runner-uuid': runner.uuid, 'x-runner-token': runner.token };
     const task = await vi.waitUntil(async () => (await call('FetchTask', {})).task, { timeout: 60_000 });
-    const rows = ['x'.repeat(7000), 'FAIL total'].map((content) => ({ time: new Date().toISOString(), content }));
+    const output = ['x'.repeat(20_000), 'FAIL total', '  ❌  Failure - Main false', ...Array(50).fill('clean-up '.repeat(100))];
+    const rows = output.map((content) => ({ time: new Date().toISOString(), content }));
     await call('UpdateLog', { taskId: task.id, index: 0, rows, noMore: true });
     await call('UpdateTask', { state: { id: task.id, result: 'RESULT_FAILURE' } });
 
     expect(await (await open()).log(head, 'CI / test (push)')).toBeNull();
     const log = await (await open({ GITEA_TOKEN: users.Ada.token })).log(head, 'CI / test (push)');
-    expect([log?.length, log?.[0], log?.trim().endsWith('FAIL total')]).toEqual([6000, '…', true]);
+    expect(log).toMatch(/^\[…\]x{15000,16000}\nFAIL total\n {2}❌ {2}Failure - Main false\n\[…\]$/);
+
+    const forge = await open();
+    const cancelled = await repository.commit(users.Ada, 'actions', 'first.txt', 'first\n');
+    const { number } = await forge.publish({ branch: 'actions', base: 'main', title: 'Actions', body: '' });
+    const next = await vi.waitUntil(async () => (await call('FetchTask', {})).task, { timeout: 60_000 });
+    await call('UpdateTask', { state: { id: next.id, result: 'RESULT_CANCELLED' } });
+    expect(await forge.read(number)).toMatchObject({ head: cancelled, checks: [{ state: 'cancelled' }] });
   });
 });

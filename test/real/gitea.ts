@@ -96,6 +96,13 @@ export class GiteaRepository {
     await by.api('PATCH', `${this.path}/issues/${number}`, fields);
   }
 
+  /** Attaches a file to `target`, which is an issue's number or `comments/ID`. Resolves with its URL. */
+  async upload(by: GiteaUser, target: number | string, bytes: Uint8Array): Promise<string> {
+    const form = new FormData();
+    form.set('attachment', new Blob([bytes]), 'screen.png');
+    return (await by.api('POST', `${this.path}/issues/${target}/assets`, form)).browser_download_url;
+  }
+
   async block(number: number, blocker: number): Promise<void> {
     const fields = { owner: this.owner.name, repo: this.name, index: blocker };
     await this.owner.api('POST', `${this.path}/issues/${number}/dependencies`, fields);
@@ -124,7 +131,7 @@ export class GiteaRepository {
   async status(
     commit: string,
     context: string,
-    state: 'pending' | 'success' | 'failure' | 'error',
+    state: 'pending' | 'success' | 'failure' | 'error' | 'warning' | 'skipped',
     description = '',
   ): Promise<void> {
     await this.owner.api('POST', `${this.path}/statuses/${commit}`, { context, state, description });
@@ -182,8 +189,13 @@ export async function startGitea(settings = ''): Promise<Gitea> {
 
   const request = (authorization: string): GiteaUser['api'] => {
     return async (method, path, body) => {
-      const headers = { authorization, 'content-type': 'application/json' };
-      const response = await fetch(`${url}/api/v1${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) });
+      const isForm = body instanceof FormData;
+      const headers = { authorization, ...(!isForm && { 'content-type': 'application/json' }) };
+      const response = await fetch(`${url}/api/v1${path}`, {
+        method,
+        headers,
+        ...(body && { body: isForm ? body : JSON.stringify(body) }),
+      });
       const text = await response.text();
       if (!response.ok) throw new Error(`${method} ${path}: ${response.status} ${text}`);
       return text === '' ? null : JSON.parse(text);

@@ -83,7 +83,9 @@ export async function writePullComment(
   // A new review would also submit the account's unsent one. That is either left by a reply that failed halfway, or belongs to a
   // person who shares the account, in which case the reply goes to the conversation.
   const unsent = reviews.find((review) => review.state === 'PENDING' && authorAccount(review) === account);
-  const isPersonReviewing = unsent !== undefined && (unsent.body !== '' || unsent.lines.some((line) => line.key === undefined));
+  const isPersonReviewing =
+    unsent !== undefined &&
+    (unsent.lines.length === 0 ? unsent.body !== '' : unsent.lines.some((line) => line.key === undefined));
   if (existing !== undefined || target === undefined || isPersonReviewing) return api.writeComment(number, existing, body);
   if (unsent !== undefined) await api.request('DELETE', `/pulls/${number}/reviews/${unsent.id}`);
   const reply = { path: target.path, new_position: target.position, old_position: target.original_position, body };

@@ -4,6 +4,7 @@
  * a `VersionCache` rereads pull requests, and more often those marked `isWaiting`.
  */
 import { type Connection, describeBody } from './connection.ts';
+import { checkGiteaAccess } from './gitea-access.ts';
 import { authorAccount, GiteaApi, type GiteaText, lastReopening } from './gitea-api.ts';
 import { readPullComments, writePullComment } from './gitea-comments.ts';
 import { giteaTickets } from './gitea-tickets.ts';
@@ -130,6 +131,7 @@ export function openGitea(connection: Connection, server: string, repository: st
   return {
     account: () => api.account(),
     minimumIntervalMs: () => 0,
+    checkAccess: (needs) => checkGiteaAccess(api, needs),
     tickets: (label) => giteaTickets(api, label),
     publish: (draft) => publish(writer, draft),
     read: async (number) => toPullRequest(await api.get<Pull>(`/pulls/${number}`)),

@@ -3,7 +3,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import type { ForgeClient, ServiceClient, Tracker } from '../../../src/features/forges/index.ts';
+import type { ForgeClient, ServiceClient, Tracker, Upload } from '../../../src/features/forges/index.ts';
 import { temporary } from '../run/repositories.ts';
 import { type CannedResponse, type Proxy, startProxy } from './proxy.ts';
 
@@ -28,18 +28,31 @@ export interface TrackerService {
   /** Posts a copy of the first comment, with its marker. */
   copyComment(by: Person, id: string): Eventually<unknown>;
   bodies(id: string): Eventually<string[]>;
+  /** Ada uploads a file and links to it in the description or in a new comment. Returns the link as it is written there. */
+  upload(id: string, bytes: Uint8Array, place: 'description' | 'comment'): Eventually<string>;
+  /** A link to an upload of another project that the token can read. Absent if the service's uploads belong to no project. */
+  foreignUpload?(bytes: Uint8Array): Eventually<string>;
 }
 
 export interface ForgeService {
   readonly url: string;
+  /** Whether an approval has its `commit`. */
+  readonly revealsApprovedCommit: boolean;
   open(url: string): Promise<ForgeClient>;
+  /** A client whose token can read the repository, but not write to it. */
+  openReadOnly(url: string): Promise<ForgeClient>;
   /** Adds a commit that writes `file`, and returns it. A new branch starts from main. `eve:NAME` is in her fork. */
   push(branch: string, file: string): Eventually<string>;
   /** Makes main conflict with the pull request, which wrote `file`. */
   conflict(number: number, file: string): Eventually<unknown>;
   pullRequest(by: Person, head: string, base: string): Eventually<number>;
   stored(number: number): Eventually<{ title: string; body: string; base: string }>;
-  edit(by: Person, number: number, fields: { title?: string; body?: string; state?: 'closed' }): Eventually<unknown>;
+  edit(
+    by: Person,
+    number: number,
+    fields: { title?: string; body?: string; base?: string; state?: 'open' | 'closed' },
+  ): Eventually<unknown>;
+  setDraft(number: number, isDraft: boolean): Eventually<unknown>;
   comment(by: Person, number: number, body: string): Eventually<unknown>;
   review(
     by: Person,
@@ -48,10 +61,39 @@ export interface ForgeService {
     body: string,
     lines?: object[],
   ): Eventually<unknown>;
-  status(commit: string, name: string, state: 'pending' | 'success' | 'failure', summary?: string): Eventually<unknown>;
+  /** Adds a comment to the thread on line 1 of `file`. */
+  reply(by: Person, number: number, file: string, body: string): Eventually<unknown>;
+  /** The visible comments of `bot`, oldest first. `file` is that of a comment in a line thread. */
+  ownComments(number: number): Eventually<{ body: string; file?: string }[]>;
+  /** Reports a check. A skipped or cancelled one is reported as the service's own CI does it. */
+  status(
+    commit: string,
+    name: string,
+    state: 'pending' | 'success' | 'failure' | 'skipped' | 'cancelled',
+    summary?: string,
+  ): Eventually<unknown>;
+  /** Ada uploads a file and links to it in a new comment, or in a new one on line 1 of `file`. Returns the link as written. */
+  upload(number: number, bytes: Uint8Array, file?: string): Eventually<string>;
 }
 
+/** The start of a PNG file, which is not valid UTF-8. */
+const IMAGE = Uint8Array.from([0x89, 0x50, 0x4e, 0x47, 0x0d, 0x0a, 0x1a, 0x0a, 0x00, 0xff, 0xfe]);
+const NEEDS = { tickets: true, merge: true, base: 'main', people: ['ada', 'bob'] };
+
 let serial = 0;
+
+/** Checks the download of `link`, which is an upload of `IMAGE`, and of the same path on another server. */
+async function expectDownload(download: (url: string, bytesMax: number) => Promise<Upload | null>, link: string): Promise<void> {
+  expect([...(await download(link, IMAGE.length))!.bytes]).toEqual([...IMAGE]);
+  await expect(download(link, IMAGE.length - 1)).rejects.toMatchObject({
+    code: 'refused',
+    message: expect.stringContaining(String(IMAGE.length - 1)),
+  });
+  await using other = await startProxy('');
+  const path = new URL(link, other.url).pathname;
+  for (const url of [other.url + path, other.url.replace('http:', '') + path]) expect(await download(url, 1000)).toBeNull();
+  expect(other.requests).toEqual([]);
+}
 
 /** Returns a check that the version of `key` has changed since the check before, and is the same when nothing happens. */
 function versionWatcher(poll: () => Promise<ReadonlyMap<string, string>>, key: string): () => Promise<void> {
@@ -117,6 +159,40 @@ export function trackerConformance(getService: () => TrackerService): void {
     expect(rest).toMatchObject({ title: 'Renamed', text: 'Edited', labelledBy: service.account('Ada') });
     expect(authors[0]).toBe(service.account('eve'));
     expect(authors.slice(1).toSorted()).toEqual([service.revealsEditors ? service.account('Ada') : '', service.account('bob')]);
+  });
+
+  it('names who last reopened a ticket, until the label is added again', async () => {
+    const id = await service.issue('eve', 'Title', 'Text', []);
+    await service.label('Ada', id, label, true);
+    const expectChange = versionWatcher(() => tracker.versions(), id);
+    await expectChange();
+    for (const person of ['bob', 'eve'] as const) {
+      await service.edit('Ada', id, { state: 'closed' });
+      await service.edit(person, id, { state: 'open' });
+      await expectChange();
+      expect(await tracker.read(id)).toMatchObject({
+        isActive: true,
+        labelledBy: service.account('Ada'),
+        reopenedBy: service.account(person),
+      });
+    }
+    await service.label('Ada', id, label, false);
+    await service.label('Ada', id, label, true);
+    await expectChange();
+    expect((await tracker.read(id))!.reopenedBy).toBeUndefined();
+  });
+
+  it("downloads the uploads of a ticket and its comments up to a size, and nobody else's files", async () => {
+    const id = await ticket();
+    // Links name the service's own address, not the proxy's.
+    const direct = await service.open(service.url, label, { value: service.token });
+    for (const place of ['description', 'comment'] as const)
+      await expectDownload((...rest) => direct.download!(id, ...rest), await service.upload(id, IMAGE, place));
+    if (service.foreignUpload !== undefined)
+      expect(await direct.download!(id, await service.foreignUpload(IMAGE), 1000)).toBeNull();
+    for (const url of ['', 'docs/screen.png', '/api/v1/user', `${proxy.url}/user`, 'data:image/png;base64,AAAA'])
+      expect(await tracker.download!(id, url, 1000)).toBeNull();
+    expect(proxy.requests).toEqual([]);
   });
 
   it('changes the version with the ticket, its comments and its open blockers', async () => {
@@ -374,12 +450,16 @@ export function forgeConformance(getService: () => ForgeService): void {
       await expectChange();
     }
     const common = { id: expect.any(String), at: expect.any(Number) };
+    const hunk = expect.stringMatching(/^@@ -\d.* @@.*\n\+.+\n?$/);
+    const commit = service.revealsApprovedCommit ? { commit: head } : {};
     const read = await forge.read(number);
-    expect(read).toEqual({
+    expect(read).toMatchObject({
       number,
       url,
       state: 'open',
       head,
+      base: 'main',
+      isDraft: false,
       hasConflict: false,
       checks: [
         { name: 'lint', state: 'passed', summary: '', url: '' },
@@ -387,13 +467,132 @@ export function forgeConformance(getService: () => ForgeService): void {
       ],
       comments: [
         { ...common, authors: ['eve'], text: 'Hello' },
-        { ...common, authors: ['ada'], text: 'Rename this', path: file, line: 1 },
-        { ...common, authors: ['ada'], text: 'Not yet', review: 'changes-requested' },
-        { ...common, authors: ['bob'], text: '', review: 'approved' },
+        { ...common, authors: ['ada'], text: 'Rename this', path: file, line: 1, hunk, thread: expect.any(String) },
+        { ...common, authors: ['ada'], text: 'Not yet', review: 'changes-requested', isFromWriter: true },
+        { ...common, authors: ['bob'], text: '', review: 'approved', ...commit },
       ],
     });
+    expect([read.reopenedBy, read.mergeQueue, read.comments[0].review, read.comments[1].review].filter(Boolean)).toEqual([]);
     expect(new Set(read.comments.map(({ id }) => id)).size).toBe(4);
     expect(await forge.log(head, 'test')).toBeNull();
+  });
+
+  it('tells skipped and cancelled checks from passed and failed ones', async () => {
+    const { number } = await publish();
+    const expectChange = versionWatcher(() => forge.versions(branch), branch);
+    for (const [reported, state] of [
+      ['skipped', 'skipped'],
+      ['success', 'passed'],
+      ['cancelled', 'cancelled'],
+      ['failure', 'failed'],
+    ] as const) {
+      await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
+      await service.status(head, 'test', reported);
+      await expectChange();
+      expect((await forge.read(number)).checks.map((check) => check.state)).toEqual([state]);
+    }
+  });
+
+  it('reports a draft, a reopening and a new base, and keeps that base if asked to', async () => {
+    const base = `release-${serial}`;
+    await service.push(base, 'base.txt');
+    const { number } = await publish();
+    const version = async () => (await forge.versions(branch)).get(branch);
+    for (const [change, expected] of [
+      [() => service.setDraft(number, true), { isDraft: true }],
+      ...(['bob', 'Ada'] as const).map((person) => [
+        async () => (await service.edit('Ada', number, { state: 'closed' }), service.edit(person, number, { state: 'open' })),
+        { state: 'open', reopenedBy: person.toLowerCase() },
+      ]),
+      [() => service.edit('Ada', number, { base }), { base }],
+      [() => service.setDraft(number, false), { isDraft: false }],
+    ] as const) {
+      const before = await version();
+      await change();
+      expect([undefined, before]).not.toContain(await version());
+      expect(await forge.read(number)).toMatchObject(expected);
+    }
+    expect(await publish({ body: 'Second text', keepsBase: true })).toMatchObject({ number, isNew: false });
+    expect(await service.stored(number)).toMatchObject({ base, body: expect.stringContaining('Second text') });
+  });
+
+  it("does not move an approval to a later commit, and tells a writer's request for changes from a stranger's", async () => {
+    const { number } = await publish();
+    await service.review('Ada', number, 'APPROVED', '');
+    const next = await service.push(branch, `next-${file}`);
+    await expect.poll(async () => (await forge.read(number)).head).toBe(next);
+    for (const person of ['eve', 'bob'] as const) await service.review(person, number, 'CHANGES_REQUESTED', 'Not yet');
+    const { comments } = await forge.read(number);
+    const commits = comments.filter(({ review }) => review === 'approved').map(({ commit }) => commit);
+    expect(commits).not.toContain(next);
+    if (service.revealsApprovedCommit) expect(commits).toEqual([head]);
+    expect(comments.filter(({ isFromWriter }) => isFromWriter).map(({ authors }) => authors)).toEqual([['bob']]);
+  });
+
+  it('keeps one comment for each key, in the conversation or in a thread, and never lists its own', async () => {
+    const { number } = await publish();
+    await service.review('Ada', number, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]);
+    await expect.poll(async () => (await forge.read(number)).hasConflict).toBe(false);
+    const [before, versions] = [await forge.read(number), await forge.versions(branch)];
+    const { thread } = before.comments.find(({ path }) => path === file)!;
+    for (const [key, place] of [
+      ['note', undefined],
+      ['answer', thread],
+    ] as const) {
+      const writes = proxy.writes();
+      proxy.losesNextWrite = true;
+      await expect(forge.comment!(number, key, 'First', place)).rejects.toMatchObject({ code: 'unavailable' });
+      await (
+        await service.open(proxy.url)
+      ).comment!(number, key, 'First', place);
+      expect(proxy.writes()).toBe(writes + 1);
+      for (const text of [`The ${key}`, `The ${key}\r\n`]) await forge.comment!(number, key, text, place);
+      expect(proxy.writes()).toBe(writes + 2);
+    }
+    const own = [{ body: expect.stringMatching(/The note$/) }, { body: expect.stringMatching(/The answer$/), file }];
+    expect(await service.ownComments(number)).toEqual(own);
+    expect(await forge.read(number)).toEqual(before);
+    expect(await forge.versions(branch)).toEqual(versions);
+    await expect(forge.comment!(number, 'a --> b', 'Text')).rejects.toMatchObject({ code: 'refused' });
+    await expect(forge.comment!(999_999, 'note', 'Text')).rejects.toMatchObject({ code: 'refused' });
+
+    // A copied marker neither hides a comment nor makes it Skein's.
+    const copy = (await service.ownComments(number))[1].body;
+    await service.reply('bob', number, file, copy);
+    expect(await forge.versions(branch)).not.toEqual(versions);
+    await forge.comment!(number, 'answer', 'Changed', thread);
+    const inThread = (await forge.read(number)).comments.filter((comment) => comment.thread === thread);
+    expect(inThread).toMatchObject([{ authors: ['ada'] }, { authors: ['bob'], text: copy, path: file }]);
+  });
+
+  it('replies in the conversation if the thread is gone', async () => {
+    const { number: other } = await publish();
+    await service.review('Ada', other, 'CHANGES_REQUESTED', 'Not yet', [{ path: file, line: 1, body: 'Rename this' }]);
+    const { thread } = (await forge.read(other)).comments.find(({ path }) => path === file)!;
+    await service.push(`${branch}-2`, file);
+    const { number } = await publish({ branch: `${branch}-2` });
+    for (const text of ['First', 'Second']) await forge.comment!(number, 'answer', text, thread);
+    expect(await service.ownComments(number)).toEqual([{ body: expect.stringMatching(/Second$/) }]);
+    expect(await service.ownComments(other)).toEqual([]);
+  });
+
+  it('downloads the uploads of comments and line comments', async () => {
+    const { number } = await publish();
+    const direct = await service.open(service.url);
+    for (const place of [undefined, file])
+      await expectDownload((...rest) => direct.download!(number, ...rest), await service.upload(number, IMAGE, place));
+  });
+
+  it('names the permissions that a token lacks, changes nothing, and takes no outage for a lack', async () => {
+    const { number } = await publish();
+    const before = await service.stored(number);
+    expect((await forge.checkAccess!(NEEDS)).missing).toEqual([]);
+    expect((await (await service.openReadOnly(proxy.url)).checkAccess!(NEEDS)).missing).toContainEqual(
+      expect.stringMatching(/\w/),
+    );
+    expect([await service.stored(number), await service.ownComments(number)]).toEqual([before, []]);
+    proxy.fault = { status: 502, body: '<html>Bad gateway</html>' };
+    await expect(forge.checkAccess!(NEEDS)).rejects.toMatchObject({ code: 'unavailable' });
   });
 
   it('reports a conflict with the base, and gives the reason not to merge', async () => {
