@@ -294,6 +294,13 @@ export interface RunRequest {
   readonly access?: work.Access;
   /** Template for the messages of landed commits. */
   readonly commitMessage?: string;
+  /**
+   * A directory of files for the agents to read, such as images and logs; absolute, or relative to `cwd`. Each attempt gets a
+   * copy of what it holds at that time, outside the working tree, and the prompt lists up to 50 files of 64 MiB in total. The
+   * text of its file `.notes` follows that list. Other hidden files are ignored, and the directory need not exist. While
+   * it has files, attempts run on this machine and not on `machines`.
+   */
+  readonly attachments?: string;
   /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */
   readonly questions?: boolean;
   /** False runs agents and checks without a sandbox, like `--no-sandbox`. */
@@ -456,10 +463,12 @@ export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
    */
   readonly task?: string;
   /**
-   * @internal True if the run's base commit already contains the work of `task`. If that task has had no attempt, it performs the
-   * merge itself.
+   * @internal True if the run's branch already contains the work of `task`. If that task has had no attempt, or waits for a reply,
+   * it performs the merge itself.
    */
   readonly isDone?: boolean;
+  /** @internal Merges a commit that the run's branch already contains, so that the branch is checked against that commit. */
+  readonly isForced?: boolean;
 }
 
 /** The result of `Runs.merge`. */
