@@ -3,8 +3,11 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { openForge } from '../../src/features/forges/index.ts';
+import { documentOf } from '../features/fleet/running-fleets.ts';
 import { forgeConformance, type Person, trackerConformance } from '../features/forges/conformance.ts';
+import { startProxy } from '../features/forges/proxy.ts';
 import { temporary } from '../features/run/repositories.ts';
+import { scratchProject } from '../manual/examples.ts';
 import { type Gitea, GiteaRepository, type GiteaUser, hasGitea, startGitea } from './gitea.ts';
 
 const PAGE_SIZE = 3;
@@ -182,6 +185,32 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     ])
       expect(await missing({ GITEA_TOKEN: await tokenWith(...scopes) })).toEqual(expected);
     expect(await missing({ SKEIN_FORGE_REPOSITORY: 'Ada/absent' })).toEqual(['write access to Ada/absent']);
+  });
+
+  it('refuses to start skein watch without a permission, but only warns of a dead end or an outage', async () => {
+    const settings = `forge: gitea
+watch: { people: [ADA], base: main }
+checks: [{ command: sh -n agent.sh, kind: build }]
+agents: { script: { command: sh agent.sh, price: 1 } }\n`;
+    const project = scratchProject({ git: true, files: { 'agent.sh': '', 'skein.yaml': settings } });
+    const place = await gitea.repository(users.Ada, 'start', { writers: [users.bob, users.bot], isEmpty: true, isPrivate: true });
+    await using proxy = await startProxy(gitea.url);
+    await project.run(`git remote add origin ${place.remoteUrl.replace(gitea.url, proxy.url)}`);
+    const command = (token: string) => `GITEA_TOKEN=${token} exec skein watch --agent script --no-sandbox`;
+    const token = await tokenWith('write:repository', 'read:issue');
+    expect((await documentOf(project, command(token), 4)).what).toBe('the token for gitea lacks: read:user, write:issue');
+
+    for (const [fault, warning] of [
+      [null, /"warning".* and bob could/],
+      [{ status: 503 }, /"warning".*were not checked.*503/],
+    ] as const) {
+      proxy.fault = fault;
+      project.write({ '../log': '' });
+      const running = project.start(`${command(users.bot.token)} > ../log`);
+      await expect.poll(() => project.read('../log'), { timeout: 180_000, interval: 200 }).toContain('"watching"');
+      expect(project.read('../log')).toMatch(warning);
+      expect((await running.stop()).code).toBe(0);
+    }
   });
 
   it('works in a private repository with a protected base, and warns of what will not', async () => {

@@ -4,6 +4,8 @@ export { logExcerpt } from './log-excerpt.ts';
 export { mergeDescription } from './markers.ts';
 export { FORGE_SECRET_VARIABLES, openForge, openLinear } from './open.ts';
 export type {
+  AccessNeeds,
+  AccessReport,
   Authored,
   Comment,
   CommitCheck,

@@ -5,7 +5,15 @@
 import { existsSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { sha256Hex } from '../../core/kernel/index.ts';
-import { FORGE_SECRET_VARIABLES, ForgeError, openForge, openLinear, type ServiceClient } from '../../features/forges/index.ts';
+import {
+  type AccessNeeds,
+  type AccessReport,
+  FORGE_SECRET_VARIABLES,
+  ForgeError,
+  openForge,
+  openLinear,
+  type ServiceClient,
+} from '../../features/forges/index.ts';
 import type { SkeinFile } from '../../features/run/config/index.ts';
 import { asUser, tokenFiles } from '../../features/run/index.ts';
 import { failure } from '../../platform/problem.ts';
@@ -22,12 +30,17 @@ export interface WatchSources extends Pick<WatchOptions, 'tickets' | 'forge' | '
   readonly origin: string;
   /** A fleet name that is the same for every clone of the repository. */
   readonly name: string;
+  /** What will not work with these tokens and settings, for the log. */
+  readonly warnings: readonly string[];
 }
 
 const EXAMPLE = 'add to skein.yaml, for example:  forge: github  and  watch: { people: [octocat] }';
 const TOKEN_CHARS_MIN = 16; // a shorter token could occur in another variable by chance
 
-/** Opens the sources. Throws `ProblemError` for invalid settings or a rejected token, but not for a service that is down. */
+/**
+ * Opens the sources. Throws `ProblemError` for invalid settings, a rejected token or a missing permission, but not for a service that
+ * is down.
+ */
 export async function openWatchSources(
   { repository, home }: Runs,
   { forge: kind, watch = {} }: SkeinFile,
@@ -76,12 +89,11 @@ export async function openWatchSources(
   const forge = kind === undefined ? undefined : await openForge({ kind, remoteUrl, env });
   const linear = linearTeam === undefined ? undefined : await openLinear({ team: linearTeam, label, env });
   const clients = [forge, linear].filter((client) => client !== undefined);
-  // Test each token now. Other errors of a service, such as an outage, are ignored.
-  for (const client of clients)
-    await client.account().catch((error: unknown) => {
-      if (!(error instanceof ForgeError)) throw error;
-      if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
-    });
+  const needs = { merge: merge !== false, base, people: people.map((person) => person.toLowerCase()) };
+  const warnings = [
+    ...(forge === undefined ? [] : await checkToken(kind!, forge, { ...needs, tickets: source === undefined })),
+    ...(linear === undefined ? [] : await checkToken('linear', linear, { ...needs, tickets: true, merge: false })),
+  ];
   // Used only if the tickets come from a task file, to record which ones are done.
   const doneFile = join(home, 'watch', `merged-${sha256Hex(source ?? '').slice(0, 12)}`);
   // The last two segments of the remote's URL, such as `owner/repository`.
@@ -98,11 +110,28 @@ export async function openWatchSources(
     base,
     remote,
     clients,
+    warnings,
     origin: isFile ? source : `the tickets labelled "${label}" on ${linearTeam === undefined ? kind : 'linear'}`,
     name: `watch-${basename(repositoryPath)
       .replaceAll(/[^a-z0-9]+/g, '-')
       .slice(0, 32)}-${sha256Hex(repositoryPath).slice(0, 6)}`,
   };
+}
+
+/** Throws if the service rejects the token or names a permission that it lacks. Returns the warnings. */
+async function checkToken(service: string, client: ServiceClient, needs: AccessNeeds): Promise<readonly string[]> {
+  const unchecked = (error: unknown): AccessReport => {
+    if (!(error instanceof ForgeError)) throw error;
+    return { missing: [], warnings: [`the permissions of the token for ${service} were not checked: ${error.message}`] };
+  };
+  const report = await client.checkAccess?.(needs).catch(unchecked);
+  if (report !== undefined && report.missing.length > 0)
+    throw failure('missing', `the token for ${service} lacks: ${report.missing.join(', ')}`, 'grant that, or use another token');
+  await client.account().catch((error: unknown) => {
+    if (!(error instanceof ForgeError)) throw error;
+    if (error.code === 'token' || error.code === 'refused') throw failure('missing', error.message, 'check the token');
+  });
+  return report?.warnings ?? [];
 }
 
 /**

@@ -62,7 +62,7 @@ async function createWatchFleet(
   // The request for each ticket's run. The daily budget and the concurrency limit are cleared, because they are given to the
   // fleet instead.
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
-  const { clients, name, origin, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
+  const { clients, name, origin, warnings, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
   // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
   const { spec } = unwrap(await runs.prepare({ ...request, tasks: [{ title: 'A ticket' }] }));
   if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
@@ -71,6 +71,9 @@ async function createWatchFleet(
       'without the full sandbox, agents could read the token',
       'skein doctor; or accept that with --no-sandbox',
     );
+
+  const prefix = repositoryCount > 1 ? `${basename(repository)}: ` : '';
+  for (const warning of warnings) log({ kind: 'warning', detail: prefix + warning });
 
   const { merge = false, rounds = WATCH_DEFAULTS.rounds, seconds = WATCH_DEFAULTS.intervalMs / 1000 } = file.watch ?? {};
   const definition = watchFleet({
