@@ -92,7 +92,7 @@ describe.skipIf(!hasRealAgents).concurrent('ACP (needs the real agent programs)'
       ] as const
     ).slice(0, scaled(1, 2)),
   )('`%s` stops the run when the provider refuses for %s', async ([command, refuse, exit, message], { expect }) => {
-    await using machine = await isolatedMachine({ files: FILES });
+    await using machine = await isolatedMachine({ files: { ...FILES, 'skein.yaml': 'waitForUsageLimit: false\n' } });
     machine.model.script = () => ({ refuse });
     const { code, summary } = await run(machine, command);
     expect([code, JSON.stringify(summary)]).toEqual([exit, expect.stringContaining(message)]);

@@ -201,6 +201,18 @@ describe.skipIf(!hasRealAgents).concurrent('real agent programs (needs root and 
     expect([summary.used[0].tokens, summary.cost.spent]).toEqual([model.tokensServed, 3 * 4500]);
   });
 
+  it.for(['claude', 'codex'] as const)('%s reports when its usage limit resets', async (name, { expect }) => {
+    await using machine = await isolatedMachine({ files: FILES, logins: { [name]: Date.now() + 86_400_000 } });
+    machine.env.TZ = 'Asia/Kolkata';
+    const limitedUntil = Math.floor(Date.now() / 1000) + (name === 'claude' ? 4 : 50) * 3600;
+    machine.model.script = () => ({ limitedUntil });
+    const { code, summary, output } = await run(machine, name, '--max-minutes', '60');
+    expect(code, output).toBe(3);
+    // Codex prints the time without its seconds.
+    const until = name === 'claude' ? limitedUntil : limitedUntil - (limitedUntil % 60) + 60;
+    expect(summary.usageLimits, output).toMatchObject([{ agent: name, until: new Date(until * 1000).toISOString() }]);
+  });
+
   it('a halted claude is charged, and resume continues its edits and session', async ({ expect }) => {
     await using machine = await isolatedMachine({ files: FILES });
     const { model } = machine;

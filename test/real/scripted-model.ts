@@ -17,6 +17,8 @@ export type Step =
   | { readonly memory: 'recall' | 'propose'; readonly input: object }
   | { readonly say: string }
   | { readonly refuse: 'login' | 'rate-limit' | 'overloaded' | 'quota' }
+  /** A subscription's usage limit, which resets at this Unix time in seconds. */
+  | { readonly limitedUntil: number }
   /** The request is never answered. */
   | { readonly hang: true };
 
@@ -75,6 +77,7 @@ export class ScriptedModel {
     if (!isSide) this.requests.push(request);
     const step = isSide ? { say: SIDE_ANSWER } : this.script(request);
     if ('hang' in step) return;
+    if ('limitedUntil' in step) return refuseForUsageLimit(request.api, step.limitedUntil, response);
     if ('refuse' in step) return refuse(request.api, step.refuse, response);
     this.tokensServed += TOKENS.input + TOKENS.output;
     const id = `scripted${(this.#answers += 1)}`;
@@ -261,4 +264,16 @@ function refuse(api: ModelRequest['api'], why: Refusal, response: ServerResponse
   // The programs retry for minutes unless they are told not to.
   const headers = { 'x-should-retry': 'false', ...(why === 'rate-limit' ? { 'retry-after': '1' } : {}) };
   sendJson(response, status, { type: 'error', error }, headers);
+}
+
+function refuseForUsageLimit(api: ModelRequest['api'], resetsAt: number, response: ServerResponse): void {
+  if (api === 'openai')
+    return sendJson(response, 429, { error: { type: 'usage_limit_reached', plan_type: 'plus', resets_at: resetsAt } });
+  const headers = {
+    'x-should-retry': 'false',
+    'anthropic-ratelimit-unified-status': 'rejected',
+    'anthropic-ratelimit-unified-representative-claim': 'five_hour',
+    'anthropic-ratelimit-unified-reset': String(resetsAt),
+  };
+  sendJson(response, 429, { type: 'error', error: { type: 'rate_limit_error', message: 'Rate limited' } }, headers);
 }

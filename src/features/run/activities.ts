@@ -66,7 +66,11 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
       request.verb === 'propose' && typeof request['text'] === 'string' && mask(request['text']) !== request['text']
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
-  const agent = withTranscript(agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory }), places, mask);
+  const agent = withTranscript(
+    agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory, knownLimits: places.usageLimits }),
+    places,
+    mask,
+  );
   // `screenedTake` commits and screens the diff. For a task that resolves a merge, `resolutionTake` also inspects the resolution,
   // for example for leftover conflict markers.
   const take = resolutionTake(places, screenedTake(options));

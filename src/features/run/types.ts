@@ -296,6 +296,8 @@ export interface RunRequest {
   readonly commitMessage?: string;
   /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */
   readonly questions?: boolean;
+  /** False stops the run at a provider's usage limit, instead of pausing the agent until the reset. Default: true. */
+  readonly waitForUsageLimit?: boolean;
   /** False runs agents and checks without a sandbox, like `--no-sandbox`. */
   readonly sandbox: boolean;
   /** True fails unless a full sandbox is available. Default: false. */

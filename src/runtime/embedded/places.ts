@@ -22,6 +22,8 @@ export interface Places {
   readonly witness: string;
   /** The database of the daily budget: what runs have reserved and spent. */
   readonly money: string;
+  /** The usage limits of model providers that agents have recently reached. */
+  readonly usageLimits: string;
   /** The operator's key, readable only by its owner. */
   readonly operatorSeed: string;
   /** Private clones of attempts: `<clones>/<repository>/runs/<run>/`. */
@@ -98,6 +100,7 @@ export function repositoryPlaces(
     haltRecord: join(home, 'halt.db'),
     witness: witnessPath(home),
     money: join(home, 'money.db'),
+    usageLimits: join(home, 'usage-limits'),
     operatorSeed: join(home, 'operator.seed'),
     workspaces: (run) => join(clones(), 'runs', run),
     verdicts: join(cacheHome(env), name, 'verdicts'),

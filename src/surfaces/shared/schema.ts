@@ -102,6 +102,16 @@ const Attempt = Type.Object(
 
 const Reasons = Type.Array(Type.Object({ kind: Text, detail: Text }, closed));
 
+const usageLimit = {
+  agent: Text,
+  until: described('When the agent may start again.', Time),
+  isResetKnown: described(
+    'False if the provider gave no reset time, so that `until` is the time of the next try.',
+    Type.Boolean(),
+  ),
+  message: described("The provider's message.", Text),
+};
+
 const Task = Type.Object(
   {
     id: Text,
@@ -342,6 +352,10 @@ export const RunSummary = Type.Object(
       'Alerts, newest first.',
       Type.Array(Type.Object({ rule: Text, severity: Text, state: Text, detail: Text, runbook: Text, at: Time }, closed)),
     ),
+    usageLimits: described(
+      "The agents that are paused by their provider's usage limit. Absent if there are none.",
+      Type.Optional(Type.Array(Type.Object(usageLimit, closed))),
+    ),
     halts: described(
       'Active halts that cover the run, most severe first. `ends` is the command that ends one; it is empty for a permanent halt.',
       Type.Array(Type.Object({ id: Text, scope: Text, level: Text, by: Text, reason: Text, ends: Text }, closed)),
@@ -400,6 +414,7 @@ export const RunEvent = Type.Union(
     event('phase', { phase: Text, reason: Text, landed: Count, spent: Count, isEstimate: IsEstimate, unknownAttempts: Count }),
     event('verdict', { verdict: Verdict }),
     event('alert', { rule: Text, severity: Text, state: Text, detail: Text, runbook: Text }),
+    event('usage-limit', usageLimit),
     event('finding', { probe: Text, finding: Finding }),
     event('probe', { probe: Text, state: Text, detail: Text, findings: Count, tasks: Count }),
     event('baseline', { verdicts: Type.Array(Verdict), unstable: Type.Array(Text) }),

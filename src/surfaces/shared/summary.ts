@@ -18,6 +18,7 @@ import { nextStep } from './next-steps.ts';
 import { stopReasonText } from './summary-text.ts';
 import { formatDuration } from '../../core/kernel/duration.ts';
 import type { PlanDocument, RunSummary } from './schema.ts';
+import { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';
 
 export { liftCommand, formatHalt } from '../../operations/halt-text.ts';
 
@@ -89,6 +90,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     },
     used: usageByAgent(view),
     alerts: (run.alerts ?? []).map(({ labels: _labels, at, ...alert }) => ({ ...alert, at: iso(at) })),
+    ...optionalList('usageLimits', activeUsageLimits(run, context.now)),
     halts,
     landed: run.landed,
     tasks: view.tasks.map((task) => taskDocument(spec.run, task)),
@@ -129,8 +131,7 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
     return { code: 3, why: withDetail(run, `stopped by a limit${run.baseline === null ? ' during the baseline checks' : ''}`) };
   if (run.phase === 'stopped' && run.reason === 'agent-failing')
     return { code: 4, why: `${withDetail(run, 'stopped')}; fix the agent, then run skein resume ${run.spec.run}` };
-  if (run.phase === 'stopped' && run.reason === 'quota')
-    return { code: 3, why: `${run.detail}; when the quota resets, run skein resume ${run.spec.run}` };
+  if (run.phase === 'stopped' && run.reason === 'quota') return { code: 3, why: quotaText(view) };
   if (run.phase === 'stopped' && run.reason === 'login')
     return { code: 4, why: `${run.detail}; log in or set the key, then run skein resume ${run.spec.run}` };
   if (run.phase !== 'finished' && run.phase !== 'stopped') return { code: 1, why: 'still running' };
@@ -192,6 +193,14 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
 
 function notDoneText(tasks: readonly work.TaskRecord[]): string {
   return `${tasks.length} ${tasks.length === 1 ? 'task is' : 'tasks are'} not done: ${tasks.map(({ spec }) => spec.id).join(', ')}`;
+}
+
+/** Explains a stop for lack of credit, or for a usage limit that the session could not wait for. */
+function quotaText({ run }: RunView): string {
+  const resume = `skein resume ${run.spec.run}`;
+  const limit = run.usageLimits?.find(({ agent, until }) => until >= run.deadline && run.detail.startsWith(`agent ${agent} `));
+  if (limit === undefined) return `${run.detail}; when the quota resets, run ${resume}`;
+  return `${run.detail}; ${usageLimitText(usageLimitDocument(limit))}, which is after the time limit; run ${resume} then, or wait with ${resume} --max-minutes none --yes`;
 }
 
 /** Explains a stop at the cost limit, and suggests resuming with twice the limit. */

@@ -73,6 +73,8 @@ export interface AgentPayload {
   readonly sandbox: RunSpec['sandbox'];
   /** True when the workspace holds the edits of an attempt that was interrupted, and this one continues it. */
   readonly continues?: boolean;
+  /** Set if the task would wait for a reply to the agent's question. */
+  readonly mayAsk?: true;
   /** The questions and replies so far, as text for the agent. */
   readonly conversation?: string;
   /**
@@ -104,13 +106,15 @@ export interface AgentUsage {
 /** The model provider refused the agent's request, which is not a failure of the attempt. */
 export interface ProviderRefusal {
   /**
-   * `rate-limit`: retry soon (429, overloaded). `quota`: the quota is used up for now. `login`: credentials are missing or
-   * invalid.
+   * `rate-limit`: retry soon (429, overloaded). `usage-limit`: an allowance that resets is used up, such as that of a
+   * subscription. `quota`: the credit is used up, and waiting does not help. `login`: credentials are missing or invalid.
    */
-  readonly kind: 'rate-limit' | 'quota' | 'login';
+  readonly kind: 'rate-limit' | 'usage-limit' | 'quota' | 'login';
   /** The provider's own message, at most 400 characters. */
   readonly message: string;
   readonly retryAfterMs?: number;
+  /** When a usage limit resets, if the provider said so. */
+  readonly resetsAt?: number;
 }
 
 export interface AgentResult {

@@ -380,6 +380,8 @@ export const RunSpec = Type.Object(
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
     /** If false, an agent's question counts as a failed attempt, and the task does not wait for an answer. */
     questions: Type.Optional(Type.Literal(false)),
+    /** If false, a provider's usage limit stops the run instead of pausing the agent. */
+    waitForUsageLimit: Type.Optional(Type.Literal(false)),
   },
   closed,
 );

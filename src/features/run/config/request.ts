@@ -204,6 +204,7 @@ export function buildRunRequest(
       ...screening.value,
       ...(file['commit-message'] === undefined ? {} : { commitMessage: file['commit-message'] }),
       ...(file.questions === undefined ? {} : { questions: file.questions }),
+      ...(file.waitForUsageLimit === undefined ? {} : { waitForUsageLimit: file.waitForUsageLimit }),
       sandbox: !flags.on('no-sandbox'),
       sandboxRequired: file.policies?.sandbox === 'full',
       goals: flags.all('goal'),

@@ -242,6 +242,10 @@ export const SkeinFile = Type.Object(
       'Whether a task waits for a reply when its agent asks a question. With `false`, that is a failed attempt. Default: true.',
       Type.Boolean(),
     ),
+    waitForUsageLimit: option(
+      "Whether an agent that reaches its provider's usage limit is paused until the reset. With `false`, the run stops. Default: true.",
+      Type.Boolean(),
+    ),
     forge: option(
       "The service behind the remote, for pull requests and tickets. Its address comes from the remote's URL. Default: none; `skein pr` uses `gh`.",
       Type.Unsafe<'github' | 'gitea'>({ type: 'string', enum: ['github', 'gitea'] }),

@@ -62,7 +62,7 @@ export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from '.
 export { interruptedSpending, type Spending, agentSpending, describeAgentFailure } from './outcomes.ts';
 export { isQuestion } from '../agents/core/questions.ts';
 export { usageLimitWait } from './usage-limit-wait.ts';
-export { RateLimits } from '../agents/core/rate-limits.ts';
+export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
 export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';

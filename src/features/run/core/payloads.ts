@@ -5,7 +5,7 @@
  */
 import { assert } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
-import { conversationText } from '../agents/core/conversation.ts';
+import { conversationText, mayAsk } from '../agents/core/conversation.ts';
 import { commitMessage } from '../delivery/core/commit-message.ts';
 import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.ts';
 import { mergeClaims } from '../delivery/core/merges.ts';
@@ -110,6 +110,7 @@ export function agentPayload(
     budget: attempt.budget ?? null,
     sandbox,
     continues: previous?.resumable === true && (workspace.applied || session !== null),
+    ...(mayAsk(run, task) ? { mayAsk: true } : {}),
     ...(conversation === null ? {} : { conversation }),
     ...(task.spec.needs.length === 0 ? {} : { dependencies: dependencyResults(task.spec, tasks) }),
     ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),

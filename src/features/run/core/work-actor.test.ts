@@ -4,6 +4,8 @@ import { work } from '../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { Activity, Context, Effects, Outcome, ActorInput } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { promptText } from '../agents/io/command.ts';
+import { usageLimitWait } from './usage-limit-wait.ts';
 import { WorkActor } from './work-actor.ts';
 
 const USD = 1e6;
@@ -46,6 +48,7 @@ class Run {
   readonly flights = new Map<string, Activity>();
   readonly cancelled: string[] = [];
   readonly ledger: unknown[] = [];
+  readonly timers = new Map<string, number | null>();
   #actor = new WorkActor();
   readonly #out = {
     put: (table: string, key: string, value: never) => {
@@ -55,7 +58,7 @@ class Run {
     perform: (key: string, activity: Activity) => this.flights.set(key, activity),
     cancel: (key: string) => this.cancelled.push(key),
     audit: ({ body }: { body: unknown }) => this.ledger.push(body),
-    timer() {},
+    timer: (key: string, at: number | null) => this.timers.set(key, at),
     measure() {},
   } as unknown as Effects;
 
@@ -81,6 +84,10 @@ class Run {
 
   task(id = 'a'): work.TaskRecord {
     return this.#actor.query({ kind: 'view' }).tasks.find(({ spec }) => spec.id === id)!;
+  }
+
+  get wait(): ReturnType<typeof usageLimitWait> {
+    return usageLimitWait({ ...this.#actor.query({ kind: 'view' }), run: this.run }, this.now);
   }
 
   payload(key: string): Record<string, unknown> {
@@ -679,4 +686,118 @@ describe('replying to a task', () => {
     }
     expect(run.task().messages!.at(-2)!.text).toMatch(/^59 /);
   });
+});
+
+describe('a usage limit', () => {
+  const HOUR = 3_600_000;
+  const limited = (resetsAt?: number) => ({
+    exitCode: 1,
+    provider: { kind: 'usage-limit', message: 'used up', ...(resetsAt === undefined ? {} : { resetsAt }) },
+  });
+  const UNCHANGED = { filesTotal: 0, violations: [{ rule: 'empty-change', detail: '' }] };
+  const reply = { task: 'a', id: 'r', by: 'dev', text: 'use staging' };
+
+  it('pauses the agent across a restart, and keeps its cost, edits and session', () => {
+    const run = new Run({ tasks: [task('a'), task('b', { needs: ['a'] })], limits: { ...LIMITS, attemptsMax: 1 } });
+    run.begin();
+    run.done('agent/a', ran({ ...limited(5 * HOUR), cost: USD, session: 's' }));
+    expect(run.wait).toBeNull(); // its edits are still being collected
+    run.take();
+    expect([run.wait, run.run.phase, run.run.spent]).toEqual([{ agent: 'one', until: 5 * HOUR }, 'working', USD]);
+    run.timers.clear();
+    run.restart();
+    expect(run.timers.get('usage-limit/one')).toBe(5 * HOUR);
+    run.pass(5 * HOUR - 2);
+    expect(run.task()).toMatchObject({ state: 'ready', failures: 0, interruptions: 0 });
+    run.pass(1);
+    expect([run.wait, run.payload('workspace/a')['from']]).toEqual([null, 'a1']);
+    expect(run.begin()).toMatchObject({ session: 's', continues: true });
+    run.done('agent/a', ran());
+    expect(run.run.usageLimits).toEqual([]);
+  });
+
+  it('lets another agent continue the task, unless the task names its agent', () => {
+    const spec = { agents: [agent('one'), agent('two')], routing: { strategy: 'best' } as never };
+    const run = new Run({ ...spec, tasks: [task('a'), task('b', { agent: 'one' })] });
+    run.work('a', {}, limited(HOUR));
+    run.work('b', {}, limited(HOUR));
+    expect([run.payload('workspace/a')['from'], run.task('b').state, run.wait]).toEqual(['a1', 'ready', null]);
+    expect(run.task().attempts.map((attempt) => attempt.agent)).toEqual(['one', 'two']);
+    run.work('a', {}, limited(HOUR / 2));
+    expect(run.wait).toEqual({ agent: 'two', until: HOUR / 2 });
+  });
+
+  it('without a reset time, doubles the pause up to an hour and stops after 100 tries', () => {
+    const run = new Run();
+    const minutes = [];
+    for (run.work('a', UNCHANGED, limited()); run.wait !== null; run.work('a', UNCHANGED, limited())) {
+      minutes.push((run.wait.until - run.now) / 60_000);
+      run.pass(run.wait.until - run.now);
+    }
+    expect([minutes.slice(0, 8), minutes.length, run.run.reason]).toEqual([[1, 2, 4, 8, 16, 32, 60, 60], 100, 'quota']);
+  });
+
+  it('counts concurrent refusals once, and backs off from a reset time that has passed', () => {
+    const run = new Run({ tasks: [task('a'), task('b')] });
+    const waits = [1, 2, 3].map(() => {
+      for (const id of ['a', 'b']) run.work(id, UNCHANGED, limited(0));
+      const ms = run.wait!.until - run.now;
+      run.pass(ms);
+      return ms;
+    });
+    expect(waits).toEqual([1000, 2000, 4000]);
+  });
+
+  it('stops the run as soon as nothing else is left, if the reset is after the time limit', () => {
+    const run = new Run({ tasks: [task('a'), task('b')], limits: { ...LIMITS, wallTime: HOUR } });
+    run.work('a', {}, limited(2 * HOUR));
+    run.work('b');
+    run.compose('b');
+    run.check('b');
+    expect(run.run.phase).toBe('working');
+    run.land('b');
+    expect([run.run.phase, run.run.reason, run.wait]).toEqual(['stopped', 'quota', { agent: 'one', until: 2 * HOUR }]);
+  });
+
+  it('pauses a reviewer too', () => {
+    const run = new Run({ reviewer: agent('judge') });
+    run.work();
+    run.done('review/a', { ...ran(limited(HOUR)), hold: null });
+    expect(run.wait).toEqual({ agent: 'judge', until: HOUR });
+    run.pass(HOUR);
+    expect(run.flights.has('review/a')).toBe(true);
+  });
+
+  it('can be drained at once, and a reply that met the limit is answered after the resume', () => {
+    const run = new Run();
+    run.work('a', UNCHANGED, { said: 'Which database?' });
+    run.resume({ reply });
+    run.work('a', UNCHANGED, limited(HOUR));
+    run.send(work.DrainIntent, {});
+    expect([run.run.phase, run.wait]).toEqual(['stopped', { agent: 'one', until: HOUR }]);
+    run.pass(HOUR);
+    run.resume();
+    expect(run.begin().conversation).toContain('use staging');
+    run.done('agent/a', ran({ said: 'Staging has it already.' }));
+    run.take('a', UNCHANGED);
+    expect(run.task()).toMatchObject({ state: 'needs-input', failures: 0 });
+  });
+
+  it('does not make finished work wait for a reply to a closing question', () => {
+    const run = new Run();
+    run.work('a', { patch: blob('same') }, limited(HOUR));
+    run.pass(HOUR);
+    run.work('a', { patch: blob('same') }, { said: 'It was all done. Anything else?' });
+    expect(run.task().state).toBe('queued');
+  });
+});
+
+it.each([
+  ['by default', {}, true],
+  ['not with `questions: false`', { questions: false }, false],
+  ['not for a task that Skein found', { tasks: [task('a', { given: false })] }, false],
+] as const)('the prompt says how to ask a question %s, without asking one', (_name, spec, isTold) => {
+  const payload = new Run(spec).begin();
+  const prompt = promptText(payload.task, '', payload);
+  expect([prompt.includes('question mark'), prompt.includes('?')]).toEqual([isTold, false]);
 });

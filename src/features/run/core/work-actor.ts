@@ -16,9 +16,11 @@ import { assert, unreachable } from '../../../core/kernel/index.ts';
 import { system, work } from '../../../core/contracts/index.ts';
 import type { Context, Effects, Outcome, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
+import { currentUsageLimit, describeRefusal } from '../agents/core/rate-limits.ts';
 import { runEnding } from './ending.ts';
 import { clip } from './record-size.ts';
 import { isActive, isRemeasuring } from './records.ts';
+import { usageLimitWait } from './usage-limit-wait.ts';
 import { DETAIL_MAX } from './actor/bounds.ts';
 import { RunState, type Step } from './actor/run-state.ts';
 import { Stopping } from './actor/stopping.ts';
@@ -85,6 +87,7 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     if (run === null || !isActive(run)) return;
     out.timer('deadline', Math.max(run.deadline, now + RESUME_GRACE));
     out.timer('again', now); // wakes tasks that waited for a paused agent
+    for (const { agent, until } of run.usageLimits ?? []) if (now < until) out.timer(`usage-limit/${agent}`, until);
     // If the run has a budget, delay the start of agents too, because a resume may lower the budget.
     if (run.spec.limits.costMax === null) return;
     this.#state.startsAt = now + RESUME_GRACE;
@@ -204,7 +207,18 @@ export class WorkActor implements Actor<ActorInput, WorkQuestion, WorkView> {
     if (!isRemeasuring(run)) this.#landing.advance();
     this.#scheduler.startReady();
     this.#probes.startNext();
+    this.#stopIfResetIsTooLate();
     this.#finishIfOver();
+  }
+
+  /** Stops the run at once if it could only wait for a usage limit that outlasts the session's time limit. */
+  #stopIfResetIsTooLate(): void {
+    const { active: run, now } = this.#state;
+    if (run.phase !== 'working' || !(run.usageLimits ?? []).some(({ until }) => until >= run.deadline)) return;
+    const wait = usageLimitWait({ run, tasks: [...this.#state.tasks.values()], probes: [...this.#state.probes.values()] }, now);
+    if (wait === null || wait.until < run.deadline) return;
+    const { message } = currentUsageLimit(run, wait.agent, now)!;
+    this.#stopping.stop('quota', describeRefusal(wait.agent, { kind: 'usage-limit', message }), false);
   }
 
   /** Ends the session if no work is running or can start. `run.held` lists the halted scopes. */

@@ -217,6 +217,7 @@ export async function prepare(
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
     ...(request.questions === false ? { questions: false as const } : {}),
+    ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));

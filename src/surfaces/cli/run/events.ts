@@ -11,6 +11,7 @@ import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
 import type { RunEvent } from '../../shared/schema.ts';
 import { maxAttemptCount, findingDocument, iso, verdictDocument } from '../../shared/summary.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
+import { usageLimitDocument } from '../../shared/usage-limits.ts';
 
 /** Removes the fields that `eventWriter` adds, separately from each member of a union. */
 type WithoutHeader<T> = T extends unknown ? Omit<T, 'schema' | 'seq' | 'at' | 'run'> : never;
@@ -71,8 +72,17 @@ export function newAlerts(before: RunView['run'] | undefined, after: RunView['ru
   return (after.alerts ?? []).filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`)).toReversed();
 }
 
+/** The pauses for usage limits that began or were extended since `before`. */
+export function newUsageLimits(before: RunView['run'] | undefined, after: RunView['run']): readonly work.UsageLimit[] {
+  // A resume ends all earlier pauses, but keeps their entries.
+  const sessionStart = after.deadline - after.spec.limits.wallTime;
+  const isKnown = ({ agent, until }: work.UsageLimit): boolean =>
+    before?.usageLimits?.some((old) => old.agent === agent && old.until === until && before.sittings === after.sittings) === true;
+  return (after.usageLimits ?? []).filter((limit) => limit.until > sessionStart && !isKnown(limit));
+}
+
 /**
- * The events that lead from `before` to `after`, in this order: baseline, phase, alerts, probes, and each changed task with its
+ * The events that lead from `before` to `after`, in this order: baseline, phase, alerts, usage limits, probes, and each changed task with its
  * attempts. `before` is null on the first call.
  */
 export function eventsBetween(before: RunView | null, after: RunView): EventBody[] {
@@ -96,6 +106,7 @@ export function eventsBetween(before: RunView | null, after: RunView): EventBody
 
   for (const { rule, severity, state, detail, runbook } of newAlerts(previous, current))
     events.push({ type: 'alert', rule, severity, state, detail, runbook });
+  for (const limit of newUsageLimits(previous, current)) events.push({ type: 'usage-limit', ...usageLimitDocument(limit) });
   const states = new Map((before?.probes ?? []).map((probe) => [probe.spec.name, probe.state]));
   for (const { spec, state, detail, result, tasks } of after.probes) {
     if (state === 'waiting' || states.get(spec.name) === state) continue;

@@ -28,6 +28,7 @@ import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.
 import { newAlerts } from './events.ts';
 import { checkStatusText, stateText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
+import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 
 export const ROWS_MAX = 12; // further tasks are only counted
 
@@ -71,6 +72,10 @@ export function frame(
     const progressText = progress.get(probe.spec.name);
     const text = `  ${symbol(style, 'working')} looking for ${clean(probe.spec.says)}  ${since}${progressText === undefined ? '' : `, ${progressText}`}`;
     lines.push(style.paint('dim', clip(style, text, style.width)));
+  }
+  for (const limit of activeUsageLimits(run, now)) {
+    const text = `  ${symbol(style, 'waiting')} ${clean(usageLimitText(limit))}`;
+    lines.push(style.paint('conflict', clip(style, text, style.width)));
   }
   let linesLeft = details.linesMax - shown.length - (lines.length - 1);
   const addDetail = (text: string): void => {

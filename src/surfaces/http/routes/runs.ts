@@ -17,6 +17,7 @@ import { formatHalt, iso, summarise, taskDocument, verdictDocument } from '../..
 import { attemptRole } from '../../shared/attempt-text.ts';
 import { attemptMarks } from '../../shared/diff-marks.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
+import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 import {
   continueCommands,
   isHeldForReproduction,
@@ -303,6 +304,7 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
     baseline: summary.baseline?.verdicts ?? [],
     alerts: [
       ...halts.map(formatHalt),
+      ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
       ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
     ],
     next: nextCommands(summary, states, delivered.landing?.tasks.size ?? 0),

@@ -74,7 +74,7 @@ describe('a model at work', () => {
   const TOO_LONG = refuses(400, 'Reduce the length of the messages.', 'context_length_exceeded');
 
   it('drops old results when a request is too long for the model or for its declared window', async () => {
-    for (const name of ['old', 'new']) writeFileSync(join(root, name), `${name} text\n`.repeat(250));
+    for (const name of ['old', 'new']) writeFileSync(join(root, name), `${name} text\n`.repeat(260));
     const reads = [calls(['read', { path: 'old' }]), calls(['read', { path: 'new' }])];
     const refused = await attempt([...reads, TOO_LONG, says('done')]);
     expect([refused.ok, resultsOf(refused)]).toEqual([
@@ -189,14 +189,19 @@ describe('an endpoint that fails', () => {
     expect(empty).toMatchObject({ ok: false, why: expect.stringContaining('exceeded your current quota'), waits: [] });
   });
 
+  it('leaves a long wait to the run, even if the attempt has the time', async () => {
+    const limited = await attempt([fails(429, { 'retry-after': '3600' })], { deadline: 86_400_000 });
+    expect([limited.waits, limited.said.at(-1)]).toMatchObject([[], { type: 'end', status: 429, retryAfterMs: 3_600_000 }]);
+  });
+
   it('is not waited for beyond the time of the attempt', async () => {
-    const late = await attempt([fails(429, { 'retry-after': '3600' })]);
+    const late = await attempt([fails(429, { 'retry-after': '240' })], { deadline: 200_000 });
     expect(late).toMatchObject({
       ok: false,
-      why: expect.stringContaining("in 3600 s, after the attempt's time limit"),
+      why: expect.stringContaining("in 240 s, after the attempt's time limit"),
       waits: [],
     });
-    expect(late.said.at(-1)).toMatchObject({ type: 'end', status: 429, retryAfterMs: 3_600_000 });
+    expect(late.said.at(-1)).toMatchObject({ type: 'end', status: 429, retryAfterMs: 240_000 });
   });
 
   it.for([

@@ -881,7 +881,8 @@ export class WorkWorld implements Scenario {
       yield { at: 'started', wait: 100 + random.below(temper === 'slow' ? 600_000 : 20_000) };
       if (this.plan.attended === true && this.#attending.chance(0.15)) {
         const kind = this.#attending.chance(0.8) ? 'rate-limit' : this.#attending.chance(0.5) ? 'quota' : 'login';
-        return end({ exitCode: 1, cost: 0, provider: { kind, message: 'not now' } });
+        const isUsageLimit = kind === 'rate-limit' && fence % 2 === 0;
+        return end({ exitCode: 1, cost: 0, provider: { kind: isUsageLimit ? 'usage-limit' : kind, message: 'not now' } });
       }
       if (temper === 'crasher' && !mends) return end({ exitCode: 1 });
       if (temper === 'flaky' && random.chance(0.5)) return end({ exitCode: null, ended: 'signal' });

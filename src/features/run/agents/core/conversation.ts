@@ -89,25 +89,33 @@ export function withRepliesRead(task: work.TaskRecord): work.TaskRecord {
 }
 
 /**
+ * Whether the task would wait for a reply to a question of its current attempt. It would not if questions are turned off, if no
+ * person requested it (`given` is false), if its changes are ranked automatically, or if the attempt writes a reproduction.
+ */
+export function mayAsk({ spec: { questions, agents } }: work.RunRecord, { spec, attempts }: work.TaskRecord): boolean {
+  if (questions === false || !spec.given || spec.judge.length > 0 || taskRivals(agents, spec).length > 0) return false;
+  // If an earlier change passes the checks, the question need not stop the task. A person sees it if that change is held.
+  return attempts.at(-1)?.role === undefined && !attempts.some(isContender);
+}
+
+/**
  * Whether the task should wait for a reply. It does if its last attempt made no new edits, and the agent's final message (`said`)
- * either asks a question or answers a person. `taken` is the diff collected from the agent's workspace.
- *
- * A task never waits if questions are turned off, if no person requested it (`given` is false), if the attempt failed, or if the
- * attempt was a person's own edit.
+ * either asks a question or answers a person. `taken` is the diff collected from the agent's workspace. A task never waits if the
+ * attempt failed, or was a person's own edit.
  */
 export function awaitsReply(run: work.RunRecord, task: work.TaskRecord, taken: work.TakeResult): boolean {
-  const [attempt, before] = [task.attempts.at(-1)!, task.attempts.at(-2)];
-  const { said = '', failure, editedBy } = attempt;
-  if (run.spec.questions === false || !task.spec.given || failure !== '' || editedBy !== undefined || said.trim() === '')
-    return false;
-  // If an earlier change passes the checks, the question need not stop the task. A person sees it if that change is held.
-  if (task.attempts.some(isContender)) return false;
+  const { said = '', failure, editedBy } = task.attempts.at(-1)!;
+  if (!mayAsk(run, task) || failure !== '' || editedBy !== undefined || said.trim() === '') return false;
+  // Interrupted attempts count as part of the one that continues them, with their edits and the replies that they received.
+  const beforeIndex = task.attempts.slice(0, -1).findLastIndex(({ outcome }) => outcome !== 'interrupted');
+  const before = task.attempts[beforeIndex];
+  const fences = new Set<number | undefined>(task.attempts.slice(beforeIndex + 1).map(({ fence }) => fence));
   // In a merge, resolving every conflict in favour of the other commit changes no files. That still counts as work. A merge
   // therefore waits only if no file changed and the agent asks a question.
   if (task.merge !== undefined && taken.violations.length === 0) return taken.filesTotal === 0 && isQuestion(said);
   // A diff that equals the previous attempt's contains no new edits.
   if (taken.filesTotal > 0) return taken.patch?.sha256 === before?.patch?.sha256 && isQuestion(said);
-  return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fence === attempt.fence);
+  return isQuestion(said) || (task.messages ?? []).some(({ from, fence }) => from === 'person' && fences.has(fence));
 }
 
 /** Returns the part of the agent's prompt that describes the conversation and any pending merge, or null if there is neither. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { isQuestion } from './questions.ts';
+import { isQuestion, messageTail } from './questions.ts';
 
 it.each([
   'Which database should I migrate, staging or production? Please tell me before I change anything.',
@@ -39,3 +39,12 @@ it.each([
   'It calls /search?q=term.',
   'The angle is θ; it is small.',
 ])('no question: %s', (message) => expect(isQuestion(message)).toBe(false));
+
+it.each([
+  ['a question before long options', `Which one? ${'Some words. '.repeat(50)}\n${'- An option.\n'.repeat(50)}`, true],
+  ['a question after long code', `\`\`\`\n${'a = b;\n'.repeat(100)}\`\`\`\nIs that right?`, true],
+  ['long code with question marks', `\`\`\`\n${'a ? b : c;\n'.repeat(100)}\`\`\`\nDone.`, false],
+])('shortening %s keeps its meaning', (_name, message, asks) => {
+  const tail = messageTail(message, 200);
+  expect([isQuestion(tail), tail.length <= 200, tail.endsWith(message.slice(-100))]).toEqual([asks, true, true]);
+});

@@ -1,4 +1,7 @@
-/** Exponential backoff for agents that their provider rate-limits. The state is in memory only, so a restart resets the delay. */
+/**
+ * Decides how long an agent waits after its provider has refused it. The backoff for short rate limits is in memory only, so a
+ * restart resets it. A pause for a usage limit can last days, and is stored in the run's record.
+ */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { Millis } from '../../../../core/kernel/index.ts';
 import { backoffMs } from '../../../../core/structures/retry.ts';
@@ -11,6 +14,12 @@ const DELAY_MAX: Millis = 60_000;
  */
 const RETRY_AFTER_MAX: Millis = 5 * 60_000;
 const WAITS_MAX = 10;
+
+const FIRST_PAUSE: Millis = 60_000;
+const FIRST_PAUSE_WITH_RESET: Millis = 1000;
+const PAUSE_MAX: Millis = 60 * 60_000;
+/** About four days of tries. Each try is an entry in its task's record, whose size is limited. */
+const PAUSES_MAX = 100;
 
 export class RateLimits {
   readonly #agents = new Map<string, { readonly until: Millis; readonly waits: number }>();
@@ -40,4 +49,46 @@ export class RateLimits {
 /** Returns the usage limit that pauses the agent at the time `now`, if any. */
 export function currentUsageLimit({ usageLimits }: work.RunRecord, agent: string, now: Millis): work.UsageLimit | undefined {
   return usageLimits?.find((limit) => limit.agent === agent && now < limit.until);
+}
+
+/**
+ * Returns the agent's pause after a refusal for a usage limit, or null if the limit has outlasted `PAUSES_MAX` pauses. Without a
+ * reset time, the pause doubles with each refusal. So does the shortest pause with one, in case that time keeps proving wrong.
+ */
+export function nextUsageLimit(
+  run: work.RunRecord,
+  agent: string,
+  { message, resetsAt }: work.ProviderRefusal,
+  now: Millis,
+): work.UsageLimit | null {
+  const current = currentUsageLimit(run, agent, now);
+  // Concurrent attempts hit the same limit, so they count as one pause.
+  if (current !== undefined)
+    return resetsAt !== undefined && resetsAt > (current.isResetKnown ? current.until : now)
+      ? { ...current, until: resetsAt, isResetKnown: true, message }
+      : current;
+  const pauses = (run.usageLimits?.find((limit) => limit.agent === agent)?.pauses ?? 0) + 1;
+  if (pauses > PAUSES_MAX) return null;
+  const earliest = now + backoffMs(pauses - 1, resetsAt === undefined ? FIRST_PAUSE : FIRST_PAUSE_WITH_RESET, PAUSE_MAX);
+  const until = Math.max(earliest, resetsAt ?? 0);
+  return { agent, until, isResetKnown: until === resetsAt, pauses, message };
+}
+
+/**
+ * Ends the pauses when a run is resumed, because the user may have switched accounts. If not, the next attempt is refused again
+ * at no cost. A pause that was cut short does not make the next one longer.
+ */
+export function withPausesEnded(limits: readonly work.UsageLimit[], now: Millis): readonly work.UsageLimit[] {
+  return limits.map((limit) => (now < limit.until ? { ...limit, until: now, pauses: limit.pauses - 1 } : limit));
+}
+
+const REFUSAL_TEXTS: Readonly<Record<work.ProviderRefusal['kind'], string>> = {
+  login: 'could not log in',
+  quota: 'has no quota left',
+  'usage-limit': 'has reached its usage limit',
+  'rate-limit': 'has been rate-limited for too long',
+};
+
+export function describeRefusal(agent: string, { kind, message }: Pick<work.ProviderRefusal, 'kind' | 'message'>): string {
+  return `agent ${agent} ${REFUSAL_TEXTS[kind]}: ${message}`;
 }

@@ -31,6 +31,8 @@ export interface AgentActivityDependencies {
   readonly environment: (passEnv: readonly string[], temp: string) => Promise<Readonly<Record<string, string>>>;
   /** Returns the directory where the run's goal probes leave files for its agents to read. */
   readonly shared?: (run: string) => string;
+  /** The directory in which the repository's runs share the usage limits that they have met. */
+  readonly knownLimits?: string;
   readonly loop: () => LoopDetector;
   /** Overrides the full prompt. The default asks the agent to do the task and leave its change in the files. */
   readonly prompt?: (task: work.TaskSpec, failure: string) => string;

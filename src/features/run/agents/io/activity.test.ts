@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -493,6 +493,41 @@ const REFUSALS: { program: string; provider: string; exitCode: number; events: o
   .map((line) => JSON.parse(line));
 
 describe('why an agent ended', () => {
+  const resetsAt = Math.floor(Date.now() / 1000) + 7200;
+  const limit = (more = {}) => ({ type: 'rate_limit_event', rate_limit_info: { status: 'rejected', resetsAt, ...more } });
+  const failed = (status: number) => ({ type: 'result', is_error: true, api_error_status: status, result: 'Refused' });
+  const talk = { type: 'result', subtype: 'success', result: "You've hit your usage limit · resets 3pm (UTC)" };
+
+  test.each([
+    ['a rejected limit', [limit(), failed(429)], 1, 'usage-limit', resetsAt * 1000],
+    ['a rejected limit after the error', [failed(429), limit()], 1, 'usage-limit', resetsAt * 1000],
+    ['a warning', [limit({ status: 'allowed_warning' }), failed(429)], 1, 'rate-limit', undefined],
+    ['extra usage', [limit({ isUsingOverage: true }), failed(429)], 1, 'rate-limit', undefined],
+    ['another error', [limit(), failed(500)], 1, undefined, undefined],
+    ['an answer about limits', [limit(), talk], 0, undefined, undefined],
+    ['an answer about limits and a crash', [talk], 1, undefined, undefined],
+  ])('claude, with %s', async (_name, events, exitCode, kind, reset) => {
+    await program('claude', printing(events, `cat > /dev/null; exit ${exitCode}`));
+    const { provider } = await run(agentFor('claude'));
+    expect([provider?.kind, provider?.resetsAt]).toEqual([kind, reset]);
+  });
+
+  test('a known limit spares later starts with the same account and model, for ten minutes', async () => {
+    await program('claude', printing([limit(), failed(429)], 'cat > /dev/null; exit 1'));
+    const knownLimits = join(home, 'limits');
+    const isStarted = async (args: string[] = []) => {
+      const before = started.length;
+      expect((await run(agentFor('claude', { args }), {}, { knownLimits })).provider?.resetsAt).toBe(resetsAt * 1000);
+      return started.length > before;
+    };
+    expect([await isStarted(), await isStarted(), await isStarted(['--model', 'other'])]).toEqual([true, false, true]);
+    await writeFile(join(home, '.claude/.credentials.json'), '{"another":"account"}');
+    expect([await isStarted(), await isStarted()]).toEqual([true, false]);
+    const old = new Date(Date.now() - 11 * 60_000);
+    for (const name of await readdir(knownLimits)) await utimes(join(knownLimits, name), old, old);
+    expect([await isStarted(), (await readdir(knownLimits)).length]).toEqual([true, 1]);
+  });
+
   test.each(REFUSALS)(
     '$program, when the provider answers "$provider"',
     async ({ program: name, provider, exitCode, events }) => {

@@ -15,8 +15,10 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityFunction, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { removeTree } from '../../workspace/io/repository/remove-tree.ts';
+import { messageTail } from '../core/questions.ts';
 import { selectedCloud } from './agent-variables.ts';
 import { failureLine } from './failure-line.ts';
+import { knownReset, shareReset } from './known-limits.ts';
 import { prepareLaunch } from './launch.ts';
 import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.ts';
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
@@ -85,6 +87,9 @@ async function runAgent(
   const session = agent.resume.length === 0 ? null : payload.session;
   const before = readdirSync(payload.workspace);
   const firstLaunch = launch(session !== null);
+  const { knownLimits } = dependencies;
+  const resetsAt = knownLimits === undefined ? null : await knownReset(knownLimits, firstLaunch, Date.now());
+  if (resetsAt !== null) return refusedByKnownLimit(resetsAt);
   let outcome = await runMonitored(firstLaunch, payload, io, dependencies);
   if (session !== null && preset !== undefined && sessionIsGone(outcome, preset))
     outcome = await runMonitored(launch(false), payload, io, dependencies);
@@ -98,7 +103,12 @@ async function runAgent(
   const output = await io.blobs.put(Buffer.concat([result.stdout, result.stderr]));
   const error = result.ended === 'exit' ? findAgentError(agent, outcome) : null;
   const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, firstLaunch.env);
-  const said = lastChars(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX);
+  if (knownLimits !== undefined && provider?.resetsAt !== undefined)
+    await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
+  const said = lastChars(
+    messageTail(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX),
+    FINAL_MESSAGE_MAX,
+  );
   // A program that failed or was killed may not have reported its cost, so the estimate from its token counts is used.
   const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
   return {
@@ -117,6 +127,13 @@ async function runAgent(
     ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
     ...(provider === null ? {} : { provider }),
   };
+}
+
+/** The result for a program that is not started, because the provider would refuse it. */
+function refusedByKnownLimit(resetsAt: number): AgentOutcome {
+  const message = 'an earlier attempt with this account was refused';
+  const unused = { durationMs: 0, cost: 0, tokens: null, session: null, output: null };
+  return { ...unused, exitCode: null, ended: 'exit', tail: message, provider: { kind: 'usage-limit', message, resetsAt } };
 }
 
 const GEMINI_EXIT_LOGIN = 41;

@@ -63,6 +63,11 @@ const SHARED_INSTRUCTIONS =
   'taken from the files and judged by the checks of this repository. Do not skip tests or silence findings; such a change does not land without review. ' +
   'If the task changes behaviour, add a test that fails without your change and passes with it, within the files that you may change.';
 
+/** It has no question mark itself, because an agent that echoes its prompt would otherwise seem to ask. */
+const HOW_TO_ASK =
+  'If you cannot do the task without an answer from a person, change no files, and make your last message the question, with a question mark. ' +
+  'The task then waits for the reply.';
+
 const RESUME_NOTE =
   'An earlier attempt at this task was interrupted. Its edits are in the files (see `git status`): continue from there.';
 
@@ -76,12 +81,13 @@ export function promptText(
   failure: string,
   {
     continues = false,
+    mayAsk,
     dependencies,
     ...checks
-  }: Pick<work.AgentPayload, 'continues' | 'dependencies' | 'checks' | 'checksOmitted'> = {},
+  }: Pick<work.AgentPayload, 'continues' | 'mayAsk' | 'dependencies' | 'checks' | 'checksOmitted'> = {},
 ): string {
   const parts = [
-    [SHARED_INSTRUCTIONS, ...checksText(checks)].join('\n\n'),
+    [SHARED_INSTRUCTIONS, ...checksText(checks), ...(mayAsk === true ? [HOW_TO_ASK] : [])].join('\n\n'),
     `Task ${task.id}: ${taskText(task)}`,
     ...directoryText(task),
   ];

@@ -52,6 +52,8 @@ export interface Launch {
    * exit.
    */
   readonly session?: string;
+  /** The command and variables that select the account and the model, and whether any of the agent's `passEnv` is set. */
+  readonly account: { readonly settings: readonly string[]; readonly hasVariables: boolean };
   /** The files that store the agent's subscription logins. */
   readonly logins: readonly string[];
   /** Read-only folders whose login files the agent may still refresh. */
@@ -151,7 +153,11 @@ export async function prepareLaunch(
   const mayHaveUnknownLogin = preset === undefined && agent.kind !== 'model' && payload.sandbox === 'full';
   const loginFolders = mayHaveUnknownLogin ? findUndeclaredLogins(agent.argv, baseEnv, state.writable) : [];
   const logins = [...state.logins, ...loginFolders.flatMap(({ path, files }) => files.map((file) => join(path, file)))];
-  const common = { env, sandbox, logins, loginFolders, journal: null };
+  const account = {
+    settings: [...agent.argv, ...[...agent.passEnv, ...settings].map((name) => `${name}=${baseEnv[name] ?? ''}`)],
+    hasVariables: agent.passEnv.some((name) => (baseEnv[name] ?? '') !== ''),
+  };
+  const common = { env, sandbox, account, logins, loginFolders, journal: null };
 
   return (isResuming) => {
     if (agent.kind === 'model')

@@ -1,8 +1,9 @@
 /**
- * Classifies the error that ended an agent as a refusal by its model provider (login, quota or rate limit), or as none of these.
- * The input is always an error event of the agent program, never text produced by a tool, the model or the task.
+ * Classifies the error that ended an agent as a refusal by its model provider (login, credit, usage limit or rate limit), or as
+ * none of these. The input is always an error event of the agent program, never text produced by a tool, the model or the task.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { parseRequestedWaitMs, parseResetTime } from './reset-times.ts';
 
 /** The fatal error that an agent program reported. */
 export interface AgentError {
@@ -12,6 +13,8 @@ export interface AgentError {
   /** Set if the program classified the error itself. */
   readonly kind?: work.ProviderRefusal['kind'] | null;
   readonly retryAfterMs?: number | null;
+  /** When a usage limit resets, if the program reported it as a number. */
+  readonly resetsAt?: number | null;
   /**
    * True for an error of the program itself, such as a limit on steps. Its text may quote the model, so it is never classified as
    * a refusal.
@@ -20,7 +23,8 @@ export interface AgentError {
 }
 
 const MESSAGE_MAX = 400;
-const SHORT_WAIT_MS_MAX = 15 * 60_000; // a longer wait is treated as an exhausted quota, whatever the provider calls it
+const SHORT_WAIT_MS_MAX = 5 * 60_000; // a longer wait is treated as a usage limit, whatever the provider calls it
+const RESET_MS_MAX = 32 * 86_400_000; // no limit lasts longer than a month, so a later time is a mistake
 
 /**
  * `BAD_KEY` and `NO_CREDIT` are matched whatever the status, because these errors can arrive with status 400. The other patterns
@@ -32,20 +36,30 @@ const NO_CREDIT =
 
 const LOGIN =
   /invalid (?:x-)?api.?key|API key is missing|not logged in|(?:log|sign) ?in again|unauthori[sz]ed|unauthenticated|authentication (?:failed|required|error)|token (?:has |is |was )?(?:expired|invalid|revoked)|invalid_grant|missing environment variable|could not load .{0,30}credentials/i;
-const LONG_QUOTA =
-  /insufficient[_ ](?:quota|credits?|funds|balance)|(?<!not your )usage[_ ]limit|hit your .{0,30}limit|(?:daily|weekly|monthly) (?:quota|limit)|per.?day|spend(?:ing)? (?:limit|cap)|out of (?:credits|extra usage)/i;
+/** Wording for used-up money. Only a reset time in the same message makes it a usage limit. */
+const OUT_OF_MONEY =
+  /insufficient[_ ](?:quota|credits?|funds|balance)|spend(?:ing)? (?:limit|cap)|out of (?:credits|extra usage)/i;
+const USAGE_LIMIT =
+  /(?<!not your )usage[_ ]limit|hit your .{0,30}limit|(?:daily|weekly|monthly|session|\d.hour) (?:quota|(?:rate )?limit)|per.?day|limit reached . resets/i;
 /**
  * Wording for an exhausted quota. Google also uses it for per-minute limits, so it counts as a quota only without a retry delay.
  */
 const QUOTA = /exceeded your current quota|quota exceeded|exhausted your (?:capacity|quota)/i;
 const RATE_LIMIT = /rate.?limit|too many requests|overloaded|at capacity|high demand|resource.{1,10}exhausted/i;
 
-export function classifyProviderError(error: AgentError): work.ProviderRefusal | null {
+export function classifyProviderError(error: AgentError, now: number = Date.now()): work.ProviderRefusal | null {
   if (error.isOwn === true) return null;
-  const retryAfterMs = error.retryAfterMs ?? parseRequestedWaitMs(error.message);
-  const kind = refusalKind(error, retryAfterMs);
+  const [statedWaitMs, statedReset] = [parseRequestedWaitMs(error.message), parseResetTime(error.message, now)];
+  const retryAfterMs = error.retryAfterMs ?? statedWaitMs;
+  const kind = refusalKind(error, retryAfterMs, statedReset !== null || (statedWaitMs ?? 0) > SHORT_WAIT_MS_MAX);
   if (kind === null) return null;
-  return { kind, message: oneLine(error.message), ...(retryAfterMs === null ? {} : { retryAfterMs: Math.ceil(retryAfterMs) }) };
+  const resetsAt = error.resetsAt ?? statedReset ?? (retryAfterMs === null ? Infinity : now + retryAfterMs);
+  return {
+    kind,
+    message: oneLine(error.message),
+    ...(retryAfterMs === null || retryAfterMs > RESET_MS_MAX ? {} : { retryAfterMs: Math.ceil(retryAfterMs) }),
+    ...(kind === 'usage-limit' && resetsAt <= now + RESET_MS_MAX ? { resetsAt: Math.ceil(resetsAt) } : {}),
+  };
 }
 
 export function oneLine(message: string): string {
@@ -57,18 +71,20 @@ export function oneLine(message: string): string {
 function refusalKind(
   { message, kind = null, ...error }: AgentError,
   retryAfterMs: number | null,
+  namesReset: boolean,
 ): work.ProviderRefusal['kind'] | null {
   const status = error.status ?? parseStatus(message);
-  if (kind === 'login' || kind === 'quota') return kind;
+  if (kind !== null && kind !== 'rate-limit') return kind;
   if (status === 401 || BAD_KEY.test(message)) return 'login';
   if (status === 402 || NO_CREDIT.test(message)) return 'quota';
   const isLimited = kind === 'rate-limit' || status === 429 || status === 503 || status === 529;
   // The text is examined only after a rate limit, a 403 or an error without a status.
   if (!isLimited && status !== null && status !== 403) return null;
-  if (LONG_QUOTA.test(message)) return 'quota';
-  if (QUOTA.test(message) && retryAfterMs === null && !/per.?minute/i.test(message)) return 'quota';
+  if (OUT_OF_MONEY.test(message)) return namesReset ? 'usage-limit' : 'quota';
+  if (USAGE_LIMIT.test(message)) return 'usage-limit';
+  if (QUOTA.test(message) && retryAfterMs === null && !namesReset && !/per.?minute/i.test(message)) return 'quota';
   if (isLimited || RATE_LIMIT.test(message) || QUOTA.test(message))
-    return (retryAfterMs ?? 0) > SHORT_WAIT_MS_MAX ? 'quota' : 'rate-limit';
+    return namesReset || (retryAfterMs ?? 0) > SHORT_WAIT_MS_MAX ? 'usage-limit' : 'rate-limit';
   return LOGIN.test(message) ? 'login' : null;
 }
 
@@ -76,18 +92,4 @@ function refusalKind(
 function parseStatus(message: string): number | null {
   const found = /\b(?:status|code)"?:? ?([45]\d\d)\b/i.exec(message);
   return found !== null ? Number(found[1]) : message.includes('"invalid_request_error"') ? 400 : null;
-}
-
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
-
-/** Extracts a delay in milliseconds from text such as "try again in 1.5s", "retry in 20 seconds" or "reset after 2h10m". */
-function parseRequestedWaitMs(message: string): number | null {
-  const delay = /(?:try again in|retry in|retry after|reset after) ((?:\d{1,6}(?:\.\d{1,12})? ?(?:ms|s|m|h)){1,3})/i.exec(
-    message,
-  )?.[1];
-  if (delay === undefined) return null;
-  return [...delay.toLowerCase().matchAll(/([\d.]+) ?(ms|s|m|h)/g)].reduce(
-    (all, [, n, unit]) => all + Number(n) * UNIT_MS[unit!]!,
-    0,
-  );
 }

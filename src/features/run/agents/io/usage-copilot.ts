@@ -2,8 +2,15 @@
  * Parses the output of the Copilot CLI (`copilot --output-format json`) for its session id and errors, and its session log for
  * token usage.
  */
+import type { work } from '../../../../core/contracts/index.ts';
 import { object, parse, sum, text } from './json-fields.ts';
 import { recordError, type JournalReader, recordMessage, type MutableUsage } from './usage-state.ts';
+
+const REFUSALS: ReadonlyMap<unknown, work.ProviderRefusal['kind']> = new Map([
+  ['authentication', 'login'],
+  ['quota', 'quota'],
+  ['rate_limit', 'rate-limit'],
+]);
 
 export function copilotUsageParser(state: MutableUsage): (line: string) => void {
   let providerMessage = ''; // the provider's error message, which `session.error` omits
@@ -16,7 +23,7 @@ export function copilotUsageParser(state: MutableUsage): (line: string) => void 
       [state.error, providerMessage] = [null, ''];
     }
     if (event?.type === 'session.error') {
-      const kind = data?.errorType === 'authentication' ? 'login' : data?.errorType === 'quota' ? 'quota' : null;
+      const kind = REFUSALS.get(data?.errorType) ?? null;
       recordError(state, `${text(data?.message) ?? ''} ${providerMessage}`, { status: sum(data?.statusCode), kind });
     }
     if (event?.type !== 'result') return;

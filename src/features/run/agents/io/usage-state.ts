@@ -1,4 +1,5 @@
 /** The usage state that the per-program output parsers (usage.ts) accumulate, and the helpers that they share. */
+import { messageTail } from '../core/questions.ts';
 import { object } from './json-fields.ts';
 import type { AgentError } from './provider-errors.ts';
 
@@ -32,7 +33,7 @@ export type MutableUsage = { -readonly [K in keyof Usage]: Usage[K] };
 export const MESSAGE_CHARS_MAX = 4096;
 
 export function recordMessage(state: MutableUsage, value: unknown): void {
-  if (typeof value === 'string' && value.trim() !== '') state.said = value.trim().slice(-MESSAGE_CHARS_MAX);
+  if (typeof value === 'string' && value.trim() !== '') state.said = messageTail(value.trim(), MESSAGE_CHARS_MAX);
 }
 
 export function recordMessageParts(state: MutableUsage, content: unknown): void {

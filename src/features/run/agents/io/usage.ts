@@ -134,15 +134,14 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
       state.error = null;
       recordMessage(state, event.result);
     } else if (state.error !== null || status !== null) {
-      recordError(state, event.result ?? state.error?.message, { status, kind: state.error?.kind ?? null });
+      const { kind = null, resetsAt = null } = state.error ?? {};
+      recordError(state, event.result ?? state.error?.message, { status, kind, ...(resetsAt === null ? {} : { resetsAt }) });
     } else
       recordError(state, event.result ?? (Array.isArray(event.errors) ? event.errors.join('; ') : event.subtype), {
         isOwn: true,
       });
   };
-  return (line) => {
-    const event = parse(line);
-    if (event === null) return;
+  const applyEvent = (event: Fields): void => {
     state.session = text(event.session_id) ?? text(event.sessionId) ?? state.session;
     if (event.type === 'result') applyResultEvent(event);
     const message = object(event.message);
@@ -155,6 +154,23 @@ function claude(state: MutableUsage, prices: Prices): (line: string) => void {
     if (text(event.error) === null) for (const part of content) recordMessage(state, object(part)?.text);
     else recordError(state, object(content[0])?.text ?? event.error, { kind: CLAUDE_REFUSALS.get(event.error) ?? null });
   };
+  let resetsAt: number | null = null;
+  return (line) => {
+    const event = parse(line);
+    if (event === null) return;
+    if (event.type === 'rate_limit_event') resetsAt = claudeResetTime(object(event.rate_limit_info));
+    applyEvent(event);
+    // The event alone stops nothing. It explains a rate limit error, which may come before or after it.
+    const { error } = state;
+    if (resetsAt !== null && error !== null && (error.status == null ? error.kind === 'rate-limit' : error.status === 429))
+      state.error = { ...error, kind: 'usage-limit', resetsAt };
+  };
+}
+
+/** Returns when the subscription's exhausted limit resets. Returns null if requests are still served, also as paid extra usage. */
+function claudeResetTime(limit: Fields | null): number | null {
+  const seconds = limit?.status === 'rejected' && limit.isUsingOverage !== true ? sum(limit.resetsAt) : null;
+  return seconds === null ? null : seconds * 1000;
 }
 
 function writtenChars(part: Fields | null): number {

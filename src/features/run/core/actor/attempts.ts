@@ -224,10 +224,10 @@ export class Attempts {
     // `touched` lists changes to the user's own repository that were detected while the agent ran without a sandbox.
     const touched: work.Violation[] = value.touched.map((detail) => ({ rule: 'repository-touched', detail }));
     const violations = [...touched, ...(value.violations ?? [])];
-    // `provider` is set if the model provider refused the agent's requests, because of a rate limit, a quota or a failed login.
+    // `provider` is set if the model provider refused the agent's requests, because of a limit, a lack of credit or a failed login.
     if (value.provider !== undefined && violations.length === 0)
       return this.#interrupt(interrupted, cost, this.#metering.providerRefused(attempt.agent, value.provider));
-    this.#state.rateLimits.recordSuccess(attempt.agent, this.#state.now);
+    this.#metering.providerServed(attempt.agent);
     if (value.over !== undefined && value.over.scope !== 'attempt') {
       // The exceeded limit (`over`) belongs to the agent or the whole run, so the attempt does not count as failed.
       const detail = formatExceededLimit(value.over, this.#state.active.spec.run);
@@ -304,7 +304,7 @@ export class Attempts {
     // continues from those edits.
     const editFields = attempt.editedBy === undefined ? {} : { edit: null, hasNewReply: unreadReplies(task).length > 0 };
     const next = { ...withAttempt(task, taken), ...editFields };
-    if (onlyEmpty(violations) && !this.#state.competes(task) && awaitsReply(this.#state.active, task, outcome.value))
+    if (onlyEmpty(violations) && awaitsReply(this.#state.active, task, outcome.value))
       return this.#retries.awaitReply(next, taken);
     if (allowsEmptyChange(task.spec) && attempt.failure === '' && violations.length > 0 && onlyEmpty(violations))
       return this.#retries.noChangeFound(next, taken);

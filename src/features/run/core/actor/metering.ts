@@ -1,10 +1,11 @@
 /**
- * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent or a model provider
- * rejects further requests. Costs are in millionths of a USD, and `fence` is the attempt number.
+ * The part of the run's actor that charges agents for their usage. It stops the run when the budget is spent, and pauses an
+ * agent or stops the run when a model provider rejects further requests. Costs are in millionths of a USD, and `fence` is the attempt number.
  */
 import { estimateFlag } from '../../../../core/kernel/cost-estimate.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
+import { describeRefusal, nextUsageLimit } from '../../agents/core/rate-limits.ts';
 import type { Spending } from '../outcomes.ts';
 import { isReviewing, lastAttempt } from '../records.ts';
 import type { RunState } from './run-state.ts';
@@ -71,20 +72,41 @@ export class Metering {
   }
 
   /**
-   * Handles a refusal by the model provider. A short rate limit is waited out, and anything else stops the run. Returns the
-   * status text for the task.
+   * Handles a refusal by the model provider. A rate limit or a usage limit is waited out, and anything else stops the run.
+   * Returns the status text for the task.
    */
-  providerRefused(agent: string, { kind, message, retryAfterMs }: work.ProviderRefusal): string {
+  providerRefused(agent: string, refusal: work.ProviderRefusal): string {
+    const { kind, message, retryAfterMs } = refusal;
     const until = kind === 'rate-limit' ? this.#state.rateLimits.recordRateLimit(agent, retryAfterMs, this.#state.now) : null;
     if (until !== null) {
       this.#state.effects.timer(`rate-limit/${agent}`, until);
       return `rate limit, retrying in ${Math.ceil((until - this.#state.now) / 1000)} s: ${message}`;
     }
-    const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'has been rate-limited for too long' }[
-      kind
-    ];
-    const detail = `agent ${agent} ${what}: ${message}`;
-    this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
+    const detail = describeRefusal(agent, refusal);
+    if (kind !== 'usage-limit' || !this.#pause(agent, refusal))
+      this.#stopping.stop(kind === 'login' ? 'login' : 'quota', detail, false);
     return detail;
+  }
+
+  /** Records that the provider served the agent. That ends its backoff, unless a wait is still in progress. */
+  providerServed(agent: string): void {
+    const { active: run, now } = this.#state;
+    this.#state.rateLimits.recordSuccess(agent, now);
+    const usageLimits = run.usageLimits?.filter((limit) => limit.agent !== agent || now < limit.until);
+    if (usageLimits !== undefined && usageLimits.length !== run.usageLimits?.length) this.#state.putRun({ ...run, usageLimits });
+  }
+
+  /** Pauses the agent for a usage limit. Returns false if the run does not wait for it. */
+  #pause(agent: string, refusal: work.ProviderRefusal): boolean {
+    const { active: run, now } = this.#state;
+    if (run.spec.waitForUsageLimit === false) return false;
+    const limit = nextUsageLimit(run, agent, refusal, now);
+    const others = (run.usageLimits ?? []).filter((other) => other.agent !== agent);
+    this.#state.putRun({ ...run, usageLimits: limit === null ? others : [...others, limit] });
+    if (limit === null) return false;
+    const { until, message } = limit;
+    this.#state.effects.timer(`usage-limit/${agent}`, until);
+    this.#state.effects.audit({ kind: 'decision', body: { run: run.spec.run, agent, pausedUntil: until, detail: message } });
+    return true;
   }
 }

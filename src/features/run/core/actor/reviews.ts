@@ -83,7 +83,7 @@ export class Reviews {
           ...requeued,
           detail: clip(this.#metering.providerRefused(reviewer.name, provider), DETAIL_MAX),
         });
-      this.#state.rateLimits.recordSuccess(reviewer.name, this.#state.now);
+      this.#metering.providerServed(reviewer.name);
       if (over !== undefined && over.scope !== 'attempt') {
         const detail = formatExceededLimit(over, this.#state.active.spec.run);
         this.#stopping.stop('limit', detail, false);

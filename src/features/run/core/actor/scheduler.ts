@@ -19,6 +19,7 @@ import {
 } from '../../../../core/budget/allowance.ts';
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
+import { currentUsageLimit } from '../../agents/core/rate-limits.ts';
 import { mergesAutomatically } from '../../delivery/core/merges.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt } from '../records.ts';
@@ -227,6 +228,7 @@ export class Scheduler {
 
   /** Returns why the agent cannot start any task now, or null if it is available. */
   #busyReason(agent: string, { running }: DispatchState): string | null {
+    if (currentUsageLimit(this.#state.active, agent, this.#state.now) !== undefined) return 'has reached its usage limit';
     if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) return 'is rate-limited';
     const slotsMax = this.#state.active.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity;
     return (running.get(agent) ?? 0) >= slotsMax ? 'is busy' : null;

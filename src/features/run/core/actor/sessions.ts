@@ -3,7 +3,7 @@
  * limit and alerts. The run record counts sessions in `sittings`.
  */
 import { system, work } from '../../../../core/contracts/index.ts';
-import { RateLimits } from '../../agents/core/rate-limits.ts';
+import { RateLimits, withPausesEnded } from '../../agents/core/rate-limits.ts';
 import { hashOfRequest } from '../../history/core/record-hash.ts';
 import { isActive, newProbe, newRun, newTask, taskOrderProblem } from '../records.ts';
 import { standingsField, withStandings } from '../../history/core/standings.ts';
@@ -80,6 +80,7 @@ export class Sessions {
       detail: '',
       cancelling: false,
       held: [],
+      ...(run.usageLimits === undefined ? {} : { usageLimits: withPausesEnded(run.usageLimits, this.#state.now) }),
       alerts: [], // each session starts without alerts
       endedAt: null,
       deadline,

@@ -26,7 +26,7 @@ import {
 import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeAgentFailure } from '../../core/outcomes.ts';
-import { RateLimits } from '../../agents/core/rate-limits.ts';
+import { describeRefusal, RateLimits } from '../../agents/core/rate-limits.ts';
 import type { Prepared } from '../../types.ts';
 import { removeOrphanedRuns, removeUnrecordedRun, openUnrecordedRun, type UnrecordedRun } from '../../unrecorded-run.ts';
 import { PassedSecrets } from '../../workspace/passed-secrets.ts';
@@ -292,14 +292,11 @@ class Drafting {
   }
 }
 
-function providerProblem(agent: string, { kind, message }: work.ProviderRefusal): Problem {
-  const what = { login: 'could not log in', quota: 'has no quota left', 'rate-limit': 'has been rate-limited for too long' }[
-    kind
-  ];
+function providerProblem(agent: string, refusal: work.ProviderRefusal): Problem {
   return {
-    kind: kind === 'login' ? 'missing' : 'policy',
-    what: `agent ${agent} ${what}: ${message}`,
-    details: [],
+    kind: refusal.kind === 'login' ? 'missing' : 'policy',
+    what: describeRefusal(agent, refusal),
+    details: refusal.resetsAt === undefined ? [] : [`the limit resets at ${new Date(refusal.resetsAt).toISOString()}`],
     next: 'fix the cause, then repeat the command',
   };
 }

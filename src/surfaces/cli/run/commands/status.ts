@@ -16,6 +16,7 @@ import { nextPart, sectionTitle } from '../report.ts';
 import { readRun, type RunStatus } from '../../../shared/reading.ts';
 import { costText, continueCommands, outcomeText, stateText } from '../../../shared/summary-text.ts';
 import { attemptCost, liftCommand, formatHalt, iso } from '../../../shared/summary.ts';
+import { usageLimitText } from '../../../shared/usage-limits.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
 import {
   bytes,
@@ -112,6 +113,8 @@ export function statusText(
     lines.push(hasEnded ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
   }
   for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(formatHalt(halt))}`));
+  for (const limit of summary.usageLimits ?? [])
+    lines.push(style.paint('conflict', `  ${symbol(style, 'waiting')} ${clean(usageLimitText(limit))}`));
   if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(continueCommands(summary), style));
   const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task, i): Cell[] => [
     {

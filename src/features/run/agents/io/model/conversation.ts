@@ -75,7 +75,7 @@ const TOO_LONG =
   /context[_ ](?:length|window|size)|prompt is too long|input is too long|maximum number of tokens|maximum model length|request too large/i;
 
 const INSTRUCTIONS =
-  'You are a software engineer working alone in one repository, and you cannot ask questions. Read the code first, make the smallest change ' +
+  'You are a software engineer working alone in one repository. Read the code first, make the smallest change ' +
   'that does the task, and change files only with the tools. When the change is in the files, say in one or two sentences what it is, and call no tool.';
 
 /**
@@ -176,7 +176,7 @@ function isTooLong(answer: ModelResponse): boolean {
 
 /**
  * Sends a request and retries transient failures, up to `TRIES_MAX` tries or the deadline. A request that is too long or exceeds
- * the provider's quota is not retried.
+ * the provider's quota or usage limit is not retried.
  */
 async function askWithRetries(
   request: Pick<ModelRequest, 'instructions' | 'messages' | 'signal'>,
@@ -189,8 +189,9 @@ async function askWithRetries(
     const answer = await io.ask({ ...request, tools: io.tools, idleMs: limits.idleMs });
     spending.add(answer);
     if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
-    if (answer.status !== undefined && classifyProviderError({ message: answer.what, status: answer.status })?.kind === 'quota')
-      return answer;
+    const { what: message, status = null, retryAfterMs = null } = answer;
+    const refusal = status === null ? null : classifyProviderError({ message, status, retryAfterMs })?.kind;
+    if (refusal === 'quota' || refusal === 'usage-limit') return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
     const waitMs = answer.retryAfterMs ?? fullJitter(tries - 1, WAIT_BASE_MS, WAIT_CAP_MS, io.random());
     if (io.now() + waitMs >= limits.deadline)
