@@ -717,7 +717,7 @@ describe('a usage limit', () => {
   });
 
   it('lets another agent continue the task, unless the task names its agent', () => {
-    const spec = { agents: [agent('one'), agent('two')], routing: { strategy: 'best' } as never };
+    const spec = { agents: [agent('one'), agent('two')], routing: { strategy: 'adaptive' as const } };
     const run = new Run({ ...spec, tasks: [task('a'), task('b', { agent: 'one' })] });
     run.work('a', {}, limited(HOUR));
     run.work('b', {}, limited(HOUR));
