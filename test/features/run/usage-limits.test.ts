@@ -2,8 +2,14 @@
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
+import { unwrap } from '../../../src/platform/problem.ts';
+import { statusText } from '../../../src/surfaces/cli/run/commands/status.ts';
+import { frame } from '../../../src/surfaces/cli/run/progress.ts';
+import { readRun } from '../../../src/surfaces/shared/reading.ts';
+import { styleFor } from '../../../src/surfaces/shared/terminal.ts';
+import { startApi } from '../../surfaces/http/fixture.ts';
 import { skein, typedHere } from './process.ts';
-import { git, repository } from './repositories.ts';
+import { fleetOf, git, repository } from './repositories.ts';
 
 const FLAGS = ['--check', 'true', '--no-sandbox', '--agent', 'claude', '--max-attempts', '1'];
 const TIMEOUT = { timeout: 240_000 };
@@ -48,6 +54,15 @@ it('a limit is shown, outlasts a crash, reaches a later run, and ends with a swi
   expect(await first.event(isPause)).toMatchObject({ ...pause, message: 'Limit hit' });
   await first.event(({ state, detail = '' }) => state === 'ready' && detail.includes('usage limit'));
   expect((await typed('status', '1')).summary).toMatchObject({ phase: 'working', usageLimits: [pause] });
+  const text = `claude is paused until ${pause.until.slice(0, 19).replace('T', ' ')} UTC, when its usage limit resets`;
+  const status = unwrap(await readRun(await fleetOf(top), '1', { now: Date.now, versions: {} }));
+  const style = styleFor({ isTTY: true, columns: 100, colors: 1 }, {}, 'linux');
+  expect(statusText(status, Date.now(), style).join('\n')).toContain(text);
+  expect(frame(status.reading.view, Date.now(), style).join('\n')).toContain(text);
+  expect(frame(status.reading.view, resetsAt * 1000, style).join('\n')).not.toContain(text);
+  const api = await startApi({ cwd: top });
+  const { body } = await api.get('/runs/1').finally(() => api.close());
+  expect(body.alerts).toEqual([text]);
   first.kill('SIGKILL');
   await first.ended;
 
@@ -58,7 +73,7 @@ it('a limit is shown, outlasts a crash, reaches a later run, and ends with a swi
 
   const { code, document } = await as('limited', 'run', '-m', 'Something else', ...FLAGS, '--max-minutes', '60').ended;
   expect([code, document.reason, calls()]).toEqual([3, 'quota', ['limited']]);
-  expect(document.exit.why).toContain(`claude is paused until ${pause.until.slice(0, 19).replace('T', ' ')} UTC`);
+  expect(document.exit.why).toContain(text);
 
   const finished = await as('other', 'resume', '1').ended;
   expect([finished.code, finished.document.cost.spent, finished.document.usageLimits]).toEqual([0, 30_000, undefined]);
