@@ -112,6 +112,7 @@ export function agentPayload(
     continues: previous?.resumable === true && (workspace.applied || session !== null),
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
     ...(conversation === null ? {} : { conversation }),
+    ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
     ...(task.spec.needs.length === 0 ? {} : { dependencies: dependencyResults(task.spec, tasks) }),
     ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
@@ -189,6 +190,7 @@ export function reviewerPayload(run: work.RunRecord, task: work.TaskRecord, budg
     change: change!,
     patch: patch!,
     setup,
+    ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
   };
 }
 
