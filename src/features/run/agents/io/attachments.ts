@@ -89,5 +89,5 @@ async function readNotes(path: string): Promise<string> {
   const content = await readAttachment(path, ATTACHMENT_LIMITS.bytes, 'text');
   if (typeof content === 'string') return `The notes about these files are not available: ${content}.`;
   const notes = content.toString('utf8').trim();
-  return notes.length > NOTES_CHARS_MAX ? `${notes.slice(0, NOTES_CHARS_MAX).toWellFormed()}\n[cut]` : notes;
+  return notes.length > NOTES_CHARS_MAX ? `${notes.slice(0, NOTES_CHARS_MAX)}\n[cut]` : notes;
 }
