@@ -14,6 +14,7 @@ const LACKS_SCOPE = /required scope/;
 interface Repository {
   readonly permissions: { readonly push: boolean };
   readonly archived: boolean;
+  readonly empty: boolean;
   readonly has_issues: boolean;
   readonly has_pull_requests: boolean;
 }
@@ -41,7 +42,8 @@ export async function checkGiteaAccess(api: GiteaApi, needs: AccessNeeds): Promi
     needs.tickets && !repository.has_issues && `${api.repository} has no issues: enable them in its settings`,
     'Gitea does not say who edited a text, so an edited one never reaches the agent: write a new comment instead',
     needs.tickets && repository.has_issues && (await descriptionWarning(api, needs.people)),
-    await logWarning(api),
+    // Gitea answers 500 for the workflows of an empty repository.
+    !repository.empty && (await logWarning(api)),
     needs.merge && (await mergeWarning(api, needs.base)),
   ];
   return { missing, warnings: warnings.filter((warning) => warning !== false) };
