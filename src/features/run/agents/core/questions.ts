@@ -32,5 +32,5 @@ export function messageTail(message: string, max: number): string {
   const start = message.length - (max - head.length) + FENCE_CHARS;
   const block = [...message.matchAll(CODE)].find(({ index, 0: code }) => index < start && start < index + code.length);
   const opening = block === undefined ? '' : block[1] === undefined ? block[2]! : `${block[1]}\n`;
-  return `${head}${opening.slice(-FENCE_CHARS)}${message.slice(start)}`.toWellFormed();
+  return `${head}${opening.slice(-FENCE_CHARS)}${message.slice(start)}`;
 }
