@@ -37,6 +37,7 @@ export type {
   RunNews,
   SwarmView,
 } from './types.ts';
+export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from './agents/io/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
 export { isQuestion, usageLimitWait } from './core/index.ts';
 export { RunWatch } from './monitoring.ts';
@@ -119,6 +120,7 @@ export {
   shortened,
   shortfallReasons,
 } from './verdict/evidence-display.ts';
+export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goals/engine/goal-modules.ts';

@@ -79,7 +79,12 @@ export class CodingTask {
   #runs!: Runs;
   #signal!: AbortSignal;
 
-  constructor(open: () => Promise<Workplace>, request: CodingRequest, ctx: AgentContext<null, never>, progress: ProgressReporter) {
+  constructor(
+    open: () => Promise<Workplace>,
+    request: CodingRequest,
+    ctx: AgentContext<null, never>,
+    progress: ProgressReporter,
+  ) {
     [this.#openWorkplace, this.#request, this.#ctx, this.#meter] = [open, request, ctx, meters.get(ctx)!];
     this.#progress = progress;
     this.#state = (ctx.state as TaskState | null) ?? newState(ctx.message.id);
@@ -284,7 +289,8 @@ export class CodingTask {
     const { remote } = this.#workplace;
     const [currentRun, pushed] = [await this.#findCurrentRun(), await this.#remoteTip()];
     if (branch === undefined) {
-      if (this.#request.discard !== undefined) throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
+      if (this.#request.discard !== undefined)
+        throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
       return { currentRun, pushed };
     }
     const discard = await this.#findDiscard(currentRun?.view ?? null, branch, pushed);
@@ -310,7 +316,8 @@ export class CodingTask {
     if (rewrite !== null) return rewrite;
     const { discard } = this.#request;
     if (discard !== undefined && state.runId !== null && state.verdict?.state !== 'landed') {
-      const note = 'A person rejected an earlier change that was not committed. Do not make it again unless a later reply asks for it.';
+      const note =
+        'A person rejected an earlier change that was not committed. Do not make it again unless a later reply asks for it.';
       return { reason: `${discard.by} rejected the change`, note, isRedone: false, isRewrite: false };
     }
     if (pushed !== null && state.runId === null && state.verdict?.commit === null && pushed !== lastSeen(state, branch))
@@ -539,7 +546,8 @@ export class CodingTask {
     const { tip, landed } = view.run;
     const { summary, isContinued } = this.#state;
     // A run that has only merged says nothing about the work, which an earlier run did.
-    const isOnlyMerged = isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
+    const isOnlyMerged =
+      isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
     const outcome = {
       ...buildVerdict(view),
       ...(isOnlyMerged && summary),
@@ -553,7 +561,15 @@ export class CodingTask {
       if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
     } else if (branch !== undefined && commit !== null) {
       const save = (state: TaskState): Promise<void> => this.#save(state);
-      commit = await pushWork({ workplace: this.#workplace, state: this.#state, save, view, branch, pushed, signal: this.#signal });
+      commit = await pushWork({
+        workplace: this.#workplace,
+        state: this.#state,
+        save,
+        view,
+        branch,
+        pushed,
+        signal: this.#signal,
+      });
     }
     const [cost, before] = [totalCost(this.#state), this.#state.verdict];
     const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${formatDollars(cost)}.\n` : '';

@@ -8,7 +8,7 @@ import { type AgentRuntime, NonRetryableError } from '../../features/flow/index.
 import { readCaller, type RunCaller } from '../../features/run/caller.ts';
 import { type Overrides, buildRunRequest, resolveSettings, skeinFile } from '../../features/run/config/index.ts';
 import { storeVersion } from '../../features/run/history/reputation/archive.ts';
-import type { RunRequest } from '../../features/run/index.ts';
+import { readPullRequestTemplate, type RunRequest } from '../../features/run/index.ts';
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
 import { openRuns, type Runs } from '../repo/index.ts';
@@ -69,6 +69,12 @@ export class Workplace {
     if (costUsd !== undefined && costUsd > highestUsd)
       throw new NonRetryableError(`maxCostUsd is ${costUsd}, and the agent's maxRequestedCostUsd allows ${highestUsd}`);
     return { ...request, costMax: costUsd === undefined ? costMax : Math.round(costUsd * 1e6) };
+  }
+
+  async pullRequestTemplate(signal: AbortSignal): Promise<string | null> {
+    const { repository } = this.runs;
+    const file = await skeinFile(repository);
+    return readPullRequestTemplate(repository, (await this.remote.base(signal)).commit, file.ok ? file.value.forge : undefined);
   }
 
   /** Stores the files of a task, whose unique id is `conversation`. An empty list removes them. */
