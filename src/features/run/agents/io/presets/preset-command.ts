@@ -58,6 +58,10 @@ export function presetCommand(
     if (option.when === undefined) flags.unshift(...args);
     else flags.push(...args);
     Object.assign(env, option.env);
+    const directory = launch.env['SKEIN_ATTACHMENTS'];
+    if (directory === undefined) continue;
+    for (const [name, value] of Object.entries(option.attachmentsEnv ?? {}))
+      env[name] = value.replace('{attachments}', () => JSON.stringify(directory).slice(1, -1));
   }
   const program = [agent.argv[0]!, ...preset.command.slice(1)];
   return {

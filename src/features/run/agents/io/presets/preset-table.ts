@@ -84,6 +84,8 @@ export interface PresetOption {
   /** `{scratch}` expands to a directory outside the workspace that exists for the duration of the attempt. */
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
+  /** Overrides `env` if the attempt has attachments. `{attachments}` is their directory, escaped for a JSON string. */
+  readonly attachmentsEnv?: Readonly<Record<string, string>>;
   /**
    * A condition evaluated at each launch. `starting` always holds, and `$NAME` holds if that variable is set. An option without a
    * condition is written into the stored spec once, when the agent is resolved.
