@@ -303,6 +303,8 @@ export interface RunRequest {
   readonly attachments?: string;
   /** False treats an agent's question as a failed attempt, instead of waiting for a reply. Default: true. */
   readonly questions?: boolean;
+  /** False stops the run at a provider's usage limit, instead of pausing the agent until the reset. Default: true. */
+  readonly waitForUsageLimit?: boolean;
   /** False runs agents and checks without a sandbox, like `--no-sandbox`. */
   readonly sandbox: boolean;
   /** True fails unless a full sandbox is available. Default: false. */
@@ -463,10 +465,12 @@ export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
    */
   readonly task?: string;
   /**
-   * @internal True if the run's base commit already contains the work of `task`. If that task has had no attempt, it performs the
-   * merge itself.
+   * @internal True if the run's branch already contains the work of `task`. If that task has had no attempt, or waits for a reply,
+   * it performs the merge itself.
    */
   readonly isDone?: boolean;
+  /** @internal Merges a commit that the run's branch already contains, so that the branch is checked against that commit. */
+  readonly isForced?: boolean;
 }
 
 /** The result of `Runs.merge`. */

@@ -6,8 +6,10 @@ import type { FleetDefinition, RunningFleet } from '../../features/fleet/index.t
 import type { Forge, ServiceClient, Tracker } from '../../features/forges/index.ts';
 import { codingAgent } from '../coding/agent.ts';
 import type { CodingAgentOptions } from '../coding/options.ts';
-import { Poll, type TicketStatus, Worked } from './messages.ts';
-import type { Service } from './ticket-turn.ts';
+import { BUDGET_USD_MAX } from './commands.ts';
+import { Poll, Progressed, type TicketStatus, Worked } from './messages.ts';
+import type { ImageSource } from './round-request.ts';
+import type { Service } from './service.ts';
 import { watchAgents } from './watch-agents.ts';
 
 /** The options of `watchFleet`. */
@@ -32,11 +34,16 @@ export interface WatchOptions extends Pick<
   /** `true` merges once CI has passed or a named person has approved, and `approved` always waits for that person. Default: false. */
   readonly merge?: boolean | 'approved';
   /**
+   * Which plain comments of named people on a pull request go to the agent. `addressed` means those that mention Skein's account,
+   * start with `/skein` or answer a question. Default: `addressed`.
+   */
+  readonly comments?: 'addressed' | 'all';
+  /**
    * The most rounds of feedback, such as comments or CI failures, that the agent gets on one pull request before a person has to
    * allow more. Default: 5.
    */
   readonly rounds?: number;
-  /** The most that one ticket may cost. Default: 5. */
+  /** The most that one ticket may cost, unless a named person raises its limit. Default: 5. */
   readonly maxCostUsd?: number;
   /** The most that all tickets may cost in a day, from midnight UTC. Default: 20. */
   readonly dailyBudgetUsd?: number;
@@ -61,6 +68,7 @@ const RULES = {
   forge: withMethods('versions', 'read', 'publish', 'log', 'merge', 'gitEnvironment'),
   people: is.required(is.listOf(is.text, 1)),
   merge: is.rule("true, false or 'approved'", (value) => typeof value === 'boolean' || value === 'approved'),
+  comments: is.oneOf('addressed', 'all'),
   rounds: is.integer(0, 1000),
   dailyBudgetUsd: is.number(0, 1_000_000),
   intervalMs: (value: unknown, name: string) => (typeof value === 'function' ? null : is.number(1, DAY_MS)(value, name)),
@@ -82,15 +90,29 @@ const RULES = {
 /** Implements the public `watchFleet`, which `src/coding-agents.ts` documents. */
 export function watchFleet(options: WatchOptions): FleetDefinition {
   checkOptions<WatchOptions>('watchFleet', options, RULES);
-  const { name = 'watch', tickets, forge, people, merge = false, onStatus, ...rest } = options;
+  const { name = 'watch', tickets, forge, people, merge = false, comments = 'addressed', onStatus, ...rest } = options;
   const { rounds = WATCH_DEFAULTS.rounds, maxCostUsd = WATCH_DEFAULTS.maxCostUsd, ...others } = rest;
   const { dailyBudgetUsd = WATCH_DEFAULTS.dailyBudgetUsd, intervalMs = WATCH_DEFAULTS.intervalMs, ...coding } = others;
   if (merge !== false && forge === undefined) throw new InvalidOptionError('watchFleet: "merge" needs a "forge"');
   const credentials = forge === undefined ? {} : { gitEnvironment: () => forge.gitEnvironment() };
   // The daily budget is set on the coding agent alone. A budget for the whole fleet would also pause the agents that publish
   // results and notice closed tickets.
-  const coder = codingAgent('coder', { ...coding, ...credentials, maxCostUsd, budget: { usd: dailyBudgetUsd, perMs: DAY_MS } });
   let opening: Promise<RunningFleet>;
+  const coder = codingAgent('coder', {
+    ...coding,
+    ...credentials,
+    maxCostUsd,
+    maxRequestedCostUsd: BUDGET_USD_MAX,
+    budget: { usd: dailyBudgetUsd, perMs: DAY_MS },
+    download: async (source, bytesMax) => {
+      const [owner, url] = JSON.parse(source) as ImageSource;
+      const upload =
+        typeof owner === 'number' ? forge?.download?.(owner, url, bytesMax) : tickets.download?.(owner, url, bytesMax);
+      return (await upload)?.bytes ?? null;
+    },
+    onProgress: async ({ progressKey: [ticket, round] = [] }, progress) =>
+      round !== undefined && (await opening).send(Progressed, { ticket: ticket!, round, progress }),
+  });
   const service: Service = {
     tracker: tickets,
     forge: forge ?? null,
@@ -98,15 +120,18 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
     people: new Set(people.map((person) => person.toLowerCase())),
     base: options.base,
     merge,
+    comments,
     rounds,
+    maxCostUsd,
+    coder,
     runVersions: () => coder.versions(),
     fleet: () => opening,
   };
   const pauseMs = typeof intervalMs === 'function' ? intervalMs : () => intervalMs;
   const definition = fleet({
     name,
-    agents: [...watchAgents(service, coder.contract, pauseMs), coder],
-    inputs: [Worked],
+    agents: [...watchAgents(service, pauseMs), coder],
+    inputs: [Worked, Progressed],
     retention: { maxAgeMs: HISTORY_MS },
     keepOutputs: 1000,
     onOutput: ({ message }) => onStatus?.(message.data as unknown as TicketStatus),

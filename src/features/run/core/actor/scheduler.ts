@@ -19,13 +19,15 @@ import {
 } from '../../../../core/budget/allowance.ts';
 import { hasPendingInput } from '../../agents/core/conversation.ts';
 import { isAgentHalted } from '../../agents/core/halted-agents.ts';
+import { currentUsageLimit } from '../../agents/core/rate-limits.ts';
 import { mergesAutomatically } from '../../delivery/core/merges.ts';
 import { ATTEMPTS_MAX } from '../record-size.ts';
 import { incrementCount, isBusy, isReviewing, hasEditsInWorkspace, lastAttempt } from '../records.ts';
 import { chooseNextAttempt } from '../../agents/core/rivals.ts';
 import { evidenceTurn } from '../../agents/core/turns.ts';
 import { Estimates } from '../../plan/core/routing/estimates.ts';
-import { type Route, chooseRoutes, stolenFrom } from '../../plan/core/routing/routes.ts';
+import { type Route, stolenFrom } from '../../plan/core/routing/routes.ts';
+import { taskRoutes } from '../../plan/core/routing/task-agents.ts';
 import { describeTaskState } from '../../tasks/core/task-edits.ts';
 import { gatedTasks } from '../../verdict/core/tip-baseline.ts';
 import type { RunState } from './run-state.ts';
@@ -154,7 +156,8 @@ export class Scheduler {
     if (task.edit != null) return this.#start(task, chooseNextAttempt(agents, task)!, null);
     const turn = evidenceTurn(this.#state.active, agents, task);
     if (turn === null && agents.every(({ name }) => this.#busyReason(name, dispatch) !== null)) return null;
-    const [preferred, ...alternatives]: readonly Route[] = turn === null ? this.#routes(task, agents, getEstimates) : [turn];
+    const [preferred, ...alternatives]: readonly Route[] =
+      turn === null ? taskRoutes(this.#state.active, agents, task, getEstimates) : [turn];
     const admission = this.#admit(preferred!.agent, task, dispatch);
     if (admission.kind === 'go') return this.#start(task, preferred!, admission.budget);
     // A candidate waits for its own agent, unless that one keeps failing.
@@ -182,12 +185,6 @@ export class Scheduler {
     }
     if (admission.kind === 'stop' && !anyAgentWaits) this.#stopping.stop(admission.reason, admission.detail, false);
     return null;
-  }
-
-  #routes(task: work.TaskRecord, agents: readonly work.AgentSpec[], getEstimates: () => Estimates): readonly Route[] {
-    if (this.#state.authorFor(task) === undefined) return chooseRoutes(this.#state.active.spec, agents, task, getEstimates);
-    // A person's reply is waiting, so the agent of the last attempt (the author) must continue.
-    return [{ ...chooseNextAttempt(agents, task)!, why: { rule: 'continued', detail: 'continues its session with a reply' } }];
   }
 
   #start(task: work.TaskRecord, route: Route, budget: number | null): string {
@@ -231,6 +228,7 @@ export class Scheduler {
 
   /** Returns why the agent cannot start any task now, or null if it is available. */
   #busyReason(agent: string, { running }: DispatchState): string | null {
+    if (currentUsageLimit(this.#state.active, agent, this.#state.now) !== undefined) return 'has reached its usage limit';
     if (this.#state.rateLimits.isWaiting(agent, this.#state.now)) return 'is rate-limited';
     const slotsMax = this.#state.active.spec.limits.agents?.find(({ name }) => name === agent)?.atOnce ?? Infinity;
     return (running.get(agent) ?? 0) >= slotsMax ? 'is busy' : null;
