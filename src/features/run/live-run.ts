@@ -388,9 +388,15 @@ function gateActivities(
 ): ActivityTable {
   const gated = Object.entries({ ...table, 'work.review': review }).map(([name, run]) => {
     const perform = run as ActivityFunction<unknown, unknown>;
-    return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform({ ...(payload as object), repository }, io))];
+    return [name, (payload: unknown, io: ActivityIo) => ready.then(() => perform(movedTo(repository, payload as object), io))];
   });
   return Object.fromEntries(gated) as ActivityTable;
+}
+
+function movedTo(repository: string, payload: Partial<Pick<work.AgentPayload, 'repository' | 'attachments'>>): object {
+  const { repository: before, attachments } = payload;
+  const isInside = before !== undefined && attachments?.startsWith(`${before}/`) === true;
+  return { ...payload, repository, ...(isInside ? { attachments: repository + attachments.slice(before.length) } : {}) };
 }
 
 /** Wraps the agent activity so that each agent waits for a free slot. `reportWait` reports the wait to the run's actor. */

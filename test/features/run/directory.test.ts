@@ -1,5 +1,5 @@
 /** Where the agents of a run work, and how long a session may take by default. */
-import { mkdirSync, symlinkSync } from 'node:fs';
+import { mkdirSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { RunRequest } from '../../../src/features/run/index.ts';
@@ -47,6 +47,31 @@ it('starts each agent in its directory, here and on a remote worker', async ({ a
   const written = ['shop/a.out', 'b.out', 'new/c.out'].map((file) => git(top, 'show', `skein/1:apps/${file}`));
   expect(written).toEqual(['shop', 'admin', 'new']);
   expect(view.tasks.some(({ attempts }) => attempts[0]!.machine !== undefined)).toBe(true);
+});
+
+it('gives attachments to an attempt instead of sending it to a worker, also after the repository has moved', async ({
+  annotate,
+}) => {
+  await annotate('two sessions of a run, and a worker');
+  const top = repository('attached', FILES);
+  mkdirSync(join(top, 'files'));
+  writeFileSync(join(top, 'files/ci.log'), 'first');
+  const agents = [shell('sh', 'cat "$SKEIN_ATTACHMENTS/ci.log" > read.out')];
+  const given = wish(top, { messages: ['a (claims: read.out)'], agents, attachments: 'files', machines: [clone(top).machine] });
+  const { view } = await runToEnd(top, given);
+  expect(view.tasks[0].state, JSON.stringify(view.tasks[0])).toBe('landed');
+  expect([git(top, 'diff', '--name-only', 'main', 'skein/1'), git(top, 'show', 'skein/1:read.out')]).toEqual([
+    'read.out',
+    'first',
+  ]);
+  expect(view.tasks[0].attempts[0].machine).toBeUndefined();
+
+  const moved = `${top}-moved`;
+  renameSync(top, moved);
+  writeFileSync(join(moved, 'files/ci.log'), 'second');
+  const replied = await (await fleetOf(moved)).reply('1', view.tasks[0].spec.id, 'again');
+  await replied.value.resumed.ended;
+  expect(git(moved, 'show', 'skein/1:read.out')).toBe('second');
 });
 
 it('keeps the directory and the limit on resume, and gives the directory to an added task', async ({ annotate }) => {

@@ -24,7 +24,9 @@ export async function measureChange(runs: TrialRuns, request: work.EvidenceReque
   const strength = await measureTestStrength(runs, { ...request, depth }, null);
   const notMeasured = strength.notMeasured.map(({ what, why }) => ({
     what,
-    why: [OUT_OF_TIME, SETUP_TOO_SLOW, MUTANTS_NEED_SANDBOX].includes(why) ? 'the reproduction fails' : why,
+    why: [OUT_OF_TIME, SETUP_TOO_SLOW, MUTANTS_NEED_SANDBOX].some((reason) => why.startsWith(reason))
+      ? 'the reproduction fails'
+      : why,
   }));
   return { ...strength, notMeasured, reproduction: result };
 }

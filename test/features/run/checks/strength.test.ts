@@ -18,8 +18,8 @@ const nodeProject = (code, body, more = {}) =>
   project({ 'package.json': PACKAGE, 'm.js': code, 'm.test.js': nodeTest(body), ...more });
 
 /** Keeps a loaded machine from using up the quick budget. */
-function allowTime() {
-  const left = vi.spyOn(TimeBudget.prototype, 'leftMs', 'get').mockReturnValue(600_000);
+function allowTime(ms = 600_000) {
+  const left = vi.spyOn(TimeBudget.prototype, 'leftMs', 'get').mockReturnValue(ms);
   onTestFinished(() => left.mockRestore());
 }
 
@@ -91,6 +91,14 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(measured.notMeasured.filter(({ what }) => what === 'mutants').map(({ why }) => why)).toEqual(
       runs ? [] : ['without the full sandbox, mutants run only with --evidence full'],
     );
+  });
+
+  it('names the files for whose coverage there was no time', async ({ annotate }) => {
+    await annotate('runs real tests');
+    allowTime(0);
+    const { change } = await nodeProject(fn('f', 'return n;'), 'assert.ok(m.f);');
+    const { measured } = await change({ 'm.js': fn('f', 'return n + n;') }, { depth: 'quick', altersChecks: false });
+    expect(measured.notMeasured).toContainEqual({ what: 'lines', why: 'the time budget ran out for m.js' });
   });
 
   it('counts a hang as caught, and reverts data files', async ({ annotate }) => {

@@ -25,6 +25,7 @@ export interface PassingReproduction {
 export const MUTANTS_NEED_SANDBOX = 'without the full sandbox, mutants run only with --evidence full';
 
 const REASON_CHARS_MAX = 160;
+const FILES_NAMED = 3;
 const NOT_SEEN = 'the tests use the file in a way that coverage does not show';
 const TOO_LARGE = 'the change is too large to read in full';
 
@@ -163,6 +164,7 @@ class Measurement {
         ? (this.#coverage.unmeasured.get(path) ?? why)
         : `there is no coverage tool for ${extension(path)} files`,
     );
+    const late = uncovered.filter((_, at) => lineReasons[at] === OUT_OF_TIME);
     const unmutated = code.flatMap((path) => (hasMutationOperators(path) ? [] : `${extension(path)} files cannot be mutated`));
     const hasLines = uncovered.length === 0 || uncovered.length < code.length;
     return {
@@ -170,7 +172,7 @@ class Measurement {
       hunks: summarizeTrials(hunks),
       mutants: summarizeTrials(mutants),
       notMeasured: [
-        ...notMeasured('lines', [...unread, ...lineReasons]),
+        ...notMeasured('lines', [...unread, ...lineReasons.map((one) => (one === OUT_OF_TIME ? outOfTimeFor(late) : one))]),
         ...notMeasured('hunks', [...unread, ...reasons(hunks), ...notReverted]),
         ...notMeasured('mutants', [...unread, ...unmutated, ...reasons(mutants)]),
       ].map((entry) => ({ ...entry, why: clip(entry.why, REASON_CHARS_MAX) })),
@@ -214,6 +216,12 @@ function hasChangedCode({ path, after, hunks }: ChangedSource): boolean {
 const OTHER_LANGUAGES = /\.(?:clj[sc]?|cr|elm|erl|f90|fs|hs|jl|mm?|ml|nim|pm|ps1|pyx|r|sol|vb|zig)$/i;
 
 const extension = (path: string): string => /\.\w+$/.exec(path)?.[0] ?? 'script';
+
+/** Names the files, because the change's label alone would suggest that the tests run them. */
+function outOfTimeFor(paths: readonly string[]): string {
+  const more = paths.length > FILES_NAMED ? ` and ${paths.length - FILES_NAMED} more` : '';
+  return `${OUT_OF_TIME} for ${paths.slice(0, FILES_NAMED).join(', ')}${more}`;
+}
 
 function nothingMeasured(why: string): work.TestStrength {
   return { notMeasured: (['lines', 'hunks', 'mutants'] as const).map((what) => ({ what, why })) };
