@@ -49,7 +49,7 @@ export function statusText(status: Status, state: TicketState, branch: string): 
         'Describe the work in a comment. The agent sees only what named people write.',
       );
     case 'working':
-      return text(progressText(round?.progress), round?.cause === undefined ? '' : `Cause: ${round.cause}`);
+      return text(progressText(round?.progress), round?.cause === undefined ? '' : `started by ${round.cause}`);
     case 'needs-input':
       return text('the agent waits for a reply', lastReply(state)!.text, 'Answer in a comment.');
     case 'held': {
