@@ -6,11 +6,14 @@
  */
 import type { RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
+import { PUSHED_MERGE } from './push.ts';
 import type { Remote, Tip } from './remote.ts';
 import { type TaskState, totalCost, withNewRun } from './task-state.ts';
-import { emptyVerdict } from './verdict.ts';
+import { emptyVerdict, isInterrupted } from './verdict.ts';
 
 const PATHS_NAMED = 20;
+const REJECTED =
+  'A person rejected an earlier change that was not committed. Do not make it again unless a later reply asks for it.';
 const REWRITTEN = 'The branch was rewritten after this description was written, so it describes an earlier commit.';
 
 /** Why a task's run is discarded, and what becomes of the work in it that was not pushed. */
@@ -31,8 +34,32 @@ export function lastSeen({ seen, pushed }: TaskState, branch: string): string | 
   return pushed?.branch === branch ? pushed.commit : null;
 }
 
+/** Returns why the task's run has to be discarded, or null. `view` is null if the run is not on this machine. */
+export async function findDiscard(
+  remote: Remote,
+  state: TaskState,
+  view: RunView | null,
+  at: { readonly branch: string; readonly pushed: string | null },
+  { rejectedBy, fetchBase }: { readonly rejectedBy: string | undefined; readonly fetchBase: () => Promise<Tip> },
+): Promise<Discard | null> {
+  const { branch, pushed } = at;
+  const { runId, verdict } = state;
+  const rewrite = await findRewrite(remote, state, view, at);
+  if (rewrite !== null) return rewrite;
+  if (rejectedBy !== undefined && runId !== null && verdict?.state !== 'landed')
+    return { reason: `${rejectedBy} rejected the change`, note: REJECTED, isRedone: false, isRewrite: false };
+  if (pushed !== null && runId === null && verdict?.commit === null && pushed !== lastSeen(state, branch))
+    return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
+  if (view === null) return null;
+  const mayPush = view.run.landed > 0 && view.run.tip !== pushed && !remote.isLocal;
+  return (
+    (await findPointlessMerge(remote, state, view, at)) ??
+    (mayPush ? findRemovedBase(remote, state, view, { base: await fetchBase(), pushed }) : null)
+  );
+}
+
 /** Returns a `Discard` if commits that the branch had are gone from it, and otherwise null. */
-export async function findRewrite(
+async function findRewrite(
   remote: Remote,
   state: TaskState,
   view: RunView | null,
@@ -59,8 +86,25 @@ export async function findRewrite(
   };
 }
 
+/**
+ * Returns a `Discard` if the run is stuck on a merge that the remote branch has made pointless: a merge of people's own commits,
+ * or any merge after which they have pushed. The branch is then taken as it is, and is checked before its pull request is merged.
+ */
+async function findPointlessMerge(
+  remote: Remote,
+  state: TaskState,
+  view: RunView,
+  { branch, pushed }: { readonly branch: string; readonly pushed: string | null },
+): Promise<Discard | null> {
+  const { merge, state: taskState } = view.tasks.at(-1)!;
+  if (merge === undefined || pushed === null || taskState === 'landed' || isInterrupted(view)) return null;
+  if (!merge.id.startsWith(PUSHED_MERGE) && pushed === lastSeen(state, branch)) return null;
+  if (await hasUnpushedWork(remote, { ...state, verdict: null }, view, pushed)) return null;
+  return { reason: `people have continued the branch ${branch}`, note: '', isRedone: false, isRewrite: false };
+}
+
 /** Returns a `Discard` if pushing the run's branch would bring back commits that were removed from the base. */
-export async function findRemovedBase(
+async function findRemovedBase(
   remote: Remote,
   state: TaskState,
   view: RunView,

@@ -27,7 +27,7 @@ import type { Outcome } from '../../platform/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
 import { type Runs, usingMemory } from '../repo/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
-import { afterDiscard, type Discard, findRemovedBase, findRewrite, lastSeen, withBase } from './branch-history.ts';
+import { afterDiscard, findDiscard, lastSeen, withBase } from './branch-history.ts';
 import type { CodingRequest, CodingVerdict } from './contract.ts';
 import { fleetMemory } from './memory.ts';
 import type { ProgressReporter } from './progress.ts';
@@ -293,7 +293,16 @@ export class CodingTask {
         throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
       return { currentRun, pushed };
     }
-    const discard = await this.#findDiscard(currentRun?.view ?? null, branch, pushed);
+    const discard = await findDiscard(
+      remote,
+      this.#state,
+      currentRun?.view ?? null,
+      { branch, pushed },
+      {
+        rejectedBy: this.#request.discard?.by,
+        fetchBase: () => this.#base(),
+      },
+    );
     if (discard === null && pushed === lastSeen(this.#state, branch)) return { currentRun, pushed };
     // People may have brought the branch up to date themselves.
     const base = pushed === null ? null : await this.#base();
@@ -307,23 +316,6 @@ export class CodingTask {
       { note: `the run is discarded, because ${discard.reason}${discard.isRedone ? '; its latest work is done again' : ''}` },
     ]);
     return { currentRun: await this.#findCurrentRun(), pushed };
-  }
-
-  async #findDiscard(view: RunView | null, branch: string, pushed: string | null): Promise<Discard | null> {
-    const { remote } = this.#workplace;
-    const state = this.#state;
-    const rewrite = await findRewrite(remote, state, view, { branch, pushed });
-    if (rewrite !== null) return rewrite;
-    const { discard } = this.#request;
-    if (discard !== undefined && state.runId !== null && state.verdict?.state !== 'landed') {
-      const note =
-        'A person rejected an earlier change that was not committed. Do not make it again unless a later reply asks for it.';
-      return { reason: `${discard.by} rejected the change`, note, isRedone: false, isRewrite: false };
-    }
-    if (pushed !== null && state.runId === null && state.verdict?.commit === null && pushed !== lastSeen(state, branch))
-      return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
-    const mayPush = view !== null && view.run.landed > 0 && view.run.tip !== pushed && !remote.isLocal;
-    return mayPush ? findRemovedBase(remote, state, view, { base: await this.#base(), pushed }) : null;
   }
 
   /** Adds what is known of the remote branch to a verdict. */
@@ -452,7 +444,10 @@ export class CodingTask {
     const text = taskText(this.#request, state);
     const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
     const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
-    const prepared = orFail(await this.#runs.prepare({ ...(await this.#runRequest()), ...start, tasks, costMax }));
+    const request = { ...(await this.#runRequest()), ...start, tasks, costMax };
+    // People's commits may have broken a check. That must not keep the agent from repairing it; `update` judges the result.
+    const allowed = state.startsUnchecked === true ? { allow: [...(request.allow ?? []), 'unusable-check' as const] } : {};
+    const prepared = orFail(await this.#runs.prepare({ ...request, ...allowed }));
     await this.#save(state, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(

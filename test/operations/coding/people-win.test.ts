@@ -1,0 +1,179 @@
+/** What a coding agent does when people change its branch or its base, with real git, real runs and a bare remote. */
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { opened } from '../../features/fleet/running-fleets.ts';
+import { git } from '../../features/run/repositories.ts';
+import { scene, team } from './scene.ts';
+
+const TASK = { task: 't1', title: 'Add a word', text: 'USE alpha', branch: 'work' };
+const say = (text) => ({ reply: { text, by: 'reviewer' } });
+
+async function started(yaml = '', options = {}) {
+  const world = scene(yaml);
+  const { coder, definition } = team(world.top, { base: 'main', ...options, request: { sandbox: false, evidence: 'off' } });
+  const app = await opened(definition);
+  const { origin, clone } = world;
+  return {
+    ...world,
+    call: (more = {}) => app.call(coder.contract, { ...TASK, ...more }),
+    facts: (approved, bases = [], base = 'main') =>
+      coder.branchFacts({ branch: 'work', base, approved, bases }, new AbortController().signal),
+    head: (branch = 'work') => git(origin, 'rev-parse', branch),
+    history: () => git(origin, 'rev-list', '--all').split('\n'),
+    /** A person runs git commands on a branch, and pushes the result with force. */
+    rewrite(branch, ...commands) {
+      const copy = clone();
+      git(copy, 'checkout', '-q', branch);
+      for (const command of commands) git(copy, ...command.split(' '));
+      git(copy, 'push', '-qf');
+      return git(copy, 'rev-parse', 'HEAD');
+    },
+  };
+}
+
+it('continues from a force push, and never pushes a removed commit again', async () => {
+  const { call, push, rewrite, head, history, starts, origin, at } = await started();
+  await call();
+  const leak = push('work', 'customers.csv', 'a secret');
+  // A push that needs no merge leaves the branch as the person made it.
+  expect(await call()).toMatchObject({ commit: leak, branchHead: leak, hasPushes: true, isUnchecked: true });
+
+  const amended = rewrite('work', 'rm -q customers.csv', 'commit -q --amend --allow-empty -m clean');
+  const adopted = await call();
+  expect(adopted).toMatchObject({ state: 'landed', commit: amended, isUnchecked: true, completion: 'rewritten by a person' });
+  expect([adopted.description.includes('Add a word'), starts().length, head()]).toEqual([true, 1, amended]);
+  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: amended, isUnchecked: false, costUsd: 0.25 });
+
+  const second = await call(say('USE beta'));
+  expect(readFileSync(at('prompt'), 'utf8')).toContain('It removed "customers.csv". Do not bring back');
+  // A plain push would succeed after the branch was only moved back.
+  rewrite('work', `reset -q --hard ${amended}`);
+  expect(await call()).toMatchObject({ commit: amended });
+  push('main', 'other', 'a person');
+  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.5 });
+  expect([git(origin, 'show', 'work:notes'), git(origin, 'show', 'work:other')]).toEqual(['one\nalpha', 'a person']);
+  expect(history().filter((commit) => [leak, second.commit].includes(commit))).toEqual([]);
+});
+
+it('does a reply again if the branch is rewritten meanwhile, and leaves a deleted branch deleted', async () => {
+  const { call, rewrite, head, history, starts, origin, at } = await started();
+  const first = await call();
+  const whileWorking = async (text, act) => {
+    const count = starts().length;
+    writeFileSync(at('gate'), '');
+    const verdict = call(say(text));
+    await expect.poll(() => starts().length).toBe(count + 1);
+    act();
+    rmSync(at('gate'));
+    return verdict;
+  };
+  const redone = await whileWorking('USE beta', () => rewrite('work', 'commit -q --amend -m reworded'));
+  expect(redone).toMatchObject({ state: 'landed', commit: head(), costUsd: 0.75 });
+  expect([git(origin, 'show', 'work:notes'), history().includes(first.commit)]).toEqual(['one\nalpha\nbeta', false]);
+
+  const deleted = await whileWorking('USE gamma', () => git(origin, 'branch', '-D', 'work'));
+  expect(deleted).toMatchObject({
+    state: 'not-done',
+    commit: null,
+    branchHead: null,
+    message: expect.stringContaining('deleted'),
+  });
+  expect(git(origin, 'branch', '--list', 'work')).toBe('');
+  git(origin, 'branch', 'work', redone.commit);
+  expect([await call(), starts().length]).toMatchObject([{ state: 'landed', commit: redone.commit }, 4]);
+});
+
+it('does not push commits that were removed from the base', async () => {
+  const { call, push, rewrite, history, starts, facts, at, head } = await started();
+  const leak = push('main', 'customers.csv', 'a secret');
+  writeFileSync(at('gate'), '');
+  const verdict = call();
+  await expect.poll(() => starts().length).toBe(1);
+  rewrite('main', 'reset -q --hard HEAD~');
+  rmSync(at('gate'));
+  const { state, bases } = await verdict;
+  expect([state, history().includes(leak), (await facts([], bases)).carriedFrom]).toEqual(['landed', false, []]);
+
+  push('main', 'later.csv', 'a secret');
+  const updated = await call({ update: true });
+  rewrite('main', 'reset -q --hard HEAD~');
+  expect(await facts([], updated.bases)).toMatchObject({ head: head(), carriedFrom: ['main'] });
+});
+
+it("checks a person's commit against the base, also past an answer of the agent", async () => {
+  const { call, push, starts, origin, at, head } = await started();
+  await call();
+  writeFileSync(at('agent.sh'), `case "$SKEIN_PROMPT" in *'now merged'*) echo 'good again' > value ;; *) echo 'It is needed.' ;; esac`);
+  expect(await call(say('Why'))).toMatchObject({ state: 'needs-input', message: 'It is needed.' });
+  const copy = push('work', 'value', 'more');
+  push('main', 'other', 'a person');
+  expect(await call()).toMatchObject({ state: 'needs-input', branchHead: copy });
+  await call({ update: true });
+  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), isUnchecked: false, costUsd: 0.5 });
+  expect([git(origin, 'show', 'work:other'), git(origin, 'show', 'work:value'), starts().length]).toEqual([
+    'a person',
+    'good\nmore',
+    1,
+  ]);
+
+  const broken = at('broken');
+  git(origin, 'clone', '-q', '-b', 'work', origin, broken);
+  writeFileSync(join(broken, 'value'), 'bad\n');
+  git(broken, 'commit', '-qam', 'Break the check');
+  git(broken, 'push', '-q');
+  expect(await call()).toMatchObject({ state: 'landed', isUnchecked: true, costUsd: 0.5 });
+  expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), isUnchecked: false, costUsd: 0.75 });
+  expect(git(origin, 'show', 'work:value')).toBe('good again');
+});
+
+it('keeps an approval across an update from the base, and across nothing else', async () => {
+  const { call, push, rewrite, facts, origin } = await started();
+  git(origin, 'branch', 'release', 'main');
+  push('main', 'first', 'a person');
+  const { commit: approved, bases } = await call();
+  const isApproved = async () => (await facts([approved, '', '--all', 'f'.repeat(40)])).stillApproved;
+  expect(await facts([], bases, 'release')).toMatchObject({ isBehind: false, carriedFrom: ['main'] });
+  expect(await facts([], bases, 'gone')).toMatchObject({ baseHead: null });
+
+  push('main', 'second', 'a person');
+  expect(await facts([], bases)).toMatchObject({ isBehind: true, carriedFrom: [] });
+  await call({ update: true });
+  expect([await isApproved(), (await facts([])).isBehind]).toEqual([[approved], false]);
+  rewrite('work', `reset -q --hard ${approved}`, 'rebase -q origin/main');
+  expect(await isApproved()).toEqual([approved]);
+  push('work', 'customers.csv', 'a secret');
+  expect(await isApproved()).toEqual([]);
+  rewrite('work', 'revert --no-edit HEAD');
+  expect(await isApproved()).toEqual([]);
+  rewrite('work', `reset -q --hard ${approved}`, 'merge -q -s ours --no-edit origin/main');
+  expect(await isApproved()).toEqual([]);
+
+  rewrite('work', `reset -q --hard ${approved}`, 'rebase -q --onto origin/release HEAD~');
+  expect(await facts([], bases, 'release')).toMatchObject({ carriedFrom: [] });
+  push('release', 'fix', 'a person');
+  await call({ update: true, base: 'release' });
+  expect(git(origin, 'ls-tree', '--name-only', 'work').split('\n')).toEqual(['fix', 'notes', 'skein.yaml', 'value']);
+});
+
+it('shows a held change, discards it on request, and takes a higher limit only if that is allowed', async () => {
+  const { call, at, head, top } = await started('', { maxCostUsd: 0.5, maxRequestedCostUsd: 1 });
+  const { commit } = await call({ attachments: [{ name: 'ci.log', text: 'red' }] });
+  expect(readFileSync(at('prompt'), 'utf8')).toContain('ci.log');
+  writeFileSync(at('agent.sh'), `mkdir -p .github/workflows; printf 'on: push\\342\\200\\213\\n' > .github/workflows/ci.yml`);
+  const held = await call(say('Add CI'));
+  expect(held).toMatchObject({
+    state: 'held',
+    heldDiff: { text: expect.stringContaining('+on: push\\u{200b}'), omittedFiles: 0 },
+  });
+  for (const _repeat of [1, 2])
+    expect(await call({ discard: { by: 'reviewer' } })).toMatchObject({ state: 'landed', commit, heldChange: null });
+
+  writeFileSync(at('agent.sh'), 'echo beta >> notes');
+  expect(await call(say('More'))).toMatchObject({ state: 'not-done', isOverBudget: true, costUsd: 0.5 });
+  await expect(call({ ...say('More'), maxCostUsd: 2 })).rejects.toThrow(/maxRequestedCostUsd allows 1/);
+  const raised = await call({ ...say('Try again'), maxCostUsd: 1 });
+  expect([raised.state, raised.commit, raised.costUsd, raised.hasPushes]).toEqual(['landed', head(), 0.75, undefined]);
+  await call({ forget: true });
+  expect(existsSync(join(top, '.skein/attachments')) ? git(top, 'ls-files', '-o', '.skein/attachments') : '').toBe('');
+});
