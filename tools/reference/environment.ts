@@ -66,6 +66,10 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_FORGE_TOKEN', "The forge's token", '`GITHUB_TOKEN`, `GH_TOKEN` or `GITEA_TOKEN`'],
       ['SKEIN_FORGE_TOKEN_FILE', 'A file with that token, which is read for each request. It takes precedence'],
       [
+        'SKEIN_GITHUB_APP_ID SKEIN_GITHUB_APP_KEY_FILE',
+        "A GitHub App's App ID or Client ID, and the file with its private key. They take precedence over a token",
+      ],
+      [
         'SKEIN_FORGE_URL',
         "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, and to allow plain http",
         "from the remote's URL",

@@ -3,9 +3,10 @@
  * use REST. A version is a hash that changes whenever an issue or pull request does, so that a poller knows what to read again. A
  * `List` describes a paged GraphQL field as `[field, arguments, selection]`, and `select` turns it into query text.
  */
-import { type Connection, graphqlErrors, type Reply } from './connection.ts';
+import { collectPages, type Connection, graphqlErrors, type Reply } from './connection.ts';
+import { AppConnection, type Installation } from './github-app.ts';
 import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
-import { commentKey, digest } from './markers.ts';
+import { commentKey, digest, normalize } from './markers.ts';
 import type { Comment } from './types.ts';
 import { TIMESTAMP_RESOLUTION_MS } from './version-cache.ts';
 
@@ -13,15 +14,18 @@ const PAGE_SIZE = 100;
 /** GitHub ends a query after 10 s, so polls use smaller pages for a while after a failure. */
 const SMALL_PAGE_SIZE = 25;
 const SMALL_PAGES_MS = 15 * 60_000;
+/** Matches the path of a GraphQL error in an optional field, or in a blocker from another repository. */
+const OPTIONAL_PATH = /\.(optional[A-Z]|blockedBy\.nodes)/;
 
 /** What Skein uses of `@octokit/rest`. */
 export interface OctokitPackage {
   readonly Octokit: new (options: object) => {
-    request(route: string, parameters: object): Promise<{ status: number; data: unknown }>;
+    request(route: string, parameters: object): Promise<RestResponse>;
     graphql(query: string, variables: object): Promise<unknown>;
   };
 }
 
+type RestResponse = { status: number; data: unknown; headers: Record<string, string | undefined> };
 /** A query's result, with the fraction of the hourly rate limit that it cost. */
 type QueryResultWithCost<T> = { readonly repository: T; readonly share: number };
 export type Actor = { readonly __typename: string; readonly login: string } | null;
@@ -35,6 +39,10 @@ export interface GitHubText {
   readonly viewerDidAuthor: boolean;
 }
 
+export interface GitHubComment extends GitHubText {
+  readonly fullDatabaseId: string;
+}
+
 export const ACTOR = '{ __typename login }';
 export const TEXT: string = `id body author ${ACTOR} createdAt lastEditedAt viewerDidAuthor`;
 export const COMMENTS: List = ['comments', 'first: 100', `${TEXT} fullDatabaseId`];
@@ -44,6 +52,9 @@ export class GitHubApi {
   readonly connection: Connection;
   readonly owner: string;
   readonly name: string;
+  /** The address of the web pages. */
+  readonly server: string;
+  /** The address of the REST API. */
   readonly root: string;
   readonly #octokit: InstanceType<OctokitPackage['Octokit']>;
   #smallPagesUntil = 0;
@@ -51,34 +62,55 @@ export class GitHubApi {
   constructor({ Octokit }: OctokitPackage, connection: Connection, server: string, repository: string) {
     this.connection = connection;
     [this.owner, this.name] = repository.split('/') as [string, string];
-    const isHosted = /^https:\/\/(github\.com|[^./]+\.ghe\.com)$/.test(server);
-    this.root = isHosted ? server.replace('//', '//api.') : `${server}/api/v3`;
+    this.server = server;
+    this.root = apiRoot(server);
     const ignore = (): void => {};
     const log = { debug: ignore, info: ignore, warn: ignore, error: ignore };
     this.#octokit = new Octokit({ baseUrl: this.root, userAgent: 'skein', log, request: { fetch: connection.fetch, log } });
   }
 
-  /** Sends a REST request. `path` is relative to the repository. Rejects for an error status, unless it is `expected`. */
+  /** Defined if Skein is a GitHub App, after the first request. */
+  get installation(): Installation | undefined {
+    return this.connection instanceof AppConnection ? this.connection.installation : undefined;
+  }
+
+  /**
+   * Sends a REST request. `path` is relative to the repository, and `data` is the body or, for `GET`, the query. Rejects for an
+   * error status, unless it is `expected`. Only a classic token has `scopes`.
+   */
   async request(
     method: string,
     path: string,
     data: object,
     expected: readonly number[] = [],
-  ): Promise<Pick<Reply, 'status' | 'json'>> {
+  ): Promise<Pick<Reply, 'status' | 'json'> & { readonly scopes: string | undefined }> {
     const route = `${method} /repos/${this.owner}/${this.name}${path}`;
-    const response = await this.#octokit.request(route, { data }).catch((error: unknown) => {
-      const refusal = (error as { response?: { status: number; data: unknown } }).response;
+    const response = await this.#octokit.request(route, method === 'GET' ? data : { data }).catch((error: unknown) => {
+      const refusal = (error as { response?: RestResponse }).response;
       if (refusal === undefined) throw connectionError(error) ?? error;
       return refusal;
     });
-    const reply = { status: response.status, json: response.data };
+    const reply = { status: response.status, json: response.data, scopes: response.headers['x-oauth-scopes'] };
     if (reply.status < 400 || expected.includes(reply.status)) return reply;
     throw this.connection.refusal(route, reply);
   }
 
   /**
-   * Runs a GraphQL query. A field directly below `repository` that does not exist is null. Every other error rejects, even with
-   * partial data.
+   * Reads every page of a REST list, which is the response's `field` or else the response itself. The list is empty if the token
+   * or the repository's plan gives no access to it.
+   */
+  list<Item>(path: string, field: string | null, query: object = {}): Promise<Item[]> {
+    return collectPages<Item, number>(async (cursor) => {
+      const page = cursor ?? 1;
+      const { status, json } = await this.request('GET', path, { ...query, per_page: PAGE_SIZE, page }, [403, 404]);
+      const items = status >= 400 ? [] : field === null ? (json as Item[]) : (json as Record<string, Item[]>)[field]!;
+      return [items, items.length < PAGE_SIZE ? null : page + 1];
+    });
+  }
+
+  /**
+   * Runs a GraphQL query. A field directly below `repository` that does not exist is null. So is a forbidden field whose path
+   * matches `OPTIONAL_PATH`. Every other error rejects, even with partial data.
    */
   async query<T>(query: string, variables: object = {}): Promise<T> {
     const data = await this.#octokit.graphql(query, variables).catch((error: unknown) => {
@@ -87,10 +119,11 @@ export class GitHubApi {
         if (response === undefined) throw connectionError(error) ?? error;
         throw this.connection.refusal('a query', { status: (error as { status: number }).status, json: response.data });
       }
-      const isMissing = graphqlErrors(response).every(
-        ({ kind, path }) => /NOT_FOUND/.test(kind) && /^repository\.\w+$/.test(path),
+      const isUsable = graphqlErrors(response).every(
+        ({ kind, path }) =>
+          (/NOT_FOUND/.test(kind) && /^repository\.\w+$/.test(path)) || (/FORBIDDEN/.test(kind) && OPTIONAL_PATH.test(path)),
       );
-      if (isMissing) return response?.data;
+      if (isUsable) return response?.data;
       throw queryError(this.connection, response);
     });
     if (typeof data !== 'object' || data === null) throw queryError(this.connection, null);
@@ -118,8 +151,20 @@ export class GitHubApi {
     return (await this.repository<{ found: T | null }>('$number: Int!', query, { number: Number(number) })).repository.found;
   }
 
-  /** Completes a paged list of the object with this id and type, given its first page. */
-  all<Node>(id: string, type: string, list: List, first: Page<Node> | null): Promise<Node[]> {
+  /** Rejects if there is no pull request with this number. */
+  async pull<T>(number: number, selection: string): Promise<T> {
+    const pull = await this.find<T>('pullRequest', number, selection);
+    if (pull === null) throw this.connection.error('refused', `has no pull request ${number} in ${this.owner}/${this.name}`);
+    return pull;
+  }
+
+  async commit<T>(oid: string, selection: string): Promise<T | null> {
+    const query = `object(oid: $oid) { ... on Commit { ${selection} } }`;
+    return (await this.repository<{ object: T | null }>('$oid: GitObjectID!', query, { oid })).repository.object;
+  }
+
+  /** Reads a paged list of the object with this id and type. `first` is its first page, if an earlier query had it. */
+  all<Node>(id: string, type: string, list: List, first?: Page<Node> | null): Promise<Node[]> {
     if (first === null) return Promise.resolve([]);
     const query = `query($id: ID!, $after: String) { node(id: $id) { ... on ${type} { page: ${select(list, true)} } } }`;
     return collectNodes(
@@ -175,6 +220,39 @@ export class GitHubApi {
     }
     return ({ id, author }) => [...new Set([actorAccount(author), ...(editors.get(id) ?? [])])];
   }
+
+  /** Whether Skein's account wrote it. GitHub does not document `viewerDidAuthor` for apps, so an app also compares names. */
+  isOwn({ viewerDidAuthor, author }: Pick<GitHubText, 'viewerDidAuthor' | 'author'>): boolean {
+    return viewerDidAuthor || actorAccount(author) === this.installation?.account;
+  }
+
+  /** Skein starts each of its comments with a hidden marker that has a key. Returns that key, if Skein wrote the comment. */
+  ownKey(text: Pick<GitHubText, 'viewerDidAuthor' | 'author' | 'body'>): string | undefined {
+    return this.isOwn(text) ? commentKey(text.body) : undefined;
+  }
+
+  /** Updates the one of `comments` that has the key of `body`, below `updatePath`, or else posts a new one to `createPath`. */
+  async writeComment(
+    comments: readonly GitHubComment[],
+    body: string,
+    createPath: string,
+    updatePath = '/issues/comments',
+  ): Promise<void> {
+    const existing = comments.find((each) => this.ownKey(each) === commentKey(body));
+    if (existing === undefined) await this.request('POST', createPath, { body });
+    else if (normalize(existing.body) !== normalize(body))
+      await this.request('PATCH', `${updatePath}/${existing.fullDatabaseId}`, { body });
+  }
+}
+
+/** The address of the REST API of the server with these web pages. */
+export function apiRoot(server: string): string {
+  return /^https:\/\/(github\.com|[^./]+\.ghe\.com)$/.test(server) ? server.replace('//', '//api.') : `${server}/api/v3`;
+}
+
+/** Whether a query failed because the token lacks a permission. */
+export function isForbidden(error: unknown): boolean {
+  return connectionError(error)?.code === 'refused' && /Resource not accessible/.test((error as Error).message);
 }
 
 /**
@@ -185,14 +263,6 @@ export function actorAccount(actor: Actor): string {
   if (actor === null || actor.__typename === 'Mannequin') return '';
   const login = actor.login.toLowerCase();
   return actor.__typename === 'Bot' && !login.endsWith('[bot]') ? `${login}[bot]` : login;
-}
-
-/**
- * Skein starts each of its comments with a hidden marker that has a key. Returns that key if Skein wrote the comment, and
- * otherwise undefined.
- */
-export function ownKey({ viewerDidAuthor, body }: Pick<GitHubText, 'viewerDidAuthor' | 'body'>): string | undefined {
-  return viewerDidAuthor ? commentKey(body) : undefined;
 }
 
 export function toComment(text: GitHubText, authors: readonly string[]): Comment {

@@ -9,25 +9,29 @@ import {
   type Actor,
   COMMENTS,
   type GitHubApi,
+  type GitHubComment,
   type GitHubText,
-  ownKey,
   TEXT,
   toComment,
 } from './github-api.ts';
+import { download } from './github-uploads.ts';
 import { type List, type Page, select } from './graphql.ts';
-import { markComment, normalize } from './markers.ts';
+import { markComment } from './markers.ts';
 import type { Tracker } from './types.ts';
 
 const LABELS: List = ['labels', 'first: 100', 'name'];
 const BLOCKERS: List = ['blockedBy', 'first: 100', 'number state repository { nameWithOwner }'];
+const EVENT_TYPES = 'LABELED_EVENT, RENAMED_TITLE_EVENT, REOPENED_EVENT';
 const EVENTS: List = [
   'timelineItems',
-  'first: 100, itemTypes: [LABELED_EVENT, RENAMED_TITLE_EVENT]',
-  `... on LabeledEvent { actor ${ACTOR} label { name } } ... on RenamedTitleEvent { actor ${ACTOR} }`,
+  `first: 100, itemTypes: [${EVENT_TYPES}]`,
+  `__typename ... on LabeledEvent { actor ${ACTOR} label { name } } ... on RenamedTitleEvent { actor ${ACTOR} }
+   ... on ReopenedEvent { actor ${ACTOR} }`,
 ];
 
-const RECENT_EVENTS = `timelineItems(last: 20, itemTypes: [ISSUE_COMMENT, LABELED_EVENT, RENAMED_TITLE_EVENT]) { pageInfo { hasPreviousPage }
-  nodes { ... on Node { id } ... on IssueComment { updatedAt viewerDidAuthor body } } }`;
+const RECENT_EVENTS = `timelineItems(last: 20, itemTypes: [ISSUE_COMMENT, ${EVENT_TYPES}]) { pageInfo { hasPreviousPage }
+  nodes { ... on Node { id } ... on IssueComment { updatedAt viewerDidAuthor author ${ACTOR} body } } }`;
+const UNREADABLE_BLOCKER = 'an issue that the token cannot read';
 
 interface PolledIssue {
   readonly number: number;
@@ -35,7 +39,7 @@ interface PolledIssue {
   readonly lastEditedAt: string | null;
   readonly timelineItems: {
     readonly pageInfo: { readonly hasPreviousPage: boolean };
-    readonly nodes: readonly ({ updatedAt?: string; viewerDidAuthor?: boolean; body?: string } | null)[];
+    readonly nodes: readonly (Partial<GitHubText & { updatedAt: string }> | null)[];
   };
 }
 
@@ -50,7 +54,8 @@ interface Issue extends GitHubText, IssueSummary {
   readonly url: string;
   readonly labels: Page<{ name: string }> | null;
   readonly blockedBy?: Page<IssueSummary>;
-  readonly timelineItems: Page<{ actor: Actor; label?: { name: string } }>;
+  readonly issueDependenciesSummary?: { readonly blockedBy: number };
+  readonly timelineItems: Page<{ __typename: string; actor: Actor; label?: { name: string } }>;
   readonly comments: Page<GitHubText>;
 }
 
@@ -68,6 +73,16 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
     return issueFields.some(({ name }) => name === 'blockedBy') ? selection : '';
   }
 
+  async function readBlockers(issue: Issue): Promise<string[]> {
+    const blockers = (await api.all(issue.id, 'Issue', BLOCKERS, issue.blockedBy ?? null))
+      .filter(({ state }) => state === 'OPEN')
+      .map(({ number, repository: { nameWithOwner } }) =>
+        nameWithOwner === issue.repository.nameWithOwner ? String(number) : `${nameWithOwner}#${number}`,
+      );
+    // A token that is limited to this repository cannot read a blocker in another one.
+    return blockers.length < (issue.issueDependenciesSummary?.blockedBy ?? 0) ? [...blockers, UNREADABLE_BLOCKER] : blockers;
+  }
+
   return {
     async versions() {
       const blockers = await ifDependencies('issueDependenciesSummary { blockedBy totalBlockedBy }');
@@ -75,19 +90,23 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       const issues = await api.poll<PolledIssue>(
         `label ${label}`,
         ['issues', `labels: [${JSON.stringify(label)}]`, selection],
-        withoutOwnComments,
+        (issue) => withoutOwnComments(api, issue),
       );
       return new Map(issues.map(([{ number }, version]) => [String(number), version]));
     },
     async read(id) {
-      const lists = `${select(LABELS)} ${select(EVENTS)} ${select(COMMENTS)} ${await ifDependencies(select(BLOCKERS))}`;
+      const dependencies = await ifDependencies(`${select(BLOCKERS)} issueDependenciesSummary { blockedBy }`);
+      const lists = `${select(LABELS)} ${select(EVENTS)} ${select(COMMENTS)} ${dependencies}`;
       const issue = await api.find<Issue>('issue', id, `${TEXT} title url state repository { nameWithOwner } ${lists}`);
       if (issue === null) return null;
       const events = await api.all(issue.id, 'Issue', EVENTS, issue.timelineItems);
-      const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter((each) => ownKey(each) === undefined);
+      const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter(
+        (each) => api.ownKey(each) === undefined,
+      );
       const authors = await api.authors([issue, ...comments]);
-      // An event without a label is a change of the title.
-      const renamers = events.filter((event) => event.label === undefined).map(({ actor }) => actorAccount(actor));
+      const renamers = events.filter((event) => event.__typename === 'RenamedTitleEvent').map(({ actor }) => actorAccount(actor));
+      const labelling = events.findLastIndex((event) => isLabel(event.label));
+      const reopening = events.slice(labelling + 1).findLast((event) => event.__typename === 'ReopenedEvent');
       return {
         id,
         title: issue.title,
@@ -95,29 +114,26 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
         url: issue.url,
         authors: [...new Set([...authors(issue), ...renamers])],
         isActive: issue.state === 'OPEN' && (await api.all(issue.id, 'Issue', LABELS, issue.labels)).some(isLabel),
-        labelledBy: actorAccount(events.findLast((event) => isLabel(event.label))?.actor ?? null),
-        blockers: (await api.all(issue.id, 'Issue', BLOCKERS, issue.blockedBy ?? null))
-          .filter(({ state }) => state === 'OPEN')
-          .map(({ number, repository: { nameWithOwner } }) =>
-            nameWithOwner === issue.repository.nameWithOwner ? String(number) : `${nameWithOwner}#${number}`,
-          ),
+        labelledBy: actorAccount(events[labelling]?.actor ?? null),
+        ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening.actor) }),
+        blockers: await readBlockers(issue),
         comments: comments.map((each) => toComment(each, authors(each))),
         reference: `Closes #${id}`,
       };
     },
     async comment(id, key, markdown) {
       const body = markComment(key, markdown);
-      type Target = { __typename: string; id: string; comments: Page<GitHubText & { fullDatabaseId: string }> };
+      type Target = { __typename: string; id: string; comments: Page<GitHubComment> };
       const selection = ['Issue', 'PullRequest'].map((type) => `... on ${type} { id ${select(COMMENTS)} }`).join(' ');
       const target = await api.find<Target>('issueOrPullRequest', id, `__typename ${selection}`);
       if (target === null) throw api.connection.error('refused', `has no issue ${id} in ${api.owner}/${api.name}`);
-      const existingComment = (await api.all(target.id, target.__typename, COMMENTS, target.comments)).find(
-        (each) => ownKey(each) === key,
+      await api.writeComment(
+        await api.all(target.id, target.__typename, COMMENTS, target.comments),
+        body,
+        `/issues/${id}/comments`,
       );
-      if (existingComment === undefined) await api.request('POST', `/issues/${id}/comments`, { body });
-      else if (normalize(existingComment.body) !== normalize(body))
-        await api.request('PATCH', `/issues/comments/${existingComment.fullDatabaseId}`, { body });
     },
+    download: (id, url, bytesMax) => download(api, 'issue', id, url, bytesMax),
     async complete(id) {
       if ((await api.find<IssueSummary>('issue', id, 'state'))?.state === 'OPEN')
         await api.request('PATCH', `/issues/${id}`, { state: 'closed', state_reason: 'completed' });
@@ -130,10 +146,10 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
  * `updatedAt`, so it is recomputed from the other changes. An issue whose timeline was not fetched completely is returned
  * unchanged.
  */
-function withoutOwnComments(issue: PolledIssue): PolledIssue {
+function withoutOwnComments(api: GitHubApi, issue: PolledIssue): PolledIssue {
   const { nodes, pageInfo } = issue.timelineItems;
   if (pageInfo.hasPreviousPage) return issue;
-  const others = nodes.filter((each) => ownKey({ viewerDidAuthor: false, body: '', ...each }) === undefined);
+  const others = nodes.filter((each) => api.ownKey({ viewerDidAuthor: false, author: null, body: '', ...each }) === undefined);
   const times = [issue.lastEditedAt ?? '', ...others.map((each) => each?.updatedAt ?? '')];
   return { ...issue, updatedAt: times.toSorted().at(-1)!, timelineItems: { pageInfo, nodes: others } };
 }

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { type Connection, graphqlErrors } from './connection.ts';
 import { collectNodes, connectionError, type List, type Page, queryError, select } from './graphql.ts';
 import { checkKey, digest, normalize } from './markers.ts';
-import type { ServiceClient, Tracker } from './types.ts';
+import type { ServiceClient, Ticket, Tracker } from './types.ts';
 
 /**
  * Marks the comments that Skein wrote. Linear drops HTML comments, so the marker is in a comment's UUID: this prefix, a random
@@ -22,6 +22,15 @@ const WRITES_REMEMBERED_MAX = 5000;
  */
 const COMMENTS_POLLED = 3;
 
+/**
+ * Linear records no changes in an issue's first three minutes, so nobody can tell who added a label then. Whoever comments this
+ * takes the place of the labeller.
+ */
+const CONFIRMATION = /^\s*`?\/skein[ \t]+retry\b/i;
+const UPLOADS = 'https://uploads.linear.app';
+/** Makes Linear sign the addresses of uploads in its response, for this many seconds. */
+const SIGNED_UPLOADS = { 'public-file-urls-expire-in': '300' };
+
 const USER = '{ email app isMe }';
 const BOT = 'botActor { name type }';
 const LABELS: List = ['labels', 'first: 20', 'id name'];
@@ -29,7 +38,8 @@ const COMMENTS: List = ['comments', 'first: 50', `id body createdAt user ${USER}
 const HISTORY: List = [
   'history',
   'first: 50',
-  `createdAt addedLabelIds toTitle updatedDescription descriptionUpdatedBy ${USER} user: actor ${USER} ${BOT}`,
+  `createdAt addedLabelIds toTitle updatedDescription descriptionUpdatedBy ${USER} user: actor ${USER} ${BOT}
+   fromStateId fromState { type } toState { type } toTeamId archived trashed`,
 ];
 const RELATION = 'type issue { identifier trashed state { type } }';
 const RELATIONS: List = ['inverseRelations', 'first: 50', RELATION];
@@ -54,7 +64,7 @@ export interface LinearPackage {
   readonly LinearGraphQLClient: new (
     url: string,
     options: object,
-  ) => { rawRequest(query: string, variables: object): Promise<{ data: unknown; headers: Headers }> };
+  ) => { rawRequest(query: string, variables: object, headers?: object): Promise<{ data: unknown; headers: Headers }> };
 }
 
 /** The fractions of Linear's two hourly rate limits that a poll has used. */
@@ -73,6 +83,12 @@ interface Change extends Action {
   readonly toTitle: string | null;
   readonly updatedDescription: boolean | null;
   readonly descriptionUpdatedBy: readonly User[] | null;
+  readonly fromStateId: string | null;
+  readonly fromState: { readonly type: string } | null;
+  readonly toState: { readonly type: string } | null;
+  readonly toTeamId: string | null;
+  readonly archived: boolean | null;
+  readonly trashed: boolean | null;
 }
 
 type LinearComment = Action & { readonly id: string; readonly body: string };
@@ -106,9 +122,14 @@ export function linearTickets(
   let isTeamKnown = false;
 
   /** Runs a query, and adds its cost to `cost`. Returns null if an entity that it names does not exist. */
-  async function tryQuery<T>(text: string, variables: object, cost: Cost = { requests: 0, complexity: 0 }): Promise<T | null> {
+  async function tryQuery<T>(
+    text: string,
+    variables: object,
+    cost: Cost = { requests: 0, complexity: 0 },
+    requestHeaders?: object,
+  ): Promise<T | null> {
     try {
-      const { data, headers } = await client.rawRequest(text, variables);
+      const { data, headers } = await client.rawRequest(text, variables, requestHeaders);
       cost.requests += 1 / (Number(headers.get('x-ratelimit-requests-limit')) || Infinity);
       cost.complexity += Number(headers.get('x-complexity')) / (Number(headers.get('x-ratelimit-complexity-limit')) || Infinity);
       return data as T;
@@ -197,8 +218,7 @@ export function linearTickets(
         ...(change.toTitle !== null || change.updatedDescription === true ? [actionAccount(change)] : []),
         ...(change.descriptionUpdatedBy ?? []).map(userAccount),
       ]);
-      // The labels that an issue was created with are not in its history, so fall back to the issue's creator.
-      const labelled = history.findLast(({ addedLabelIds }) => labels.some((each) => addedLabelIds?.includes(each.id))) ?? issue;
+      const comments = oldestFirst(await readAllPages(issue, COMMENTS, issue.comments)).filter((each) => !isOwn(each));
       return {
         id,
         title: issue.title,
@@ -207,11 +227,14 @@ export function linearTickets(
         authors: [...new Set([actionAccount(issue), ...editors])],
         isActive:
           isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
-        labelledBy: labels.length === 0 ? '' : actionAccount(labelled),
+        ...(labels.length === 0 ? { labelledBy: '' } : activators(labels, history, comments)),
         blockers: await readBlockers(issue),
-        comments: oldestFirst(await readAllPages(issue, COMMENTS, issue.comments))
-          .filter((each) => !isOwn(each))
-          .map((each) => ({ id: each.id, text: each.body, authors: [actionAccount(each)], at: Date.parse(each.createdAt) })),
+        comments: comments.map((each) => ({
+          id: each.id,
+          text: each.body,
+          authors: [actionAccount(each)],
+          at: Date.parse(each.createdAt),
+        })),
         reference: `Closes ${issue.identifier}`,
       };
     },
@@ -250,7 +273,49 @@ export function linearTickets(
       const call = 'issueUpdate(id: $id, input: { stateId: $state }) { success }';
       await mutate('$id: String!, $state: String!', call, { id: issue.id, state: state.id });
     },
+    async download(id, link, bytesMax) {
+      const upload = URL.parse(link);
+      if (upload === null || ![UPLOADS, `${new URL(url).origin}/uploads`].some((root) => upload.href.startsWith(`${root}/`)))
+        return null;
+      // A signed address needs no API key, and Linear signs only what the issue really links to.
+      const text = `query($id: String!, $after: String) { issue(id: $id) { description ${select(COMMENTS, true)} } }`;
+      const readPage = async (after: string | null): Promise<Issue> =>
+        (await query<{ issue: Issue }>(text, { id, after }, undefined, SIGNED_UPLOADS)).issue;
+      const issue = await readPage(null);
+      const comments = await collectNodes(async (after) => (await readPage(after)).comments, issue.comments);
+      const addresses = [issue.description ?? '', ...comments.map(({ body }) => body)].flatMap(
+        (each) => each.match(/https?:\/\/[^\s<>()"]+/g) ?? [],
+      );
+      const signed = addresses.find((each) => each.startsWith(`${upload.origin}${upload.pathname}?`));
+      if (signed === undefined) throw connection.error('refused', `has no upload ${upload.pathname} in ${id}`);
+      return connection.download(signed, bytesMax, { isAnonymous: true });
+    },
   };
+}
+
+/** Who last added one of `labels`, and who made the issue active again after that. The lists are ordered oldest first. */
+function activators(
+  labels: readonly { id: string }[],
+  history: readonly Change[],
+  comments: readonly LinearComment[],
+): Pick<Ticket, 'labelledBy' | 'reopenedBy'> {
+  const labelling = history.findLastIndex(({ addedLabelIds }) => labels.some(({ id }) => addedLabelIds?.includes(id)));
+  const labeller = history[labelling] ?? comments.findLast(({ body }) => CONFIRMATION.test(body));
+  const reopening = history.slice(labelling + 1).findLast(isReopening);
+  return {
+    labelledBy: labeller === undefined ? '' : actionAccount(labeller),
+    ...(reopening === undefined ? {} : { reopenedBy: actionAccount(reopening) }),
+  };
+}
+
+/**
+ * Restoring an issue, or moving it into the team, also makes it active. A state that has been deleted may have been a closed one.
+ */
+function isReopening({ fromStateId, fromState, toState, toTeamId, archived, trashed }: Change): boolean {
+  const wasClosed = fromStateId !== null && (fromState === null || CLOSED_STATES.includes(fromState.type));
+  return (
+    (wasClosed && !CLOSED_STATES.includes(toState?.type ?? '')) || toTeamId !== null || archived === false || trashed === false
+  );
 }
 
 /**

@@ -7,6 +7,7 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { failure } from '../../platform/problem.ts';
 import { isLoopback } from '../../runtime/embedded/http-guard.ts';
 import { Connection } from './connection.ts';
+import { APP_ID, APP_KEY_FILE, AppConnection } from './github-app.ts';
 import type { ForgeClient, ForgeKind, ServiceClient, Tracker } from './types.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -17,6 +18,7 @@ export const FORGE_SECRET_VARIABLES: readonly string[] = [
   'SKEIN_FORGE_TOKEN_FILE',
   'GITHUB_TOKEN',
   'GH_TOKEN',
+  APP_KEY_FILE,
   'GITEA_TOKEN',
   'LINEAR_API_KEY',
   'LINEAR_API_KEY_FILE',
@@ -25,7 +27,8 @@ export const FORGE_SECRET_VARIABLES: readonly string[] = [
 /**
  * The client for the repository at `remoteUrl`. It sends no request yet. `SKEIN_FORGE_URL` overrides the server and
  * `SKEIN_FORGE_REPOSITORY` the name. The token comes from the file `SKEIN_FORGE_TOKEN_FILE`, which is read for each request, else from
- * `SKEIN_FORGE_TOKEN`, else from the service's usual variable. Rejects with `ProblemError`.
+ * `SKEIN_FORGE_TOKEN`, else from the service's usual variable. A GitHub App, from `SKEIN_GITHUB_APP_ID` and
+ * `SKEIN_GITHUB_APP_KEY_FILE`, takes precedence over a token. Rejects with `ProblemError`.
  */
 export async function openForge(options: {
   readonly kind: ForgeKind;
@@ -36,6 +39,7 @@ export async function openForge(options: {
   const env = { ...options.env };
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
+  if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) return openGitHubApp(server, repository, env);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
   // `GITHUB_TOKEN` and `GH_TOKEN` normally hold a token for github.com. Use them for another server only if it is local or the
   // user has named it in `SKEIN_FORGE_URL`. The git remote alone is not enough.
@@ -97,6 +101,33 @@ export function locateRepository(remoteUrl: string, env: Environment): { server:
     throw failure('usage', "the remote's URL does not name a server", 'set SKEIN_FORGE_URL to the address of the forge');
   const origin = url.origin.replace(/^https:\/\/(?:ssh|www|api)\.github\.com$/, 'https://github.com');
   return { server: origin + url.pathname.replace(/(\/api\/v[13])?\/*$/, ''), repository };
+}
+
+async function openGitHubApp(server: string, repository: string, env: Environment): Promise<ForgeClient> {
+  const [id, keyFile] = [env[APP_ID]?.trim() ?? '', env[APP_KEY_FILE]];
+  if (id === '' || !keyFile)
+    throw failure(
+      'missing',
+      'a GitHub App needs both its id and its private key',
+      `set ${APP_ID} and ${APP_KEY_FILE}, or neither`,
+    );
+  if (!/^[\w.]{1,64}$/.test(id))
+    throw failure('usage', `${APP_ID} is not the id of an app`, "use the App ID or the Client ID from the app's settings");
+  const [{ openGitHub }, { apiRoot }] = await Promise.all([import('./github.ts'), import('./github-api.ts')]);
+  const settings = { id, keyFile: resolve(keyFile), root: apiRoot(server), repository };
+  let connection: AppConnection;
+  try {
+    connection = new AppConnection(`GitHub at ${new URL(server).host}`, settings);
+  } catch (error) {
+    throw failure('missing', errorMessage(error), `correct ${APP_KEY_FILE}`);
+  }
+  return {
+    ...openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository),
+    async gitEnvironment() {
+      await connection.authenticate();
+      return gitEnvironment(server, connection.token(), env);
+    },
+  };
 }
 
 function parseServer(variable: string, text: string): URL {

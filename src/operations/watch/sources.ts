@@ -2,7 +2,7 @@
  * Opens the ticket tracker and the forge (such as GitHub) that a repository's `skein.yaml` names for `skein watch`, and hides
  * their tokens from other programs.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync, statSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import {
@@ -65,12 +65,12 @@ export async function openWatchSources(
   if (isFile && !existsSync(resolve(repository, source)))
     throw configError(`there is no task file ${source}`, 'correct "watch.tickets"');
   // Agents must not read token files. The sandbox hides the whole directory of each. `directory` is null for a file whose
-  // directory cannot be hidden.
+  // directory cannot be hidden. A path that does not exist is not quoted, because it may be a secret in the wrong variable.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
   if (exposed !== undefined)
     throw failure(
       'policy',
-      `the sandbox cannot hide the directory of ${exposed.file}`,
+      `the sandbox cannot hide the directory of ${existsSync(exposed.file) ? exposed.file : 'a token file that does not exist'}`,
       'move the file to a directory of its own',
     );
 
@@ -136,13 +136,24 @@ async function checkToken(service: string, client: ServiceClient, needs: AccessN
 
 /**
  * Deletes the tokens from the environment once the clients have them, so that no setting can pass one to an agent. Any other
- * variable that contains a token is deleted too, and the names of those are returned. Variables that name token files stay,
- * because the sandbox uses them to hide those files.
+ * variable that contains a token or a line of a private key is deleted too, and the names of those are returned. Variables that
+ * name token files stay, because the sandbox uses them to hide those files.
  */
 export function removeTokens(env: Record<string, string | undefined>): string[] {
   const names = FORGE_SECRET_VARIABLES.filter((name) => !name.endsWith('_FILE'));
-  const tokens = names.flatMap((name) => env[name]?.trim() ?? []).filter(({ length }) => length >= TOKEN_CHARS_MIN);
+  const tokens = FORGE_SECRET_VARIABLES.flatMap((name) =>
+    (names.includes(name) ? (env[name] ?? '') : readSecret(env[name])).split(/\s+/),
+  ).filter(({ length }) => length >= TOKEN_CHARS_MIN);
   const copies = Object.keys(env).filter((name) => !names.includes(name) && tokens.some((token) => env[name]?.includes(token)));
   for (const name of [...names, ...copies]) delete env[name];
   return copies;
+}
+
+/** The text of a token file. A file that cannot be read is one that no client uses. */
+function readSecret(file: string | undefined): string {
+  try {
+    return file !== undefined && statSync(file).isFile() ? readFileSync(file, 'utf8') : '';
+  } catch {
+    return '';
+  }
 }

@@ -38,6 +38,8 @@ export interface ForgeService {
   readonly url: string;
   /** Whether an approval has its `commit`. */
   readonly revealsApprovedCommit: boolean;
+  /** Set if a poll cannot afford to tell Skein's comments on a pull request from other people's. */
+  readonly isVersionChangedByOwnComments?: boolean;
   open(url: string): Promise<ForgeClient>;
   /** A client whose token can read the repository, but not write to it. */
   openReadOnly(url: string): Promise<ForgeClient>;
@@ -552,14 +554,15 @@ export function forgeConformance(getService: () => ForgeService): void {
     const own = [{ body: expect.stringMatching(/The note$/) }, { body: expect.stringMatching(/The answer$/), file }];
     expect(await service.ownComments(number)).toEqual(own);
     expect(await forge.read(number)).toEqual(before);
-    expect(await forge.versions(branch)).toEqual(versions);
+    const ownVersions = await forge.versions(branch);
+    if (!service.isVersionChangedByOwnComments) expect(ownVersions).toEqual(versions);
     await expect(forge.comment!(number, 'a --> b', 'Text')).rejects.toMatchObject({ code: 'refused' });
     await expect(forge.comment!(999_999, 'note', 'Text')).rejects.toMatchObject({ code: 'refused' });
 
     // A copied marker neither hides a comment nor makes it Skein's.
     const copy = (await service.ownComments(number))[1].body;
     await service.reply('bob', number, file, copy);
-    expect(await forge.versions(branch)).not.toEqual(versions);
+    expect(await forge.versions(branch)).not.toEqual(ownVersions);
     await forge.comment!(number, 'answer', 'Changed', thread);
     const inThread = (await forge.read(number)).comments.filter((comment) => comment.thread === thread);
     expect(inThread).toMatchObject([{ authors: ['ada'] }, { authors: ['bob'], text: copy, path: file }]);

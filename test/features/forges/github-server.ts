@@ -1,18 +1,21 @@
 /**
  * A stand-in for GitHub with one repository, at the paths of GitHub Enterprise Server. It executes GraphQL against the published
  * schema, checks REST against the OpenAPI description if that is installed, and charges rate-limit points by the documented formula.
+ * The repository is private, and each kind of token is refused what its permissions do not cover.
  *
  * @example
  * await using github = await startGitHub();
  * for (let i = 0; i < 500; i++) github.issue('ada', `Ticket ${i}`, '', ['skein']);
  * const forge = await openForge({ kind: 'github', remoteUrl: github.remoteUrl, env: { GITHUB_TOKEN: github.token('bot') } });
  */
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { buildSchema, type GraphQLSchema, type SelectionSetNode } from 'graphql';
+import { type Credential, Credentials, forbiddenMessage } from './github-credentials.ts';
+import { restRoutes } from './github-routes.ts';
 import { fieldsOf, GraphqlService, listen, sendJson, ServiceError } from './local-server.ts';
-import { checkExchange, hasOpenApi } from './openapi.ts';
+import { checkExchange, hasOpenApi, rejectsEmptyBody } from './openapi.ts';
 
 const REPOSITORY = 'acme/shop';
 const NODES_MAX = 500_000;
@@ -44,8 +47,25 @@ export class GitHubServer {
   now = (): string => new Date(Date.UTC(2020, 0) + this.#ids++ * 1000).toISOString();
   /** Where the download of a log is redirected. */
   logStorageUrl = '';
-  readonly #nodes = new Map();
-  readonly #checks = new Map<string, object[]>();
+  /** GitHub does not document whether a token that may not read check runs can count them. */
+  hidesCheckCounts = false;
+  readonly credentials = new Credentials();
+  /** `linearHistory` is a branch protection, which a token may be unable to see. */
+  readonly settings = {
+    methods: ['squash'],
+    linearHistory: 'no' as 'no' | 'visible' | 'hidden',
+    isArchived: false,
+    hasIssues: true,
+  };
+  /** The rules of rulesets, by branch. */
+  readonly rules = new Map<string, object[]>();
+  /** The branches that require the merge queue. */
+  readonly queues = new Set<string>();
+  /** The objects of GraphQL by id, and the checks of each commit. */
+  readonly nodes = new Map();
+  readonly checks = new Map();
+  readonly #commits = new Map();
+  readonly #uploads = new Map<string, Uint8Array>();
   readonly #graphql: GraphqlService;
   readonly #resetAt = Math.floor(Date.now() / 1000) + 3600;
   #ids = 1;
@@ -59,16 +79,19 @@ export class GitHubServer {
     return `${this.url}/${REPOSITORY}.git`;
   }
 
-  /** An account whose name ends in `[bot]` is an app. */
+  /** A classic token with all scopes. `credentials` has the other kinds. */
   token(account: string): string {
     return `dummy-token-${account}`;
   }
 
   issue(by: string, title: string, body = '', labels: readonly string[] = []): number {
-    const blockers = () => issue.blockedBy.filter(({ state }) => state === 'OPEN');
+    const blockers = () => issue.blockers.filter(({ state }) => state === 'OPEN');
     const issue = this.#item('Issue', by, title, body, {
-      blockedBy: [],
-      issueDependenciesSummary: () => ({ blockedBy: blockers().length, totalBlockedBy: issue.blockedBy.length }),
+      blockers: [],
+      // Only a classic token reaches other repositories.
+      blockedBy: (_, viewer: Credential) =>
+        issue.blockers.map((each) => (each.repository.nameWithOwner === REPOSITORY || viewer.scopes ? each : forbidden(viewer))),
+      issueDependenciesSummary: () => ({ blockedBy: blockers().length, totalBlockedBy: issue.blockers.length }),
     });
     for (const name of labels) this.label(by, issue.number, name);
     return issue.number;
@@ -87,21 +110,47 @@ export class GitHubServer {
       headRepositoryOwner: actor(fork ?? 'acme'),
       mergeable: 'MERGEABLE',
       reviewDecision: null,
+      isDraft: false,
+      isMergeQueueEnabled: () => this.queues.has(pull.baseRefName),
+      isInMergeQueue: false,
       reviews: [],
+      reviewThreads: [],
       totalCommentsCount: () => pull.comments.length,
-      statusCheckRollup: () => this.#rollup(pull.headRefOid()),
+      statusCheckRollup: (_, viewer: Credential) => this.#rollup(pull.headRefOid(), viewer),
     });
     return pull.number;
   }
 
-  push(branch: string): string {
-    this.branches.set(
-      branch,
-      createHash('sha1')
-        .update(String(this.#ids++))
-        .digest('hex'),
-    );
-    return this.branches.get(branch)!;
+  /** Adds a commit. With `merged`, it is a merge of that commit. */
+  push(branch: string, merged?: string): string {
+    const oid = createHash('sha1')
+      .update(String(this.#ids++))
+      .digest('hex');
+    const parents = [this.branches.get(branch), merged].flatMap((each) => (each === undefined ? [] : this.commit(each)));
+    Object.assign(this.commit(oid), { committedDate: this.now(), parents });
+    this.branches.set(branch, oid);
+    return oid;
+  }
+
+  /** A commit that was not made by `push` is older than everything else. */
+  commit(oid: string) {
+    const statusCheckRollup = (_, viewer: Credential) => this.#rollup(oid, viewer);
+    if (!this.#commits.has(oid))
+      this.#commits.set(oid, {
+        __typename: 'Commit',
+        oid,
+        committedDate: '2019-01-01T00:00:00Z',
+        parents: [],
+        statusCheckRollup,
+      });
+    return this.#commits.get(oid);
+  }
+
+  /** Returns the address by which a text links to the file. */
+  upload(bytes: Uint8Array): string {
+    const id = randomUUID();
+    this.#uploads.set(id, bytes);
+    return `${this.url}/user-attachments/assets/${id}`;
   }
 
   label(by: string, number: number, name: string): void {
@@ -123,6 +172,7 @@ export class GitHubServer {
     const item = this.#touch(number);
     if (title !== undefined) item.events.push(this.#node('RenamedTitleEvent', { actor: actor(by) }));
     if (body !== undefined) this.editText(by, item, body);
+    if (state === 'open' && item.state === 'CLOSED') item.events.push(this.#node('ReopenedEvent', { actor: actor(by) }));
     Object.assign(item, {
       title: title ?? item.title,
       state: state?.toUpperCase() ?? item.state,
@@ -137,7 +187,7 @@ export class GitHubServer {
   }
 
   block(number: number, blocker: number): void {
-    this.items.get(number).blockedBy.push(this.items.get(blocker));
+    this.items.get(number).blockers.push(this.items.get(blocker));
   }
 
   comment(by: string, number: number, body: string) {
@@ -153,32 +203,60 @@ export class GitHubServer {
     body: string,
     lines: readonly { path: string; line: number; body: string }[] = [],
   ) {
-    const comments = lines.map((each) =>
-      this.#text('PullRequestReviewComment', by, each.body, { ...each, originalLine: each.line }),
-    );
-    const submittedAt = state === 'PENDING' ? null : this.now();
-    const review = this.#text('PullRequestReview', by, body, { state, comments, submittedAt });
-    this.#touch(number).reviews.push(review);
+    const pull = this.#touch(number);
+    const comments = lines.map((each) => {
+      const position = { ...each, originalLine: each.line, diffHunk: `@@ -0,0 +${each.line} @@\n+code` };
+      const comment = this.#text('PullRequestReviewComment', by, each.body, position);
+      if (state !== 'PENDING') pull.reviewThreads.push(this.#node('PullRequestReviewThread', { comments: [comment] }));
+      return comment;
+    });
+    const review = this.#text('PullRequestReview', by, body, {
+      state,
+      comments,
+      submittedAt: state === 'PENDING' ? null : this.now(),
+      commit: this.commit(pull.headRefOid()),
+      authorCanPushToRepository: !this.credentials.readers.has(by),
+    });
+    pull.reviews.push(review);
     return review;
   }
 
-  status(commit: string, context: string, state: string, description = ''): void {
-    const others = (this.#checks.get(commit) ?? []).filter((check) => check.context !== context);
-    const status = this.#node('StatusContext', { context, state: state.toUpperCase(), description, targetUrl: null });
-    this.#checks.set(commit, [...others, status]);
+  /** A reply comes in a review of its own. */
+  reply(by: string, number: number, thread, body: string) {
+    const { path, line, originalLine, diffHunk } = thread.comments[0];
+    const reply = this.#text('PullRequestReviewComment', by, body, { path, line, originalLine, diffHunk });
+    this.review(by, number, 'COMMENTED', '').comments.push(reply);
+    thread.comments.push(reply);
+    return reply;
   }
 
-  /** A job of GitHub Actions. Returns its id. */
-  job(commit: string, workflow: string, name: string, conclusion: string | null): number {
-    const checkSuite = { workflowRun: { event: 'push', workflow: { name: workflow } } };
-    const run = this.#node('CheckRun', { name, conclusion, title: null, summary: null, detailsUrl: this.url, checkSuite });
-    this.#checks.set(commit, [run, ...(this.#checks.get(commit) ?? [])]);
+  status(commit: string, context: string, state: string, description = ''): void {
+    const others = (this.checks.get(commit) ?? []).filter((check) => check.context !== context);
+    const status = this.#node('StatusContext', { context, state: state.toUpperCase(), description, targetUrl: null });
+    this.checks.set(commit, [...others, status]);
+  }
+
+  /** A job of GitHub Actions or, without a workflow, a check run of another app. Returns its id. */
+  job(commit: string, workflow: string | null, name: string, conclusion: string | null, event = 'push'): number {
+    const checks = this.checks.get(commit) ?? [];
+    const runs = checks.map((check) => check.checkSuite?.workflowRun);
+    const workflowRun =
+      workflow === null
+        ? null
+        : (runs.find((run) => run?.workflow.name === workflow && run.event === event) ??
+          this.#node('WorkflowRun', { event, workflow: { name: workflow } }));
+    const fields = { name, conclusion, title: null, summary: null, detailsUrl: this.url, checkSuite: { workflowRun } };
+    const run = this.#node('CheckRun', fields);
+    this.checks.set(commit, [run, ...checks]);
     return run.databaseId;
   }
 
   async answer(request: IncomingMessage, body: string, response: ServerResponse): Promise<void> {
     this.usage.requests += 1;
-    const viewer = /^(?:token|Bearer) dummy-token-(.+)$/.exec(request.headers.authorization ?? '')?.[1];
+    response.setHeader('date', new Date(this.credentials.nowMs).toUTCString());
+    if (!request.url!.startsWith('/api/')) return this.#serveUpload(request, response);
+    const { authorization } = request.headers;
+    const viewer = this.credentials.isApp(authorization) ? { account: '', isJwt: true } : this.credentials.find(authorization);
     if (viewer === undefined) return sendJson(response, 401, { message: 'Bad credentials' });
     if (request.headers['user-agent'] === undefined)
       return sendJson(response, 403, { message: 'A User-Agent header is required' });
@@ -193,6 +271,7 @@ export class GitHubServer {
       'x-ratelimit-used': this.usage[resource],
       'x-ratelimit-reset': this.#resetAt,
       'x-ratelimit-resource': resource,
+      ...(viewer.scopes && { 'x-oauth-scopes': viewer.scopes.join(', ') }),
     };
     const message = 'API rate limit exceeded';
     if (isLimited && resource === 'core') return sendJson(response, 403, { message }, headers);
@@ -200,54 +279,40 @@ export class GitHubServer {
     if (resource === 'graphql')
       return sendJson(response, 200, await this.#graphql.run(input.query, input.variables, this.#root(cost), viewer), headers);
     try {
-      const id = Number(/\/(\d+)(\/|$)/.exec(request.url!)?.[1]);
-      const path = request.url!.replace(`/api/v3/repos/${REPOSITORY}`, '');
-      const [route, serve] = Object.entries(this.#routes(viewer, id, input)).find(
-        ([each]) => each.replace(/\{\w+\}/, String(id)) === `${request.method} ${path}`,
-      )!;
-      const [status, fields] = serve();
-      const output = hasOpenApi ? checkExchange(route.replace(' ', ' /repos/{owner}/{repo}'), input, status, fields) : fields;
-      sendJson(response, status, output, status === 302 ? { ...headers, location: `${this.logStorageUrl}/${id}` } : headers);
+      const [status, output] = this.#rest(request.method!, new URL(request.url!, this.url), viewer, input);
+      const location = `${this.logStorageUrl}/${request.url!.split('/').at(-2)}`;
+      sendJson(response, status, output, status === 302 ? { ...headers, location } : headers);
     } catch (error) {
       this.violations.push(`${request.method} ${request.url}: ${String(error)}`);
       throw error;
     }
   }
 
-  #routes(by: string, id: number, input): Record<string, () => [number, object?]> {
-    const item = this.items.get(id);
-    const edit = (): [number, object] => (this.edit(by, id, input), [200, { number: id }]);
-    const invalid = (message: string): [number, object] => [
-      422,
-      { message: 'Validation Failed', errors: [{ code: 'custom', message }] },
-    ];
-    return {
-      'POST /issues/{issue_number}/comments': () =>
-        input.body.length > 65_536
-          ? invalid('Body is too long (maximum is 65536 characters)')
-          : [201, { id: this.comment(by, id, input.body).databaseId }],
-      'PATCH /issues/comments/{comment_id}': () => (
-        this.editText(by, this.#nodes.get(`IssueComment_${id}`), input.body),
-        [200, { id }]
-      ),
-      'PATCH /issues/{issue_number}': edit,
-      'PATCH /pulls/{pull_number}': edit,
-      'POST /pulls': () => {
-        const isSame = ({ head, baseRefName }): boolean => head === input.head && baseRefName === input.base;
-        if (this.#open('PullRequest').some(isSame)) return invalid(`A pull request already exists for ${input.head}.`);
-        if (!this.branches.has(input.head)) return invalid('The head is invalid');
-        const number = this.pullRequest(by, input.head, input.base, input.title, input.body);
-        return [201, { number, html_url: this.items.get(number).url }];
-      },
-      'PUT /pulls/{pull_number}/merge': () => {
-        if (item.state !== 'OPEN' || item.mergeable !== 'MERGEABLE') return [405, { message: 'Pull Request is not mergeable' }];
-        if (input.merge_method !== 'squash') return [405, { message: 'This merge method is not allowed' }];
-        if (input.sha !== undefined && input.sha !== item.headRefOid()) return [409, { message: 'Head branch was modified' }];
-        this.#touch(id).state = 'MERGED';
-        return [200, { merged: true }];
-      },
-      'GET /actions/jobs/{job_id}/logs': () => [302],
-    };
+  #rest(method: string, url: URL, viewer, body): readonly [number, unknown] {
+    const input = method === 'GET' ? Object.fromEntries(url.searchParams) : body;
+    if (url.pathname.startsWith('/api/v3/repos/') && !`${url.pathname}/`.startsWith(`/api/v3/repos/${REPOSITORY}/`))
+      return [404, { message: 'Not Found' }];
+    for (const [route, [needs, serve]] of Object.entries(restRoutes(this, viewer.account, input))) {
+      const pattern = route.replace('{owner}/{repo}', REPOSITORY).replaceAll(/\{\w+\}/g, '([^/]+)');
+      const match = new RegExp(`^${pattern}$`).exec(`${method} ${url.pathname.replace('/api/v3', '')}`);
+      if (match === null) continue;
+      if ((needs === 'jwt') !== (viewer.isJwt === true)) return [401, { message: 'Bad credentials' }];
+      if (needs !== 'jwt' && !needs.split(' ').some((need) => this.credentials.allows(viewer, need)))
+        return viewer.scopes ? [404, { message: 'Not Found' }] : [403, { message: forbiddenMessage(viewer) }];
+      if (method === 'POST' && Object.keys(input ?? {}).length === 0 && (!hasOpenApi || rejectsEmptyBody(route)))
+        return [422, { message: 'Invalid request.' }];
+      const [status, fields] = serve(...match.slice(1).map(decodeURIComponent));
+      return [status, hasOpenApi ? checkExchange(route, input, status, fields) : fields];
+    }
+    throw new Error('the test server lacks this route');
+  }
+
+  /** The address in a text needs a browser's session if the repository is private. The signed one needs nothing. */
+  #serveUpload({ url, headers }: IncomingMessage, response: ServerResponse): void {
+    if (headers.authorization !== undefined) this.violations.push(`${url} got a token`);
+    const id = /^\/storage\/1-([\w-]+)\.png\?jwt=signed&v=1$/.exec(url!)?.[1];
+    const bytes = this.#uploads.get(id ?? (this.credentials.isPrivate ? '' : url!.split('/').at(-1)!));
+    response.writeHead(bytes === undefined ? 404 : 200, { 'content-type': 'image/png' }).end(bytes);
   }
 
   #root(cost: number): object {
@@ -268,15 +333,34 @@ export class GitHubServer {
         this.#open('Issue', states).filter(({ labels }) => labels.some(({ name }) => name.toLowerCase() === label.toLowerCase())),
       pullRequests: ({ headRefName, states }) =>
         this.#open('PullRequest', states).filter((pull) => pull.headRefName === (headRefName ?? pull.headRefName)),
-      object: ({ oid }) => ({ __typename: 'Commit', statusCheckRollup: this.#rollup(oid) }),
+      object: ({ oid }) => this.commit(oid),
+      mergeCommitAllowed: this.settings.methods.includes('merge'),
+      squashMergeAllowed: this.settings.methods.includes('squash'),
+      rebaseMergeAllowed: this.settings.methods.includes('rebase'),
+      ref: { refUpdateRule: this.settings.linearHistory === 'visible' ? { requiresLinearHistory: true } : null },
+    };
+    const setQueued = (id: string, isInMergeQueue: boolean, viewer: Credential, head?: string) => {
+      const pull = this.nodes.get(id);
+      const refuse = (message: string) => new ServiceError(message, { type: 'UNPROCESSABLE' });
+      if (!this.credentials.allows(viewer, 'contents=write')) throw forbidden(viewer);
+      if (!pull.isMergeQueueEnabled()) throw refuse('No merge queue found for the base branch');
+      if (pull.isInMergeQueue === isInMergeQueue) throw refuse(isInMergeQueue ? 'Already in the queue' : 'Failed to remove PR');
+      if (isInMergeQueue && pull.isDraft) throw refuse('Pull request is in draft');
+      if (head !== undefined && head !== pull.headRefOid()) throw refuse('The head does not match the expected one');
+      pull.isInMergeQueue = isInMergeQueue;
+      return { clientMutationId: null };
     };
     return {
-      viewer: (_, login) => ({ login }),
+      enqueuePullRequest: ({ input }, viewer) => setQueued(input.pullRequestId, true, viewer, input.expectedHeadOid),
+      dequeuePullRequest: ({ input }, viewer) => setQueued(input.id, false, viewer),
+      viewer: (_, { account }) => ({ login: account }),
       rateLimit: { cost, limit: this.hourlyLimit },
-      repository: ({ owner, name }) =>
-        `${owner}/${name}` === REPOSITORY ? repository : missing(`a Repository with the name ${name}`),
-      node: ({ id }) => this.#nodes.get(id),
-      nodes: ({ ids }) => (ids.length > 100 ? missing('more than 100 ids') : ids.map((id) => this.#nodes.get(id))),
+      repository: ({ owner, name }, viewer) =>
+        `${owner}/${name}` === REPOSITORY && this.credentials.allows(viewer, 'metadata=read')
+          ? repository
+          : missing(`a Repository with the name ${name}`),
+      node: ({ id }) => this.nodes.get(id),
+      nodes: ({ ids }) => (ids.length > 100 ? missing('more than 100 ids') : ids.map((id) => this.nodes.get(id))),
     };
   }
 
@@ -294,9 +378,23 @@ export class GitHubServer {
     return Math.max(1, Math.round(requests / 100));
   }
 
-  #rollup(commit: string): object | null {
-    const checks = this.#checks.get(commit);
+  /** A token that may not read a check still sees that it exists, and the overall state. */
+  #rollup(commit: string, viewer: Credential): object | null {
+    const checks = this.checks.get(commit)?.filter(({ checkSuite }) => checkSuite?.workflowRun?.event !== 'workflow_dispatch');
     if (checks === undefined) return null;
+    const allows = (name: string): boolean => this.credentials.allows(viewer, `${name}=read`);
+    if (!allows('statuses') && !allows('checks')) throw forbidden(viewer);
+    const contexts = checks.map((check) => {
+      if (!allows(check.__typename === 'CheckRun' ? 'checks' : 'statuses')) return forbidden(viewer);
+      return check.checkSuite?.workflowRun && !allows('actions')
+        ? { ...check, checkSuite: { workflowRun: forbidden(viewer) } }
+        : check;
+    });
+    const newest = new Map(
+      checks.toReversed().map((check) => [`${check.checkSuite?.workflowRun?.id} ${check.name ?? check.context}`, check]),
+    );
+    const results = Array.from(newest.values(), (check) => check.state ?? check.conclusion ?? 'PENDING');
+    const isFailed = results.some((result) => !['SUCCESS', 'NEUTRAL', 'SKIPPED', 'PENDING'].includes(result));
     const count = (type: string) =>
       Object.entries(
         Object.groupBy(
@@ -305,8 +403,14 @@ export class GitHubServer {
         ),
       ).map(([state, members]) => ({ state, count: members.length }));
     const counts = { checkRunCountsByState: count('CheckRun'), statusContextCountsByState: count('StatusContext') };
-    const rollup = { __typename: 'StatusCheckRollup', id: `Rollup_${commit}`, contexts: Object.assign([...checks], counts) };
-    this.#nodes.set(rollup.id, rollup);
+    if (this.hidesCheckCounts && !allows('checks')) counts.checkRunCountsByState = forbidden(viewer);
+    const rollup = {
+      __typename: 'StatusCheckRollup',
+      id: `Rollup_${commit}`,
+      state: isFailed ? 'FAILURE' : results.includes('PENDING') ? 'PENDING' : 'SUCCESS',
+      contexts: Object.assign(contexts, counts),
+    };
+    this.nodes.set(rollup.id, rollup);
     return rollup;
   }
 
@@ -321,12 +425,12 @@ export class GitHubServer {
   #item(type: string, by: string, title: string, body: string, fields: object) {
     const number = this.#numbers++;
     const url = `${this.url}/${REPOSITORY}/${type === 'Issue' ? 'issues' : 'pull'}/${number}`;
-    const repository = { nameWithOwner: REPOSITORY, viewerDefaultMergeMethod: 'SQUASH' };
+    const repository = { nameWithOwner: REPOSITORY };
     const timelineItems = ({ itemTypes }) => {
       const { events, comments } = this.items.get(number);
-      return [...events, ...(itemTypes.includes('ISSUE_COMMENT') ? comments : [])].toSorted(
-        (a, b) => a.databaseId - b.databaseId,
-      );
+      return [...events, ...comments]
+        .filter(({ __typename }) => itemTypes.includes(__typename.replaceAll(/\B[A-Z]/g, '_$&').toUpperCase()))
+        .toSorted((a, b) => a.databaseId - b.databaseId);
     };
     const lists = { labels: [], events: [], timelineItems, comments: [] };
     this.items.set(number, this.#text(type, by, body, { number, title, url, state: 'OPEN', repository, ...lists, ...fields }));
@@ -335,19 +439,38 @@ export class GitHubServer {
 
   #text(type: string, by: string, body: string, fields = {}) {
     const times = { createdAt: this.now(), updatedAt: this.now(), lastEditedAt: null };
-    const viewerDidAuthor = (_, viewer: string): boolean => viewer === by;
-    return this.#node(type, { body, author: actor(by), viewerDidAuthor, userContentEdits: [], ...times, ...fields });
+    // GitHub does not document this field for apps, so the client must not rely on it for them.
+    const viewerDidAuthor = (_, { account }: Credential): boolean => account === by && !by.endsWith('[bot]');
+    const bodyHTML = () =>
+      text.body.replaceAll(
+        /!\[[^\]]*\]\(\S+\/user-attachments\/assets\/([\w-]+)\)/g,
+        `<img src="${this.url}/storage/1-$1.png?jwt=signed&amp;v=1">`,
+      );
+    const text = this.#node(type, {
+      body,
+      bodyHTML,
+      author: actor(by),
+      viewerDidAuthor,
+      userContentEdits: [],
+      ...times,
+      ...fields,
+    });
+    return text;
   }
 
   #node(type: string, fields: object) {
     const databaseId = this.#ids++;
     const node = { __typename: type, id: `${type}_${databaseId}`, databaseId, fullDatabaseId: String(databaseId), ...fields };
-    this.#nodes.set(node.id, node);
+    this.nodes.set(node.id, node);
     return node;
   }
 }
 
-/** The empty name is a deleted account. */
+function forbidden(viewer: Credential): ServiceError {
+  return new ServiceError(forbiddenMessage(viewer), { type: 'FORBIDDEN' });
+}
+
+/** The empty name is a deleted account, and one that ends in `[bot]` is an app. */
 function actor(name: string): object | null {
   return name === '' ? null : { __typename: name.endsWith('[bot]') ? 'Bot' : 'User', login: name.replace('[bot]', '') };
 }

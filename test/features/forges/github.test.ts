@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { openForge } from '../../../src/features/forges/index.ts';
 import { forgeConformance, trackerConformance } from './conformance.ts';
+import { DOCUMENTED } from './github-credentials.ts';
 import { type GitHubServer, startGitHub } from './github-server.ts';
 import { checkExchange, hasOpenApi } from './openapi.ts';
 import { startProxy } from './proxy.ts';
@@ -8,11 +9,28 @@ import { startProxy } from './proxy.ts';
 const open = (server: GitHubServer, env = {}) =>
   openForge({ kind: 'github', remoteUrl: server.remoteUrl, env: { GITHUB_TOKEN: server.token('bot'), ...env } });
 
+const allowOnly = (...methods: string[]) => ({
+  type: 'pull_request',
+  parameters: {
+    allowed_merge_methods: methods,
+    dismiss_stale_reviews_on_push: false,
+    require_code_owner_review: false,
+    require_last_push_approval: false,
+    required_approving_review_count: 0,
+    required_review_thread_resolution: false,
+  },
+});
+
 describe('GitHub', () => {
   let github: GitHubServer & AsyncDisposable;
   beforeAll(async () => void (github = await startGitHub()));
   afterEach(() => expect(github.violations.splice(0)).toEqual([]));
   afterAll(() => github[Symbol.asyncDispose]());
+  const openAs = (kind: string, account: string, url: string) =>
+    open(github, {
+      SKEIN_FORGE_URL: url,
+      GITHUB_TOKEN: kind.includes('classic') ? github.token(account) : github.credentials.fineGrained(account, DOCUMENTED),
+    });
 
   describe('as a tracker', () =>
     trackerConformance(() => ({
@@ -37,12 +55,21 @@ describe('GitHub', () => {
       comment: (by, id, body) => github.comment(by, Number(id), body),
       copyComment: (by, id) => github.comment(by, Number(id), github.items.get(Number(id)).comments[0].body),
       bodies: (id) => github.items.get(Number(id)).comments.map(({ body }) => body),
+      upload: (id, bytes, place) => {
+        const link = github.upload(bytes);
+        if (place === 'comment') github.comment('Ada', Number(id), `![Screen](${link})`);
+        else github.edit('Ada', Number(id), { body: `![Screen](${link})` });
+        return link;
+      },
     })));
 
-  describe('as a forge', () =>
+  describe.each(['a classic token', 'a fine-grained token'])('as a forge, with %s', (kind) =>
     forgeConformance(() => ({
       url: github.url,
-      open: (url) => open(github, { SKEIN_FORGE_URL: url }),
+      revealsApprovedCommit: true,
+      isVersionChangedByOwnComments: true,
+      open: (url) => openAs(kind, 'bot', url),
+      openReadOnly: (url) => openAs(kind, 'eve', url),
       push: (branch) => github.push(branch),
       conflict: (number) => (github.items.get(number).mergeable = 'CONFLICTING'),
       pullRequest: (by, head, base) => github.pullRequest(by, head, base, 'Theirs'),
@@ -53,8 +80,27 @@ describe('GitHub', () => {
       edit: (...edit) => github.edit(...edit),
       comment: (...comment) => github.comment(...comment),
       review: (...review) => github.review(...review),
-      status: (...status) => github.status(...status),
-    })));
+      setDraft: (number, isDraft) => (github.items.get(number).isDraft = isDraft),
+      reply: (by, number, _, body) => github.reply(by, number, github.items.get(number).reviewThreads[0], body),
+      ownComments: (number) => {
+        const { comments, reviewThreads } = github.items.get(number);
+        return [...comments, ...reviewThreads.flatMap((thread) => thread.comments)]
+          .filter(({ author }) => author.login === 'bot')
+          .map(({ body, path }) => ({ body, file: path }));
+      },
+      status: (commit, name, state, summary) => {
+        // Only a job can be skipped or cancelled, and a job's later results are those of its reruns.
+        const isJob = /skipped|cancelled/.test(state) || github.checks.get(commit)?.some((check) => check.name === name);
+        return isJob ? github.job(commit, 'CI', name, state.toUpperCase()) : github.status(commit, name, state, summary);
+      },
+      upload: (number, bytes, path) => {
+        const link = github.upload(bytes);
+        if (path === undefined) github.comment('Ada', number, `![Screen](${link})`);
+        else github.review('Ada', number, 'COMMENTED', '', [{ path, line: 1, body: `![Screen](${link})` }]);
+        return link;
+      },
+    })),
+  );
 
   it('tells an app and a deleted account from a user, and names every editor of a comment', async () => {
     const number = github.issue('ada[bot]', 'Title', '', ['apps']);
@@ -67,41 +113,152 @@ describe('GitHub', () => {
     expect(ticket.comments.map(({ authors }) => authors.join())).toEqual(['', ...Array<string>(101).fill('ada,bob'), 'ada,eve']);
   });
 
-  it('reads every page of reviews, line comments and checks', async () => {
-    const number = github.pullRequest('bot', 'many', 'main', 'Title');
-    const lines = Array.from({ length: 101 }, (_, i) => ({ path: 'a.ts', line: i + 1, body: 'Line' }));
-    for (const { line } of lines) {
-      github.status(github.branches.get('many')!, `check ${line}`, 'success');
-      github.review('ada', number, 'COMMENTED', 'Review', line === 101 ? lines : []);
-    }
-    const { checks, comments } = await (await open(github)).read(number);
-    expect([checks.length, comments.length]).toEqual([101, 202]);
+  it.each(['a classic token', 'a fine-grained token'])(
+    'with %s, reads every page of reviews, threads and checks',
+    async (kind) => {
+      const number = github.pullRequest('bot', kind, 'main', 'Title');
+      const lines = Array.from({ length: 101 }, (_, i) => ({ path: 'a.ts', line: i + 1, body: 'Line' }));
+      for (const { line } of lines) {
+        github.status(github.branches.get(kind)!, `check ${line}`, 'success');
+        github.job(github.branches.get(kind)!, 'CI', `job ${line}`, 'SUCCESS');
+        github.review('ada', number, 'COMMENTED', 'Review', line === 101 ? lines : []);
+      }
+      const { checks, comments } = await (await openAs(kind, 'bot', github.url)).read(number);
+      const threads = new Set(comments.flatMap(({ thread }) => thread ?? []));
+      expect([checks.length, comments.length, threads.size]).toEqual([202, 202, 101]);
+    },
+  );
+
+  it('reports the commit that a reviewer saw, also after GitHub has moved the approval', async () => {
+    const number = github.pullRequest('bot', 'moved', 'main', 'Title');
+    const approved = github.push('moved');
+    const review = github.review('ada', number, 'APPROVED', '');
+    const forge = await open(github);
+    const afterMove = async (head: string | null) => {
+      review.commit = head === null ? null : github.commit(head);
+      return (await forge.read(number)).comments[0].commit;
+    };
+    expect(await afterMove(github.push('moved', github.push('main')))).toBe(approved);
+    expect(await afterMove(github.push('moved', github.push('main')))).toBe(approved);
+    expect([await afterMove(github.push('moved')), await afterMove(null)]).toEqual(['', '']);
+    review.state = 'DISMISSED';
+    expect((await forge.read(number)).comments).toMatchObject([{ review: 'commented' }]);
   });
 
-  it("reports the newest run of each job, and gets a log's end from the storage host without the token", async () => {
-    await using storage = await startProxy(github.url);
-    github.logStorageUrl = storage.url;
-    storage.fault = { status: 200, body: `${'é'.repeat(200_000)}\nFAIL total` };
-    const number = github.pullRequest('bot', 'jobs', 'main', 'Title');
-    const head = github.branches.get('jobs')!;
-    github.job(head, 'CI', 'test', 'SUCCESS');
-    const failed = github.job(head, 'CI', 'test', 'TIMED_OUT');
-    github.job(head, 'Docs', 'test', 'SKIPPED');
-    github.job(head, 'Release', 'test', null);
-    github.items.get(number).mergeable = 'UNKNOWN';
+  it("lists an empty review of Skein's account if it carries a person's reply, and replies after the first comment is deleted", async () => {
+    const number = github.pullRequest('bot', 'replies', 'main', 'Title');
+    const review = github.review('ada', number, 'COMMENTED', 'Review', [{ path: 'a.ts', line: 1, body: 'First' }]);
+    const [thread] = github.items.get(number).reviewThreads;
+    github.reply('bot', number, thread, 'Second');
     const forge = await open(github);
-    const { checks, hasConflict } = await forge.read(number);
-    expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual([
-      'CI / test (push) failed',
-      'Docs / test (push) passed',
-      'Release / test (push) pending',
-    ]);
-    expect(hasConflict).toBeNull();
-    expect(await forge.log(head, 'CI / test (push)')).toMatch(/é{5988}\nFAIL total$/);
-    expect(storage.requests).toEqual([{ url: `/${failed}`, authorization: undefined, isWrite: false }]);
-    storage.fault = { status: 410, body: '<Error>Expired</Error>' };
-    expect(await forge.log(head, 'CI / test (push)')).toBeNull();
+    const { comments } = await forge.read(number);
+    expect(comments.map(({ text }) => text)).toEqual(['First', 'Review', 'Second', '']);
+    for (const list of [thread.comments, review.comments]) list.shift();
+    await forge.comment!(number, 'answer', 'Done', comments[0].thread);
+    expect(thread.comments.map(({ body }) => body)).toEqual(['Second', expect.stringMatching(/Done$/)]);
   });
+
+  it('downloads only from the storage of GitHub, and says so if a private upload has no signed address', async () => {
+    await using other = await startProxy(github.url);
+    const link = github.upload(Uint8Array.of(1));
+    const id = link.split('/').at(-1);
+    const decoys = [`${other.url}/storage/1-${id}.png`, `${github.url}/eve/files/raw/main/1-${id}.png`];
+    const number = github.issue('eve', 'Title', decoys.map((url) => `<img src="${url}">`).join(''));
+    const download = async () => (await open(github)).tickets('any').download!(String(number), link, 10);
+    await expect(download()).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('user-attachments') });
+    github.comment('ada', number, `![Screen](${link})`);
+    expect([await download(), other.requests]).toEqual([{ bytes: Uint8Array.of(1) }, []]);
+  });
+
+  it.each([
+    ['merge', { methods: ['rebase', 'squash', 'merge'] }, []],
+    ['rebase', { methods: ['rebase'] }, []],
+    ['squash', { methods: ['merge', 'squash'], linearHistory: 'visible' }, []],
+    ['squash', { methods: ['merge', 'squash'], linearHistory: 'hidden' }, []],
+    ['rebase', { methods: ['merge', 'rebase'] }, [{ type: 'required_linear_history' }]],
+    ['rebase', { methods: ['merge', 'squash', 'rebase'] }, [allowOnly('merge', 'rebase'), allowOnly('squash', 'rebase')]],
+    [undefined, { methods: ['merge'] }, [allowOnly('squash')]],
+  ])('merges with the method %s, given the settings %j and their rules', async (method, settings, rules) => {
+    await using server = await startGitHub();
+    Object.assign(server.settings, settings);
+    server.rules.set('release/1#é', rules);
+    const number = server.pullRequest('bot', 'topic', 'release/1#é', 'Title');
+    const forge = await open(server);
+    const { warnings } = await forge.checkAccess!({ tickets: true, merge: true, base: 'release/1#é', people: [] });
+    const reason = await forge.merge(number, server.branches.get('topic')!);
+    const refusals = method === undefined ? [expect.stringContaining('allow no merge method')] : [];
+    expect([server.items.get(number).method, warnings, reason]).toEqual([method, refusals, refusals[0] ?? null]);
+    expect(server.violations).toEqual([]);
+  });
+
+  it('adds the expected head to a merge queue once, removes it, and notices a removal between two polls', async () => {
+    await using proxy = await startProxy(github.url);
+    const number = github.pullRequest('bot', 'queued', 'busy', 'Title');
+    const [pull, head] = [github.items.get(number), github.branches.get('queued')!];
+    const forge = await open(github, { SKEIN_FORGE_URL: proxy.url });
+    const state = async () => [(await forge.read(number)).mergeQueue, (await forge.versions('queued')).get('queued')];
+    const states = [await state()];
+    github.queues.add('busy');
+    states.push(await state());
+    expect(await forge.merge(number, head)).toMatch(/merge queue/);
+    pull.isDraft = true;
+    expect(await forge.enqueue!(number, head)).toBe('Pull request is in draft');
+    pull.isDraft = false;
+    expect(await forge.enqueue!(number, head)).toBeNull();
+    pull.isInMergeQueue = false;
+    states.push(await state());
+
+    proxy.losesNextWrite = true;
+    await expect(forge.enqueue!(number, head)).rejects.toMatchObject({ code: 'unavailable' });
+    expect([await forge.enqueue!(number, head), await forge.enqueue!(number, 'f'.repeat(40))]).toEqual([
+      null,
+      expect.stringMatching(/head/),
+    ]);
+    states.push(await state());
+    expect(states.map(([queue]) => queue)).toEqual([undefined, 'required', 'required', 'queued']);
+    expect(new Set(states.map(([, version]) => version)).size).toBe(4);
+
+    const reader = await open(github, { GITHUB_TOKEN: github.token('eve') });
+    await expect(reader.dequeue!(number)).rejects.toMatchObject({ code: 'refused' });
+    for (let i = 0; i < 2; i++) await forge.dequeue!(number);
+    expect(pull.isInMergeQueue).toBe(false);
+    pull.isInMergeQueue = true;
+    proxy.beforeNextWrite = async () => (pull.isInMergeQueue = false);
+    await forge.dequeue!(number);
+    proxy.beforeNextWrite = async () => github.push('queued');
+    expect([await forge.enqueue!(number, head), pull.isInMergeQueue]).toEqual([expect.stringMatching(/head/), false]);
+  });
+
+  it.each(['a classic token', 'a fine-grained token'])(
+    'with %s, reports the newest run of each job, and gets a log without sending the token to its host',
+    async (kind) => {
+      await using storage = await startProxy(github.url);
+      github.logStorageUrl = storage.url;
+      storage.fault = { status: 200, body: `${'é'.repeat(200_000)}\nFAIL total` };
+      const number = github.pullRequest('bot', `jobs ${kind}`, 'main', 'Title');
+      const head = github.branches.get(`jobs ${kind}`)!;
+      github.job(head, 'CI', 'test', 'SUCCESS');
+      const failed = github.job(head, 'CI', 'test', 'TIMED_OUT');
+      github.job(head, 'Docs', 'test', 'SKIPPED');
+      github.job(head, 'Docs', 'links', 'NEUTRAL');
+      github.job(head, 'Release', 'test', null);
+      github.job(head, 'Manual', 'deploy', 'FAILURE', 'workflow_dispatch');
+      github.items.get(number).mergeable = 'UNKNOWN';
+      const forge = await openAs(kind, 'bot', github.url);
+      const { checks, hasConflict } = await forge.read(number);
+      expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual([
+        'CI / test (push) failed',
+        'Docs / links (push) skipped',
+        'Docs / test (push) skipped',
+        'Release / test (push) pending',
+      ]);
+      expect(hasConflict).toBeNull();
+      expect(await forge.log(head, 'CI / test (push)')).toMatch(/é{5988}\nFAIL total$/);
+      expect(storage.requests).toEqual([{ url: `/${failed}`, authorization: undefined, isWrite: false }]);
+      storage.fault = { status: 410, body: '<Error>Expired</Error>' };
+      expect(await forge.log(head, 'CI / test (push)')).toBeNull();
+    },
+  );
 
   it('refuses a repository that it cannot see, and a text that is too long, with the reason', async () => {
     const missing = (await open(github, { SKEIN_FORGE_REPOSITORY: 'acme/other' })).tickets('skein');

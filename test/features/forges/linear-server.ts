@@ -30,6 +30,7 @@ export class LinearServer {
   /** By identifier. Tests may change their fields. */
   readonly issues = new Map();
   readonly #resetAtMs = Date.now() + 3_600_000;
+  readonly #uploads = new Map<string, Uint8Array>();
   #ticks = 1;
 
   token(name: string): string {
@@ -66,12 +67,26 @@ export class LinearServer {
     return identifier;
   }
 
-  /** `labels` replaces the issue's labels. */
+  /** Returns the address by which a text links to the file. */
+  upload(bytes: Uint8Array): string {
+    const path = `/uploads/${randomUUID()}/${randomUUID()}`;
+    this.#uploads.set(path, bytes);
+    return this.url + path;
+  }
+
+  /** A change after the issue's first three minutes, which the history records. `labels` replaces the issue's labels. */
   edit(by: string, id: string, fields: { title?: string; description?: string; stateId?: string; labels?: string[] }): void {
     const issue = this.#find(id);
     const { user: actor, botActor, createdAt } = this.#action(by);
     const labels = fields.labels?.map(toLabel) ?? issue.labels;
+    const state = STATES.find((each) => each.id === fields.stateId) ?? issue.state;
     issue.history.unshift({
+      fromStateId: state === issue.state ? null : issue.state.id,
+      fromState: state === issue.state ? null : issue.state,
+      toState: state === issue.state ? null : state,
+      toTeamId: null,
+      archived: null,
+      trashed: null,
       actor,
       botActor,
       createdAt,
@@ -82,7 +97,6 @@ export class LinearServer {
       updatedDescription: fields.description !== undefined,
       descriptionUpdatedBy: fields.description === undefined || actor === null ? null : [actor],
     });
-    const state = STATES.find((each) => each.id === fields.stateId) ?? issue.state;
     Object.assign(issue, fields, { labels, state, updatedAt: createdAt });
   }
 
@@ -100,6 +114,11 @@ export class LinearServer {
   }
 
   async answer(request: IncomingMessage, body: string, response: ServerResponse): Promise<void> {
+    if (request.url!.startsWith('/uploads/')) {
+      const bytes = this.#uploads.get(request.url!.replace(/\?signature=valid$/, ''));
+      if (request.headers.authorization !== undefined) this.violations.push(`${request.url} got the API key`);
+      return void response.writeHead(bytes !== undefined && request.url!.includes('?') ? 200 : 401).end(bytes);
+    }
     const viewer = /^lin_api_dummy_(.+)$/.exec(request.headers.authorization ?? '')?.[1];
     const refuse = (message: string, extensions: object, headers = {}) =>
       sendJson(response, 400, { errors: [{ message, extensions }] }, headers);
@@ -133,7 +152,10 @@ export class LinearServer {
         };
       },
     };
-    sendJson(response, 200, await this.graphql.run(query, variables, root, viewer), headers);
+    let result = JSON.stringify(await this.graphql.run(query, variables, root, viewer));
+    if (request.headers['public-file-urls-expire-in'] !== undefined)
+      for (const path of this.#uploads.keys()) result = result.replaceAll(path, `${path}?signature=valid`);
+    sendJson(response, 200, JSON.parse(result), headers);
   }
 
   #find(id: string) {

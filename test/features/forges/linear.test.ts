@@ -28,7 +28,17 @@ describe('Linear', () => {
       account: (person) => `${person.toLowerCase()}@example.invalid`,
       open: (url, label, token) =>
         open(linear, label, { SKEIN_LINEAR_URL: url, LINEAR_API_KEY: token.value, LINEAR_API_KEY_FILE: token.file }),
-      issue: (...issue) => linear.issue(...issue),
+      issue: (by, title, body, labels) => {
+        const id = linear.issue(by, title, body);
+        linear.edit(by, id, { labels });
+        return id;
+      },
+      upload: (id, bytes, place) => {
+        const link = linear.upload(bytes);
+        if (place === 'comment') linear.comment('Ada', id, `![Screen](${link})`);
+        else linear.edit('Ada', id, { description: `![Screen](<${link}>)` });
+        return link;
+      },
       label: (by, id, label, isAdded) => {
         const names = linear.issues.get(id).labels.map(({ name }) => name);
         linear.edit(by, id, { labels: isAdded ? [...names, label] : names.filter((name) => name !== label) });
@@ -55,7 +65,8 @@ describe('Linear', () => {
     })));
 
   it('tells an integration and an outside person from the user whom they act for', async () => {
-    const id = linear.issue('ada[bot]', 'Title', '', ['apps']);
+    const id = linear.issue('ada[bot]', 'Title');
+    linear.edit('ada[bot]', id, { labels: ['apps'] });
     linear.comment('ada', id, 'From a chat').externalUser = { id: 'outsider' };
     linear.comment('ada', id, 'From an app').user.app = true;
     linear.relate(id, 'related', linear.issue('ada', 'Related'));
@@ -65,6 +76,41 @@ describe('Linear', () => {
       blockers: [],
       comments: [{ authors: [''] }, { authors: ['ada@example.invalid[bot]'] }],
     });
+  });
+
+  it('does not know who added a label that the history lacks, until someone confirms it', async () => {
+    const id = linear.issue('ada', 'Title', '', ['early']);
+    const tracker = await open(linear, 'early');
+    const labeller = async () => (await tracker.read(id))!.labelledBy;
+    await tracker.comment(id, 'status', '/skein retry');
+    for (const text of ['Looks right', 'Do not /skein retry yet', '/skein approve']) linear.comment('ada', id, text);
+    expect(await labeller()).toBe('');
+    linear.comment('ada[bot]', id, '/skein retry');
+    expect(await labeller()).toBe('ada[bot]');
+    linear.comment('ada', id, '/skein retry');
+    expect(await labeller()).toBe('ada@example.invalid');
+    for (const labels of [[], ['early']]) linear.edit('eve', id, { labels });
+    linear.comment('ada', id, '/skein retry');
+    expect(await labeller()).toBe('eve@example.invalid');
+  });
+
+  it.each([
+    [{ trashed: false }, 'eve@example.invalid'],
+    [{ archived: false }, 'eve@example.invalid'],
+    [{ toTeamId: 'team' }, 'eve@example.invalid'],
+    [{ fromStateId: 'deleted', toState: { type: 'started' } }, 'eve@example.invalid'],
+    [{ fromStateId: 'todo', fromState: { type: 'unstarted' }, toState: { type: 'started' } }, undefined],
+  ])('after the change %j, the ticket was reopened by %s', async (change, account) => {
+    const id = linear.issue('ada', 'Title');
+    linear.edit('ada', id, { labels: ['again'] });
+    linear.edit('eve', id, {});
+    Object.assign(linear.issues.get(id).history[0], change);
+    expect((await (await open(linear, 'again')).read(id))!.reopenedBy).toBe(account);
+  });
+
+  it('refuses an upload that the ticket does not link to', async () => {
+    const download = (await open(linear, 'skein')).download!(linear.issue('ada', 'Title'), linear.upload(Uint8Array.of(1)), 10);
+    await expect(download).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('has no upload') });
   });
 
   it("completes a ticket with the team's first completed state, and drops one that moved to another team", async () => {

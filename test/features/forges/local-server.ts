@@ -78,7 +78,7 @@ export class GraphqlService {
   }
 
   /** A field is a value, or a function of its arguments and the viewer. An array for a connection is paged. */
-  async run(query: string, variables: object, root: object, viewer: string): Promise<object> {
+  async run(query: string, variables: object, root: object, viewer: unknown): Promise<object> {
     const { data, errors } = await execute({
       schema: this.#schema,
       document: this.documents.get(query)!,

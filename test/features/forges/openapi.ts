@@ -11,22 +11,47 @@ const ajv = new Ajv({ strict: false, validateFormats: false, code: { optimize: f
 const operations = new Map();
 let description;
 
-/** Throws for a violation. Returns `fields`, completed with a value for everything else that the response requires. */
+/** Whether an empty body lacks a field that the route requires, and the route can answer that with 422. */
+export function rejectsEmptyBody(route: string): boolean {
+  const { requestBody, responses } = operation(route);
+  return requestBody?.content['application/json'].schema.required?.length > 0 && responses[422] !== undefined;
+}
+
+/**
+ * Throws for a violation. `request` is the body or, for GET, the query. Returns `fields`, completed with a value for everything
+ * else that the response requires.
+ */
 export function checkExchange(route: string, request: object | undefined, status: number, fields: object | undefined): unknown {
-  description ??= JSON.parse(readFileSync(FILE, 'utf8'));
-  const [method, path] = route.split(' ');
-  if (!operations.has(route)) operations.set(route, resolve(description.paths[path][method.toLowerCase()]));
-  const { requestBody, responses } = operations.get(route);
+  const { requestBody, responses, parameters = [] } = operation(route);
   const input = requestBody?.content['application/json'].schema;
-  const unknown = Object.keys(request ?? {}).filter((name) => (input?.anyOf?.[1] ?? input)?.properties[name] === undefined);
+  const unknown = Object.keys(request ?? {}).filter(
+    (name) =>
+      (input?.anyOf?.[1] ?? input)?.properties[name] === undefined &&
+      !parameters.some((each) => each.in === 'query' && each.name === name),
+  );
   if (unknown.length > 0) throw new Error(`${route} does not take ${unknown.join(', ')}`);
   if (input !== undefined && !ajv.validate(input, request)) throw new Error(`${route}: ${ajv.errorsText()}`);
   if (responses[status] === undefined) throw new Error(`${route} never answers ${status}`);
   const output = responses[status].content?.['application/json'].schema;
   if (output === undefined) return fields;
-  const body = { ...sample(output), ...fields };
+  const body = complete(output, fields);
   if (!ajv.validate(output, body)) throw new Error(`the response to ${route}: ${ajv.errorsText()}`);
   return body;
+}
+
+function operation(route: string) {
+  description ??= JSON.parse(readFileSync(FILE, 'utf8'));
+  const [method, path] = route.split(' ');
+  if (!operations.has(route)) operations.set(route, resolve(description.paths[path][method.toLowerCase()]));
+  return operations.get(route);
+}
+
+/** Adds the required fields to an object, and to the objects in its lists. */
+function complete(schema, value) {
+  if (Array.isArray(value)) return schema?.items === undefined ? value : value.map((item) => complete(schema.items, item));
+  if (typeof value !== 'object' || value === null || schema === undefined) return value;
+  const fields = Object.entries(value).map(([key, field]) => [key, complete(schema.properties?.[key], field)]);
+  return { ...sample(schema), ...Object.fromEntries(fields) };
 }
 
 /** Follows references, and turns OpenAPI's `nullable` into JSON Schema. */

@@ -28,8 +28,8 @@ const LOCATION_VARIABLES = words(
   'GNUPGHOME NETRC GH_CONFIG_DIR CLOUDSDK_CONFIG GOOGLE_APPLICATION_CREDENTIALS AWS_SHARED_CREDENTIALS_FILE AZURE_CONFIG_DIR',
   'KUBECONFIG DOCKER_CONFIG PGPASSFILE CLAUDE_CONFIG_DIR CODEX_HOME COPILOT_HOME QWEN_HOME PI_CODING_AGENT_DIR',
 );
-/** Environment variables that name a file with Skein's own token for a git host or an issue tracker. */
-const TOKEN_FILES = ['SKEIN_FORGE_TOKEN_FILE', 'LINEAR_API_KEY_FILE'];
+/** Environment variables that name a file with Skein's own token or private key for a git host or an issue tracker. */
+const TOKEN_FILES = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_GITHUB_APP_KEY_FILE', 'LINEAR_API_KEY_FILE'];
 /**
  * Package manager settings. Offline builds need some of them, such as mirrors, so a file is hidden only if it contains a secret.
  */
