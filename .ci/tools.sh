@@ -11,7 +11,7 @@ tools_for() {
     gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
     runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers agents actionlint ;;
-    watch) echo postgresql nats-server iproute2 gitea schemas claude ;;
+    watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment maven kafka ;;
     llm) echo postgresql nats-server chromium llama ;;

@@ -12,7 +12,7 @@ import type { IsolatedMachine } from './isolated-machine.ts';
 /** For `it.skipIf(!hasGitea)`. Begin the title with "with Gitea", which test/allowed-skips.txt lists. */
 export const hasGitea: boolean = spawnSync('sh', ['-c', 'command -v gitea']).status === 0;
 
-const PASSWORD = 'dummy-password';
+export const PASSWORD = 'dummy-password';
 const SCOPES = ['write:repository', 'write:issue', 'read:user'];
 
 /** Its first connection to the socket says that it listens. */

@@ -295,6 +295,11 @@ export interface RunRequest {
   /** Template for the messages of landed commits. */
   readonly commitMessage?: string;
   /**
+   * If git's configuration has `commit.gpgSign`, `author.email` or `committer.email`, the run's commits get the author, committer
+   * and signature that `git commit` would give them. Default: false, but true in a coding agent.
+   */
+  readonly commitAsUser?: boolean;
+  /**
    * A directory of files for the agents to read, such as images and logs; absolute, or relative to `cwd`. Each attempt gets a
    * copy of what it holds at that time, outside the working tree, and the prompt lists up to 50 files of 64 MiB in total. The
    * text of its file `.notes` follows that list. Other hidden files are ignored, and the directory need not exist. While

@@ -63,7 +63,7 @@ export class Workplace {
       buildRunRequest(repository, flags, process.env, file, orFail(resolveSettings(flags, process.env, file))),
     );
     const directory = file.directory === undefined ? {} : { directory: resolve(repository, file.directory) };
-    const request = { ...directory, ...configured, ...overrides };
+    const request = { ...directory, ...configured, commitAsUser: true, ...overrides };
     const costMax = Math.min(Math.round(maxCostUsd * 1e6), request.costMax ?? Infinity);
     const highestUsd = this.#options.maxRequestedCostUsd ?? costMax / 1e6;
     if (costUsd !== undefined && costUsd > highestUsd)

@@ -7,6 +7,7 @@
 import type { work } from '../../core/contracts/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import { allocateRun, ensureBranch, openRepository } from '../../features/run/workspace/io/repository/open.ts';
+import { checkUserIdentity } from '../../features/run/workspace/io/repository/user-commits.ts';
 import { mergeAllowances, NO_ALLOWANCES, raisedLimits } from '../../platform/default-limits.ts';
 import { writeCaller } from '../../features/run/caller.ts';
 import { asUser } from '../../features/run/delivery/as-user.ts';
@@ -126,6 +127,8 @@ export async function resumeRun(
   const problem =
     (await site.halts.refusal([`run/${run}`, ...(view.run.spec.scopes ?? [])])) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
+  const identity = view.run.spec.commitAsUser === true ? await checkUserIdentity(site.io, site.repository) : null;
+  if (identity?.ok === false) return identity;
   const { limits: before, passEnv } = view.run.spec;
   const limits = changedLimits(before, changed);
   const refused = raisedLimits(before, limits).length > 0 ? await site.halts.refusalToRaise(run, key) : null;

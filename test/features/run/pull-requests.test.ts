@@ -1,53 +1,13 @@
 /** `skein pr` with real git and a stand-in for `gh`. test/real/pull-requests.test.ts uses a real forge. */
-import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { commit, project, sentBy } from './moving-main.ts';
+import { hosted } from './hosted.ts';
+import { sentBy } from './moving-main.ts';
 import { git } from './repositories.ts';
 import { startApi } from '../../surfaces/http/fixture.ts';
 
 const TIMEOUT = { timeout: 180_000 };
-const GH = `#!/usr/bin/env node
-const fs = require('node:fs'), [, , , verb, name] = process.argv, file = __dirname + '/pulls.json';
-const pulls = JSON.parse(fs.readFileSync(file)), flag = (key) => process.argv.find((_, i) => process.argv[i - 1] === key);
-const pull = pulls[/\\d+$/.exec(name) - 1], [head, baseRefName] = [flag('--head'), flag('--base') ?? pull?.baseRefName];
-const open = pulls.find((one) => one.head === head && one.baseRefName === baseRefName && one.state === 'OPEN');
-if (verb === 'view') return console.log(JSON.stringify(pull));
-if (open) return console.error('a pull request already exists:\\n' + open.url), process.exit(1);
-const url = 'https://example.invalid/pull/' + (pulls.length + 1), fields = { title: flag('--title'), body: fs.readFileSync(0, 'utf8'), baseRefName };
-if (verb === 'edit') Object.assign(pull, fields);
-else console.log(url), pulls.push({ ...fields, head, url, state: 'OPEN' });
-fs.writeFileSync(file, JSON.stringify(pulls));`;
 
 afterEach(() => void vi.unstubAllEnvs());
-
-/** `other` is a colleague's clone. */
-function hosted(name, files) {
-  const made = project(name, files);
-  const { top, outside } = made;
-  const [origin, other, file] = ['origin.git', 'other', 'pulls.json'].map((one) => join(outside, one));
-  git(outside, 'clone', '-q', '--bare', top, origin);
-  git(outside, 'clone', '-q', origin, other);
-  git(top, 'remote', 'add', 'origin', origin);
-  writeFileSync(join(outside, 'gh'), GH, { mode: 0o755 });
-  writeFileSync(file, '[]');
-  vi.stubEnv('PATH', `${outside}:${process.env.PATH}`);
-  const pulls = () => JSON.parse(readFileSync(file, 'utf8'));
-  return {
-    ...made,
-    origin,
-    other,
-    pulls,
-    edit: (at, fields) => writeFileSync(file, JSON.stringify(pulls().with(at, { ...pulls()[at], ...fields }))),
-    push: (branch, changed) => {
-      git(other, 'fetch', '-q');
-      git(other, 'checkout', '-q', '-B', branch, `origin/${branch}`);
-      const id = commit(other, changed);
-      git(other, 'push', '-q', 'origin', branch);
-      return id;
-    },
-  };
-}
 
 /** By task: the pull request that the console's board links to. */
 async function linkedOnBoard(cwd) {

@@ -249,6 +249,8 @@ export interface LandPayload {
     readonly commit: string;
     readonly message?: string;
   }[];
+  /** See `RunSpec.commitAsUser`. */
+  readonly asUser?: true;
 }
 export type LandResult =
   /**

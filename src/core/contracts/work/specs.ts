@@ -380,6 +380,8 @@ export const RunSpec = Type.Object(
     commitMessage: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
     /** The absolute path of a directory whose files every attempt can read. */
     attachments: Type.Optional(Type.String({ minLength: 1, maxLength: 4096 })),
+    /** Landed commits get the author, committer and signature that git's configuration asks for when they land. */
+    commitAsUser: Type.Optional(Type.Literal(true)),
     /** If false, an agent's question counts as a failed attempt, and the task does not wait for an answer. */
     questions: Type.Optional(Type.Literal(false)),
     /** If false, a provider's usage limit stops the run instead of pausing the agent. */

@@ -70,7 +70,7 @@ export class Deliveries {
     this.#runs.set(`${run} ${startedAt}`, cached);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
     // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
-    await this.#readLedger(run, cached).catch(() => {});
+    await readLedger(this.#repository, run, cached).catch(() => {});
     const [commit, branch = 'HEAD'] = await this.#readHead();
     // A detached HEAD, or one of Skein's own branches, is not a delivery.
     const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;
@@ -111,27 +111,41 @@ export class Deliveries {
     const isOnBranch = derivedCommitMatcher(
       history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head),
     );
-    const last = landings.findIndex(({ commit }) => commit === pushed);
+    // The pushed commit may be a signed copy. Once git has pruned it, every task counts as pushed.
+    const pushedCommits = history === null || pushed === null ? null : await history.since(pushed).catch(() => null);
+    const isPushed = pushedCommits === null ? () => true : derivedCommitMatcher(pushedCommits);
     return {
       landed: new Set(landings.filter(isOnBranch).map(({ task }) => task)),
-      pushed: new Set(landings.slice(0, last === -1 ? undefined : last + 1).map(({ task }) => task)),
+      pushed: new Set(landings.filter(isPushed).map(({ task }) => task)),
     };
   }
+}
 
-  /** Reads the run's new ledger entries, and records their pushes and pull requests in `cached`. */
-  async #readLedger(run: string, cached: CachedRun): Promise<void> {
-    for (;;) {
-      const { length, entries } = readEntryRange(repositoryPlaces(this.#repository).store(run), cached.entries, ENTRIES_PER_READ);
-      for (const { body } of entries) {
-        const text = Buffer.from(body ?? []).toString();
-        if (!text.includes('"sent":')) continue;
-        const { sent, branch, url, commit } = JSON.parse(text) as Record<'sent' | 'branch' | 'url' | 'commit', string>;
-        if (sent === 'pull-request') cached.urls.set(branch, url);
-        if (sent === 'push' && branch === `skein/${run}`) cached.pushed = commit;
-      }
-      cached.entries = Math.min(length, cached.entries + ENTRIES_PER_READ);
-      if (cached.entries === length) return;
-      await nextTurn();
+/** Returns the URL of the latest pull request for the whole run that was published through `remote`, from the run's ledger. */
+export async function findRunPullRequest(repository: string, run: string, remote: string): Promise<string | undefined> {
+  const cached: CachedRun = { entries: 0, urls: new Map(), pushed: null };
+  await readLedger(repository, run, cached, remote);
+  return cached.urls.get(`skein/${run}`);
+}
+
+/** Reads the run's new ledger entries, and records their pushes and pull requests in `cached`: all, or those of one remote. */
+async function readLedger(repository: string, run: string, cached: CachedRun, only?: string): Promise<void> {
+  // A pull request's entry does not name the remote, but it follows the push of its branch.
+  let lastRemote = only;
+  for (;;) {
+    const { length, entries } = readEntryRange(repositoryPlaces(repository).store(run), cached.entries, ENTRIES_PER_READ);
+    for (const { body } of entries) {
+      const text = Buffer.from(body ?? []).toString();
+      if (!text.includes('"sent":')) continue;
+      const { sent, branch, url, commit, remote } = JSON.parse(text) as Record<
+        'sent' | 'branch' | 'url' | 'commit' | 'remote',
+        string
+      >;
+      if (sent === 'pull-request' && (only === undefined || only === lastRemote)) cached.urls.set(branch, url);
+      if (sent === 'push' && branch === `skein/${run}`) [cached.pushed, lastRemote] = [commit, remote];
     }
+    cached.entries = Math.min(length, cached.entries + ENTRIES_PER_READ);
+    if (cached.entries === length) return;
+    await nextTurn();
   }
 }

@@ -1,13 +1,16 @@
 /** Implements `skein pr RUN`: it pushes a run's branch, and opens or updates its pull request. */
-import { unwrap } from '../../../platform/problem.ts';
+import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
 import { contains, mergeBase, mergeCommits, objectStoreOptions } from '../workspace/io/repository/merge-commits.ts';
 import type { PublishOptions, PullRequest, RunView } from '../types.ts';
+import { commitToMerge, copyForPush, lastShared, type SharedCommit } from './commit-copies.ts';
+import { findRunPullRequest } from './deliveries.ts';
 import type { LandSite } from './land-run.ts';
-import { formatRetryCommand, PullRequestService } from './pull-request-service.ts';
+import { formatRetryCommand, PullRequestService, type RemoteBranch, withoutPassword } from './pull-request-service.ts';
 import { pullRequestTarget } from './pull-request-target.ts';
 import { pullRequestText } from './pull-request-text.ts';
+import { PublishedBranch } from './published-branch.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
 
@@ -26,43 +29,94 @@ export function publishRun(
       const remote = unwrap(await pullRequestTarget(site.repository, view.run.spec, options))?.remote ?? '<remote>';
       return { published: false, why: service, commands: [`git push ${remote} ${branch}`, retryCommand] };
     }
-    const { now = view, isPushed = false } = resolve === undefined ? {} : await mergeRemoteChanges(site, service, run, resolve);
-    if (!isPushed) await service.push(`refs/heads/${branch}`, branch, `git push ${service.target.remote} ${branch}`);
+    const knownUrl = await findRunPullRequest(site.repository, run, withoutPassword(service.target.remote));
+    const number = /[1-9]\d*$/.exec(knownUrl ?? '')?.[0];
+    const known = number === undefined ? undefined : await service.read(Number(number));
+    const open = known?.state === 'open' ? known : undefined;
+    const keepsBase = !service.isBaseNamed;
+    // Only the resolution of conflicts cannot do without the base.
+    const base = await service.fetchBase(keepsBase ? open?.base : undefined).catch((error: unknown) => {
+      if (resolve !== undefined) throw error;
+      return null;
+    });
+    const lastHead = known === undefined || open !== undefined ? null : await service.fetchCommit(known.head);
+    const remote = await PublishedBranch.fetch(site, service, branch, {
+      ended: lastHead === null ? [] : [lastHead],
+      base: base?.commit,
+    });
+    const now = await updateBranch({ site, service, remote, base, resolve }, view);
     // A caller that supplies the text gets exactly that text.
-    const base = await service.fetchBase().catch(() => null);
     const content = text ?? { ...pullRequestText(now), ...(await service.template(base?.commit ?? view.run.spec.base)) };
-    const { url, isNew } = await service.publish({ ...content, branch, base: service.target.base });
+    const { url, isNew } = await service.publish({ ...content, branch, base: service.target.base, keepsBase }, open?.url);
     return { published: true, url, ...(isNew ? {} : { updated: true as const }) };
   });
 }
 
+interface Context {
+  readonly site: LandSite;
+  readonly service: PullRequestService;
+  readonly remote: PublishedBranch;
+  readonly base: RemoteBranch | null;
+  /** Makes the run merge a commit. Without it, nothing is merged. */
+  readonly resolve: Resolver | undefined;
+}
+
+/** Pushes the commits of the run that the remote branch lacks, and returns the run's state afterwards. */
+async function updateBranch(context: Context, view: RunView): Promise<RunView> {
+  const { site, service, remote } = context;
+  const { run } = view.run.spec;
+  const readHistory = async (): Promise<RunHistory> => {
+    const history = await RunHistory.read(site.io, site.repository, run);
+    if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
+    return history;
+  };
+  let history = await readHistory();
+  const published = remote.tip === null ? [] : await history.since(remote.tip);
+  const isPublished = derivedCommitMatcher(published);
+  if (await remote.isRewritten(history)) {
+    const merges = new Set(view.tasks.flatMap(({ spec, merge }) => (merge === undefined ? [] : spec.id)));
+    const missing = history.landings.filter((one) => !merges.has(one.task) && !isPublished(one));
+    if (missing.length > 0) throw remote.refusal(missing);
+    return view; // the branch has every task, in the form that people gave it
+  }
+  // A deleted branch continues from the copies that it had, because the base may contain them.
+  const isDeleted = remote.tip === null && remote.earlier.length > 0;
+  const shared = await lastShared(site, history.commits, isDeleted ? await history.since(...remote.earlier) : published);
+  // A remote branch with none of this run's commits may belong to another clone's run with the same number. It is not merged, and
+  // the push fails.
+  const isForeign = remote.tip !== null && !history.landings.some(isPublished);
+  const now = isForeign ? undefined : await mergeRemoteChanges(context, history.tip, shared);
+  if (now !== undefined) history = await readHistory();
+  if (remote.tip === null || shared?.original !== history.tip) {
+    const commit = await copyForPush(site, service.identity, { head: history.tip, chain: history.commits, shared });
+    await remote.push(
+      commit,
+      commit === history.tip && remote.tip === null ? `git push ${service.target.remote} ${remote.name}` : undefined,
+    );
+  }
+  return now ?? view;
+}
+
 /**
  * Brings the run's branch up to date before it is pushed. The run merges any commits that people pushed to the remote branch, and
- * then the pull request's base branch if that conflicts. `resolve` performs each merge. Returns the run's updated state as `now`,
- * and `isPushed` if the remote already has all of the run's branch.
+ * then the pull request's base branch if that conflicts. Returns the run's new state if it merged anything.
  */
 async function mergeRemoteChanges(
-  { io, repository }: LandSite,
-  service: PullRequestService,
-  run: string,
-  resolve: Resolver,
-): Promise<{ readonly now?: RunView | undefined; readonly isPushed?: boolean }> {
-  const history = await RunHistory.read(io, repository, run);
-  if (history === null) return {};
+  { site, remote: { tip: pushed }, base, resolve }: Context,
+  tip: string,
+  shared: SharedCommit | null,
+): Promise<RunView | undefined> {
+  if (resolve === undefined) return undefined;
+  const { io, repository } = site;
   const objects = await objectStoreOptions(io, repository);
-  const [pushed, base] = [await service.fetchBranch(`skein/${run}`), await service.fetchBase()];
-  const isPushed = pushed !== null && (await contains(io, objects, pushed, history.tip));
-  // If the remote branch has none of this run's commits, it may belong to another clone's run with the same number. Do not merge
-  // it, and let the push fail.
-  if (pushed !== null && !isPushed && !history.landings.some(derivedCommitMatcher(await history.since(pushed)))) return {};
   const conflictsWithBase = async (head: string): Promise<boolean> =>
     base !== null &&
     (await mergeBase(io, objects, head, base.commit)) !== null &&
     !(await mergeCommits(io, objects, head, base.commit)).ok;
-  if (isPushed && !(await conflictsWithBase(pushed))) return { isPushed };
+  if (pushed !== null && shared?.original === tip && !(await conflictsWithBase(pushed))) return undefined;
   let now: RunView | undefined;
-  if (pushed !== null && !(await contains(io, objects, history.tip, pushed)))
-    now = await resolve(pushed, 'what was pushed to its branch');
-  if (await conflictsWithBase(now?.run.tip ?? history.tip)) now = await resolve(base!.commit, base!.name);
-  return { now };
+  if (pushed !== null && pushed !== shared?.copy && !(await contains(io, objects, tip, pushed)))
+    now = await resolve(await commitToMerge(site, pushed, shared), 'what was pushed to its branch');
+  if (await conflictsWithBase(now?.run.tip ?? tip)) now = await resolve(base!.commit, base!.name);
+  return now;
 }

@@ -3,15 +3,15 @@
  * the run's branch, together with those of its follow-ups, whose `follows` names it. If the task depends on other tasks, its pull
  * request is stacked on theirs.
  *
- * Each branch only adds to what the remote has, so it is never force-pushed. The number of each pull request is stored in the
- * name of a git ref.
+ * Each branch only adds to what the remote has, so it is never force-pushed.
  */
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
-import { gitOk, repositoryAt } from '../workspace/io/repository/git.ts';
+import { repositoryAt } from '../workspace/io/repository/git.ts';
 import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
+import { readLog } from '../workspace/io/repository/landing.ts';
 import {
   contains,
   mergeBase,
@@ -20,16 +20,17 @@ import {
   type ObjectOptions,
 } from '../workspace/io/repository/merge-commits.ts';
 import { taskSlug } from '../workspace/io/repository/names.ts';
-import { resolveCommit } from '../workspace/io/repository/open.ts';
-import { keepRef } from '../workspace/io/repository/refs.ts';
 import { type Blocked, type LandedCommit, Transplant } from '../workspace/io/repository/transplant.ts';
 import type { PublishOptions, RunView, TaskPullRequest } from '../types.ts';
+import { copyForPush } from './commit-copies.ts';
 import { type LandSite, recheck, regeneratingRebase } from './land-run.ts';
 import { formatRetryCommand, PullRequestService, type RemoteBranch } from './pull-request-service.ts';
 import { escapeMarkdown } from '../verdict/core/markdown-text.ts';
 import { pullRequestText } from './pull-request-text.ts';
+import { PublishedBranch } from './published-branch.ts';
 import { catchProblem } from './reply-to-task.ts';
 import type { Resolver } from './resolve-conflicts.ts';
+import { TaskPullRequests } from './task-pull-requests.ts';
 
 /** The pull requests that together contain a task's work. Tasks that depend on it are stacked on these. */
 interface Stack {
@@ -37,6 +38,8 @@ interface Stack {
   readonly open: readonly (RemoteBranch & { readonly url: string })[];
   /** The last commits of pull requests that were merged. */
   readonly merged: readonly string[];
+  /** The branch that they were merged into. */
+  readonly mergedInto: string | undefined;
 }
 
 /**
@@ -104,6 +107,8 @@ class TaskPublisher {
   readonly #stacks = new Map<string, Promise<Stack>>();
   /** For each task, the tasks that it depends on or whose lines it changes, directly or indirectly. */
   readonly #needs = new Map<string, Set<string>>();
+  /** For each task, its branch if a force push has removed commits of the run from it. */
+  readonly #rewritten = new Map<string, PublishedBranch>();
   #view: RunView;
 
   constructor(context: Context, view: RunView) {
@@ -128,11 +133,13 @@ class TaskPublisher {
   }
 
   async #publish(task: string): Promise<Stack> {
-    const { site, service, objects, base, resolve } = this.#context;
+    const { site, service, objects, resolve } = this.#context;
     const { run } = this.#view.run.spec;
     const branch = `skein/${run}-${taskSlug(task)}`;
-    const { merged, url: openUrl } = await this.#findPullRequests(task);
-    const pushed = await service.fetchBranch(branch);
+    const pulls = await TaskPullRequests.read(site, service, run, task);
+    const [merged, openUrl] = [pulls.merged, pulls.open?.url];
+    const remote = await PublishedBranch.fetch(site, service, branch, { ended: pulls.ended, base: this.#context.base.commit });
+    const pushed = remote.tip;
     const needs = new Set(
       this.#view.tasks.find(({ spec }) => spec.id === task)!.spec.needs.map((id) => this.#originalTaskId(id)),
     );
@@ -142,28 +149,36 @@ class TaskPublisher {
     for (;;) {
       const dependencyStack = await this.#publishDependencies(needs);
       this.#needs.set(task, new Set([...needs].flatMap((need) => [need, ...this.#needs.get(need)!])));
-      const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged] };
+      const mergedInto = pulls.mergedInto ?? dependencyStack.mergedInto;
+      const stack = { open: dependencyStack.open, merged: [...merged, ...dependencyStack.merged], mergedInto };
+      const { base, wanted, kept } = await this.#chooseBase(pulls, stack);
       const history = await RunHistory.read(site.io, site.repository, run);
       if (history === null) throw failure('missing', `run ${run} has no branch skein/${run}`, 'skein runs');
       const taskCommits = history.landings.filter((one) => this.#originalTaskId(one.task) === task);
       // These predicates recognize copies of the run's commits by their Skein trailers, even after a cherry-pick or squash.
       const isMerged = derivedCommitMatcher(await history.since(base.commit, ...merged));
       const isPushed = derivedCommitMatcher(pushed === null ? [] : await history.since(pushed));
+      if (await remote.isRewritten(history)) this.#rewritten.set(task, remote);
+      // What people removed before they merged the pull request stays out, and does not hold up later work.
+      const dropped = remote.removedAmong(taskCommits.filter((one) => !isMerged(one) && !isPushed(one)));
+      const pending = taskCommits.filter((one) => !isMerged(one) && !isPushed(one) && !dropped.includes(one));
+      const newWork = pending.filter((one) => !this.#isMergeTask(one.task));
+      if (merged.length === 0 && dropped.some((one) => !this.#isMergeTask(one.task))) throw remote.refusal(newWork);
       if (pushed !== null && openUrl === undefined && merged.length === 0 && !taskCommits.some(isPushed))
         throw failure(
           'refused',
           `${service.target.remote} has a branch ${branch} that is not from this run`,
           'delete or rename it there',
         );
-      const pending = taskCommits.filter((one) => !isMerged(one) && !isPushed(one));
-      const isDone = taskCommits.every((one) => isMerged(one) || this.#isMergeTask(one.task));
-      const built = isDone ? null : await this.#build(task, history, pushed, pending, stack);
+      const isDone = taskCommits.every((one) => isMerged(one) || dropped.includes(one) || this.#isMergeTask(one.task));
+      const built = isDone ? null : await this.#build(task, history, { pushed, base }, pending, stack);
       if (built === null || (built.ok && built.commit === built.from && pushed === null)) {
         const why = merged.length > 0 ? 'its pull request was merged' : `${base.name} has its changes already`;
         this.results.push({ task, ...pullRequestText(this.#view, task), published: false, why, commands: [] });
         return stack;
       }
       if (built.ok) {
+        await this.#refuseRemovedCommits(task, remote, built.commit);
         const changed = { from: built.from, to: built.commit, commits: taskCommits };
         const { verdicts, violations, untested } = await recheck(site, this.#view, changed).catch(async (error: unknown) => {
           await service.checkHalts(); // report a halt as such if it interrupted the checks
@@ -180,10 +195,7 @@ class TaskPublisher {
             `publish the whole run: skein pr ${run}`,
             details,
           );
-        if (built.commit !== pushed) await service.push(built.commit, branch);
-        // Target the branch below this one in the stack, if there is one. A pull request from a fork cannot target a branch of
-        // that fork, so it always targets the base.
-        const target = (service.target.fork === undefined ? stack.open.at(-1) : undefined) ?? base;
+        const commit = await this.#push(remote, built.commit, [base, ...stack.open]);
         const { title, body } = pullRequestText(this.#view, task, verdicts);
         const stackList = stack.open.map(({ name, url }) => `- ${url} (${escapeMarkdown(name)})\n`).join('');
         const text = {
@@ -191,20 +203,21 @@ class TaskPublisher {
           body: stackList === '' ? body : `Stacked on these pull requests; merge them first:\n\n${stackList}\n${body}`,
         };
         const template = openUrl === undefined ? await service.template(base.commit) : {};
-        const { url, isNew } = await service.publish({ ...text, ...template, branch, base: target.name }, openUrl);
-        const ref = `${this.#pullRefPrefix(task)}${/\d+$/.exec(url)?.[0] ?? 0}`;
-        await keepRef(site.io, await repositoryAt(site.io, site.repository), ref, built.commit);
+        const keepsBase = kept !== undefined || (openUrl === undefined && !service.isBaseNamed);
+        const { url, isNew } = await service.publish({ ...text, ...template, branch, base: wanted, keepsBase }, openUrl);
+        await pulls.record(url, commit, wanted);
         this.results.push({
           task,
           ...text,
           branch,
-          base: target.name,
+          base: kept ?? wanted,
           published: true,
           url,
           ...(isNew ? {} : { updated: true as const }),
         });
-        return { open: [{ name: branch, commit: built.commit, url }], merged: stack.merged };
+        return { ...stack, open: [{ name: branch, commit, url }] };
       }
+      if (this.#rewritten.has(task)) throw remote.refusal(newWork);
       // The build hit a conflict. There are three ways to go on:
       // - `entangled` names a task whose change cannot be separated from this one. If it landed earlier, it becomes a dependency.
       // - `merge` names a commit that the run can merge to resolve the conflict. That is requested once per commit.
@@ -227,6 +240,53 @@ class TaskPublisher {
   }
 
   /**
+   * Returns the branch that Skein would make the pull request target (`wanted`), and the one that it has to keep instead, if any.
+   * `base` is the branch at the bottom of the stack, which the task's branch is built on.
+   */
+  async #chooseBase(
+    pulls: TaskPullRequests,
+    stack: Stack,
+  ): Promise<{ base: RemoteBranch; wanted: string; kept: string | undefined }> {
+    const { service } = this.#context;
+    const fetchOr = async (name: string | undefined, fallback: RemoteBranch): Promise<RemoteBranch> =>
+      name === undefined || name === fallback.name ? fallback : ((await service.fetchBase(name)) ?? fallback);
+    const base = await fetchOr(service.isBaseNamed ? undefined : stack.mergedInto, this.#context.base);
+    // Target the branch below this one in the stack, if there is one. A pull request from a fork cannot target a branch of that
+    // fork, so it always targets the base.
+    const below = service.target.fork === undefined ? stack.open.at(-1) : undefined;
+    const wanted = (below ?? base).name;
+    const kept = below === undefined && service.isBaseNamed ? undefined : pulls.baseToKeep(wanted);
+    return { base: await fetchOr(kept, base), wanted, kept };
+  }
+
+  /** Throws if `head` contains a commit that people removed from the task's branch, or from a branch below it in the stack. */
+  async #refuseRemovedCommits(task: string, own: PublishedBranch, head: string): Promise<void> {
+    const { site, objects } = this.#context;
+    for (const branch of [own, ...[...this.#needs.get(task)!].flatMap((need) => this.#rewritten.get(need) ?? [])])
+      for (const { commit } of branch.removed) {
+        if (!(await contains(site.io, objects, head, commit))) continue;
+        const what = `${own.name} would contain commits that a force push removed from ${branch.name}; nothing was pushed`;
+        throw failure('refused', what, 'remove them from every branch of the stack, then publish again', branch.listRemoved());
+      }
+  }
+
+  /** Pushes the commits that `head` adds to the branch and its bases, with the user's identity. Returns the branch's new commit. */
+  async #push(remote: PublishedBranch, head: string, bases: readonly RemoteBranch[]): Promise<string> {
+    if (head === remote.tip) return head;
+    const { site, service } = this.#context;
+    const known = [...bases.map(({ commit }) => commit), ...(remote.tip === null ? [] : [remote.tip])];
+    const chain = await readLog(site.io, await repositoryAt(site.io, site.repository), [
+      '--first-parent',
+      head,
+      '--not',
+      ...known,
+    ]);
+    const commit = await copyForPush(site, service.identity, { head, chain, shared: null });
+    await remote.push(commit);
+    return commit;
+  }
+
+  /**
    * Builds the task's branch. It merges the branches that the task is stacked on, where needed, and then cherry-picks the
    * `pending` commits. `pushed` is the branch's commit on the remote, or null. `Transplant` performs the merges and picks,
    * leaving out the changes of the run's other tasks.
@@ -236,11 +296,11 @@ class TaskPublisher {
   async #build(
     task: string,
     { tip, landings }: RunHistory,
-    pushed: string | null,
+    { pushed, base }: { readonly pushed: string | null; readonly base: RemoteBranch },
     pending: readonly LandedCommit[],
     stack: Stack,
   ): Promise<{ readonly ok: true; readonly commit: string; readonly from: string } | Blocked> {
-    const { site, objects, base } = this.#context;
+    const { site, service, objects } = this.#context;
     const { io } = site;
     const bases = stack.open.length === 0 ? [base] : stack.open.toReversed();
     let head = pushed ?? bases[0]!.commit;
@@ -250,7 +310,9 @@ class TaskPublisher {
     const included = new Set([task, ...this.#needs.get(task)!]);
     const transplant = new Transplant(io, objects, {
       tip,
-      upstream,
+      // The run's version of a file may have what people removed, so it must not resolve a conflict after a force push.
+      upstream: [...included].some((one) => this.#rewritten.has(one)) ? null : upstream,
+      committer: service.identity?.email,
       leftOut: landings.filter((one) => !included.has(this.#originalTaskId(one.task))),
       heads: [head, ...bases.map(({ commit }) => commit)],
       rebase: regeneratingRebase(site, this.#view),
@@ -267,7 +329,7 @@ class TaskPublisher {
         if (shared !== null && shared !== since && (await contains(io, objects, shared, since ?? shared))) squashed.push(shared);
       }
       if (!hasNewWork && squashed.length === 0 && (await mergeCommits(io, objects, head, commit)).ok) continue;
-      const result = await transplant.merge(head, commit, `Merge ${name}\n`, squashed);
+      const result = await transplant.merge(head, commit, `Merge ${name}\n\nSkein-Run: ${this.#view.run.spec.run}\n`, squashed);
       if (!result.ok) return result;
       head = result.commit;
     }
@@ -291,26 +353,8 @@ class TaskPublisher {
     return {
       open: [...new Set(topmost.flatMap(([, { open }]) => open))],
       merged: [...stacks.values()].flatMap(({ merged }) => merged),
+      mergedInto: [...stacks.values()].findLast(({ mergedInto }) => mergedInto !== undefined)?.mergedInto,
     };
-  }
-
-  /** Returns the last commits of the task's merged pull requests, and the URL of its open one. */
-  async #findPullRequests(task: string): Promise<{ readonly merged: string[]; readonly url: string | undefined }> {
-    const { site, service, objects } = this.#context;
-    const args = ['--no-literal-pathspecs', 'for-each-ref', '--format=%(refname) %(objectname)', `${this.#pullRefPrefix(task)}*`];
-    const refs = await gitOk(site.io, args, objects);
-    const merged: string[] = [];
-    let url: string | undefined;
-    for (const [, number, commit] of refs.matchAll(/-([1-9]\d*) (\w+)$/gm)) {
-      const found = await service.read(Number(number));
-      if (found.state === 'open') url = found.url;
-      if (found.state === 'merged') merged.push((await resolveCommit(site.io, site.repository, found.head)) ?? commit!);
-    }
-    return { merged, url };
-  }
-
-  #pullRefPrefix(task: string): string {
-    return `refs/skein/${this.#view.run.spec.run}/${taskSlug(task)}/pull-`;
   }
 
   #originalTaskId(id: string): string {

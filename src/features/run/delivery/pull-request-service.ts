@@ -6,16 +6,22 @@ import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';
 import { findOnPath } from '../agents/io/presets/resolve-agent.ts';
 import { taskSlug } from '../workspace/io/repository/names.ts';
+import { resolveCommit } from '../workspace/io/repository/open.ts';
+import { checkUserIdentity, type UserIdentity } from '../workspace/io/repository/user-commits.ts';
 import type { PublishOptions, RunView } from '../types.ts';
 import { asUser } from './as-user.ts';
 import type { LandSite } from './land-run.ts';
 import { ghFlags, type PullRequestTarget, pullRequestTarget } from './pull-request-target.ts';
 import { readPullRequestTemplate } from './pull-request-template.ts';
 
+const FETCH_FLAGS = ['--quiet', '--no-tags', '--no-write-fetch-head', '--no-recurse-submodules'];
+
 export interface Draft {
   readonly branch: string;
   /** The target branch, or undefined for the repository's default branch. */
   readonly base: string | undefined;
+  /** Leaves the base of an existing pull request as it is. */
+  readonly keepsBase: boolean;
   readonly title: string;
   readonly body: string;
   /** The text that a new pull request starts from. */
@@ -33,6 +39,8 @@ export interface RemoteBranch {
  */
 export class PullRequestService {
   readonly target: PullRequestTarget;
+  /** The identity that pushed commits get, or null for Skein's own. */
+  identity: UserIdentity | null = null;
   readonly #site: LandSite;
   readonly #spec: RunView['run']['spec'];
   readonly #forge: Forge | null;
@@ -57,6 +65,7 @@ export class PullRequestService {
     }
     const service = new PullRequestService(site, spec, target, forge, options, retryCommand);
     await service.checkHalts();
+    service.identity = unwrap(await checkUserIdentity(site.io, site.repository));
     return service;
   }
 
@@ -72,9 +81,27 @@ export class PullRequestService {
     this.#options = options;
   }
 
-  /** Fetches the target branch, or returns null if the remote does not have it. */
-  fetchBase(): Promise<RemoteBranch | null> {
-    return this.#fetch(this.target.receiving, this.target.base);
+  /** Whether the caller has named the base, which then also applies to an open pull request. */
+  get isBaseNamed(): boolean {
+    return this.#options.base !== undefined;
+  }
+
+  /** The start of the names of the refs that store something about a branch of the remote. */
+  refPrefix(kind: string, branch: string): string {
+    return `refs/skein/${this.#spec.run}/${kind}.${taskSlug(`${branch} ${withoutPassword(this.target.remote)}`)}/`;
+  }
+
+  /** Fetches a branch of the receiving repository, by default the target branch. Returns null if there is no such branch. */
+  fetchBase(name: string | undefined = this.target.base): Promise<RemoteBranch | null> {
+    return this.#fetch(this.target.receiving, name);
+  }
+
+  /** Makes the last commit of a pull request available, even if its branch is gone. Returns null if the remote does not send it. */
+  async fetchCommit(commit: string): Promise<string | null> {
+    if (!/^[0-9a-f]{40,64}$/.test(commit)) return null;
+    const find = (): Promise<string | null> => resolveCommit(this.#site.io, this.#site.repository, commit);
+    const argv = ['git', 'fetch', ...FETCH_FLAGS, '--', this.target.receiving, commit];
+    return (await find()) ?? this.#run(argv, 'git fetch').then(find, () => null);
   }
 
   /** Reads the pull request template of a commit, as a field of `Draft`. */
@@ -88,26 +115,37 @@ export class PullRequestService {
   }
 
   /**
-   * Pushes `source` without force, so that nothing a person pushed is lost. `suggestedCommand` is the command to suggest if the push fails.
+   * Pushes a commit without replacing any, so that nothing a person pushed is lost. `expected` is null, or an ancestor of `commit`
+   * at which the branch must still be. `suggestedCommand` is the command to suggest if the push fails.
    */
-  async push(source: string, branch: string, suggestedCommand: string = this.#retryCommand): Promise<void> {
+  async push(
+    commit: string,
+    branch: string,
+    expected: string | null,
+    suggestedCommand: string = this.#retryCommand,
+  ): Promise<void> {
     await this.checkHalts();
     const { remote } = this.target;
-    const commit = (await this.#run(['git', 'rev-parse', '--verify', source], 'git rev-parse')).trim();
-    await this.#run(['git', 'push', remote, `${source}:refs/heads/${branch}`], `git push to ${remote}`, suggestedCommand);
-    // The remote may be a URL, so strip any password before it is recorded.
-    this.#site.onSent?.({ sent: 'push', remote: remote.replace(/\/\/[^/]*@/, '//'), branch, commit });
+    const lease = expected === null ? [] : [`--force-with-lease=refs/heads/${branch}:${expected}`];
+    await this.#run(
+      ['git', 'push', ...lease, remote, `${commit}:refs/heads/${branch}`],
+      `git push to ${remote}`,
+      suggestedCommand,
+    );
+    this.#site.onSent?.({ sent: 'push', remote: withoutPassword(remote), branch, commit });
   }
 
-  async read(number: number): Promise<Pick<ForgePullRequest, 'state' | 'head' | 'url'>> {
+  async read(number: number): Promise<Pick<ForgePullRequest, 'state' | 'head' | 'url' | 'base'>> {
     if (this.#forge !== null) return this.#forge.read(number).catch((error: unknown) => this.#rethrow(error));
-    const { state = '', headRefOid = '', url = '' } = await this.#ghView(String(number), 'state,headRefOid,url');
-    return { state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed', head: headRefOid, url };
+    const fields = await this.#ghView(String(number), 'state,headRefOid,url,baseRefName');
+    const { state = '', headRefOid = '', url = '', baseRefName } = fields;
+    const base = baseRefName === undefined ? {} : { base: baseRefName };
+    return { state: state === 'MERGED' ? 'merged' : state === 'OPEN' ? 'open' : 'closed', head: headRefOid, url, ...base };
   }
 
   /**
    * Opens or updates a pull request, preserving people's edits of its description. Pass `openUrl` if the branch already has an
-   * open pull request. That one is then updated, including its base branch.
+   * open pull request. That one is then updated.
    */
   async publish(draft: Draft, openUrl?: string): Promise<{ readonly url: string; readonly isNew: boolean }> {
     await this.checkHalts();
@@ -148,7 +186,7 @@ export class PullRequestService {
     }
     const current = await this.#ghView(url, 'title,body,baseRefName');
     const { title, body } = mergeDescription({ title: current.title ?? draft.title, body: current.body ?? '' }, draft);
-    const base = draft.base === undefined || draft.base === current.baseRefName ? [] : ['--base', draft.base];
+    const base = draft.keepsBase || draft.base === undefined || draft.base === current.baseRefName ? [] : ['--base', draft.base];
     await this.#run(
       ['gh', 'pr', 'edit', url, '--title', title, '--body-file', '-', ...base],
       'gh pr edit',
@@ -179,8 +217,7 @@ export class PullRequestService {
     const name = branch ?? /^ref: refs\/heads\/(.*)\t/.exec(found[0] ?? '')?.[1];
     if (found.length === 0 || name === undefined) return null;
     const ref = `refs/skein/${this.#spec.run}/fetched.${taskSlug(name)}`;
-    const flags = ['--quiet', '--no-tags', '--no-write-fetch-head', '--no-recurse-submodules'];
-    await this.#run(['git', 'fetch', ...flags, '--', remote, `+${wanted}:${ref}`], 'git fetch');
+    await this.#run(['git', 'fetch', ...FETCH_FLAGS, '--', remote, `+${wanted}:${ref}`], 'git fetch');
     return { name, commit: (await this.#run(['git', 'rev-parse', '--verify', ref], 'git rev-parse')).trim() };
   }
 
@@ -205,6 +242,11 @@ export class PullRequestService {
   #rethrow(error: unknown): never {
     throw error instanceof ForgeError ? failure('missing', error.message, this.#retryCommand) : error;
   }
+}
+
+/** A remote may be a URL, whose password must not be recorded. */
+export function withoutPassword(remote: string): string {
+  return remote.replace(/\/\/[^/]*@/, '//');
 }
 
 /** Formats the `skein pr` command with the same arguments, for a retry. */

@@ -15,7 +15,7 @@ import {
   plannedPresetCommand,
   resolveAgent,
 } from '../agents/io/index.ts';
-import { type GitIo, type OpenRepository, readTree, userPath } from '../workspace/io/index.ts';
+import { checkUserIdentity, type GitIo, type OpenRepository, readTree, userPath } from '../workspace/io/index.ts';
 import { type ChecksConfig, detectForRun } from '../checks/io/index.ts';
 import { mcpNotes } from '../agents/io/memory/access.ts';
 import { placeholderNotes } from '../agents/io/shell-line.ts';
@@ -44,6 +44,7 @@ import type { Outcome, Problem } from '../../../platform/types.ts';
  * itself, so it has no default limit.
  */
 const OPEN_ENDED_TIME_MS: number = 10 * 60_000;
+const EXPOSED_KEY_NOTE = 'without the full sandbox, agents and checks can reach the key that signs the commits';
 const ATTEMPTS = 3; // two by the same agent, then one by another
 export const AGENT_MEMORY_BYTES: number = 1.5 * 1024 ** 3; // the measured memory use of a coding agent with its tools
 
@@ -87,6 +88,8 @@ export async function prepare(
   const template = request.commitMessage === undefined ? null : templateProblem(request.commitMessage);
   if (template !== null)
     return refuse('missing', `commit-message in skein.yaml: ${template}`, [], 'correct skein.yaml; nothing was started');
+  const identity = request.commitAsUser === true ? await checkUserIdentity(io, opened.top) : null;
+  if (identity?.ok === false) return identity;
   const screening = screeningSettings(request);
   if (!screening.ok) return screening;
   const access = request.access === undefined ? null : await checkedAccess(request.access, opened.top);
@@ -217,6 +220,7 @@ export async function prepare(
     ...(directory === '' ? {} : { directory }),
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
     ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
+    ...(request.commitAsUser === true ? { commitAsUser: true as const } : {}),
     ...(request.questions === false ? { questions: false as const } : {}),
     ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
@@ -254,6 +258,7 @@ export async function prepare(
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
     ...mcpNotes(userAgents),
     ...hiddenLoginNotes(spec, process.env),
+    ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,
     ...detected.notes,
     ...goals.notes,

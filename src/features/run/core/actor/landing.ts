@@ -365,6 +365,7 @@ export class Landing {
       expected: tip,
       commit: entry.commit,
       chain,
+      ...(spec.commitAsUser === true ? { asUser: true as const } : {}),
     };
     this.#state.perform(task, 'land', 'work.land', 'idempotent', payload);
   }

@@ -40,6 +40,7 @@ export { buildCommit, readCommit, writeCommit } from './repository/commits.ts';
 export { composeActivity, commitTree, mergeTrees, runtimeGit } from './repository/compose.ts';
 export { compareFingerprints, fingerprint, ordinaryChanges } from './repository/fingerprint.ts';
 export {
+  GIT_EMAIL,
   type GitIo,
   git,
   type GitOptions,
@@ -64,6 +65,7 @@ export {
   type LandOptions,
   type LandStep,
 } from './repository/landing.ts';
+export { checkUserIdentity, commitAsUser, type UserIdentity } from './repository/user-commits.ts';
 export { looseObject } from './repository/loose-object.ts';
 export {
   contains,
@@ -86,7 +88,7 @@ export {
 export { createPack, importPack, listTips } from './repository/packs.ts';
 export { readDiffs } from './repository/read-diffs.ts';
 export { type ReadTree, readTree, listBlobIds } from './repository/read-tree.ts';
-export { keepRef } from './repository/refs.ts';
+export { deleteRefs, keepRef } from './repository/refs.ts';
 export { removeRun } from './repository/remove-run.ts';
 export { removeTree, removeInBackground } from './repository/remove-tree.ts';
 export { resolveConflicts } from './repository/resolve-conflicts.ts';

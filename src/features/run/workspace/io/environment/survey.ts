@@ -5,12 +5,14 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { basename, join, relative, resolve } from 'node:path';
 import { entryAt, realPath } from '../../../../../runtime/embedded/paths.ts';
+import { direct } from '../../../../../runtime/embedded/exec.ts';
+import { userEnvironment } from '../repository/git.ts';
 import { listFiles } from './ignored.ts';
 
 export interface WorkingTreeSurvey {
   /** Real paths of `node_modules` directories and virtual environments. */
   readonly dependencies: readonly string[];
-  /** Untracked `.env` files and private keys, and every `.skein` directory. */
+  /** Untracked `.env` files and private keys, every `.skein` directory, and git's signing key wherever it is. */
   readonly secrets: readonly string[];
   /** The names of the build manifests that are present, such as `go.mod` and `package.json`. */
   readonly manifests: ReadonlySet<string>;
@@ -29,15 +31,16 @@ const IGNORED_DIRECTORIES_MAX = 2_000;
 
 /** Scans the working tree at `top`. If it is not a git repository, every file counts as ignored. */
 export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey> {
-  const [known, ignored] = await Promise.all([
+  const [known, ignored, keys] = await Promise.all([
     listFiles(top, ['--cached', '--others', '--exclude-standard', '--directory', '-t']).catch(() => []),
     listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => ['./']),
+    signingKeyFiles(top),
   ]);
   // With `-t`, git prefixes each path with a status letter and a space. `?` means untracked.
   const tracked = new Set(known.filter((line) => !line.startsWith('?')).map((line) => line.slice(2)));
   const manifests = new Set([...tracked].map((path) => basename(path)).filter((name) => MANIFEST.test(name)));
   const dependencies = new Set<string>();
-  const secrets = new Set<string>();
+  const secrets = new Set<string>(keys);
   const queue = [...ignored, ...known.filter((line) => line.startsWith('?')).map((line) => line.slice(2))].map((path) => ({
     path: resolve(top, path),
     isDirectory: path.endsWith('/'),
@@ -61,6 +64,18 @@ export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey>
     manifests,
     gitDirectory: await commonGitDirectory(top),
   };
+}
+
+/** Lists the private key files that `user.signingKey` names. Given a public key, ssh-keygen uses the private one beside it. */
+async function signingKeyFiles(top: string): Promise<string[]> {
+  const limits = { timeoutMs: 120_000, keepBytes: 65_536, outputBytesMax: 1024 * 1024 };
+  const argv = ['git', 'config', '-z', '--type=path', '--get-all', 'user.signingKey'];
+  const { stdout } = await direct(argv, { cwd: top, env: userEnvironment(), ...limits });
+  return stdout
+    .toString()
+    .split('\0')
+    .flatMap((name) => realPath(resolve(top, name.replace(/(?:-cert)?\.pub$/, ''))) ?? [])
+    .filter((path) => entryAt(path)?.isFile() === true);
 }
 
 async function commonGitDirectory(top: string): Promise<string | null> {

@@ -5,10 +5,11 @@
  */
 import { type HookName, type HookOutcome, findCommitHooks, runAsUser, runHooks } from './commit-hooks.ts';
 import { type CommitText, commitId, readCommit, writeCommit } from './commits.ts';
-import { DURABLE, type GitIo, type Repository, repositoryAt } from './git.ts';
+import { type GitIo, repositoryAt } from './git.ts';
 import { parseLandingKeys } from './landing.ts';
 import type { LandPlan, LandRefusal } from './land-on-user-branch.ts';
 import { removeTree } from './remove-tree.ts';
+import { commitAsUser } from './user-commits.ts';
 
 export interface CommitRules {
   /** False skips the hooks, like `git commit --no-verify`. */
@@ -63,7 +64,7 @@ export async function applyCommitRules(
       notes.push(`the hooks ran your version of files that this run changes: ${hookOutcome.kept.join(', ')}`);
   }
   const setting = await runAsUser(io, top, ['config', '--type=bool', '--default=false', 'commit.gpgSign']);
-  if (setting.exitCode !== 0) return signingRefusal(setting.stderr);
+  if (setting.exitCode !== 0) return signingRefusal(setting.stderr.toString().trim().split('\n'));
   const signs = setting.stdout.toString().trim() === 'true';
   // Rebuild the chain of commits with their final messages. A commit whose id is unchanged already exists and is not written
   // again.
@@ -72,9 +73,9 @@ export async function applyCommitRules(
   for (const [i, draft] of drafts.entries()) {
     const text = { ...draft, parents: [parent, ...draft.parents.slice(1)], message: messages[i]! };
     if (signs) {
-      const signed = await sign(io, repository, text);
-      if (signed.exitCode !== 0) return signingRefusal(signed.stderr);
-      parent = signed.stdout.toString().trim();
+      const signed = await commitAsUser(io, top, text, { signs, keepsAuthor: true });
+      if (!signed.ok) return signingRefusal(signed.problem.details);
+      parent = signed.value;
     } else parent = commitId(text) === plan.commits[i]!.commit ? commitId(text) : await writeCommit(repository.objects, text);
     commits.push({ ...plan.commits[i]!, commit: parent });
   }
@@ -90,13 +91,13 @@ function remedyFor(hook: HookName): string {
     : `set \`commit-message\` in skein.yaml for the next run, for example "feat: {title}"; ${skip}`;
 }
 
-function signingRefusal(stderr: Buffer): LandRefusal {
+function signingRefusal(output: readonly string[]): LandRefusal {
   return {
     ok: false,
     reason: 'signing',
     message: 'commit.gpgSign is set and a commit could not be signed; nothing was landed',
     todo: 'unlock the key in gpg-agent or ssh-agent, so that `git commit -S` asks for nothing, then run `skein land` again',
-    paths: stderr.toString().trim().split('\n'),
+    paths: output,
   };
 }
 
@@ -104,21 +105,4 @@ function signingRefusal(stderr: Buffer): LandRefusal {
 function withSkeinTrailers(message: string, original: string): string {
   if (parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
   return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task): .*\n/gm)?.join('') ?? ''}`;
-}
-
-/**
- * Creates a signed version of the commit. The user is the committer, because a signature is verified against the committer's
- * address.
- */
-function sign(io: GitIo, { top }: Repository, commit: CommitText): ReturnType<GitIo['exec']> {
-  const [, name = '', email = '', date = ''] = /^(.*) <(.*)> (.*)$/.exec(commit.authorLine) ?? [];
-  const settings = [...DURABLE, 'i18n.commitEncoding=UTF-8'].flatMap((setting) => ['-c', setting]);
-  const author = { GIT_AUTHOR_NAME: name, GIT_AUTHOR_EMAIL: email, GIT_AUTHOR_DATE: `@${date}` };
-  return runAsUser(
-    io,
-    top,
-    [...settings, 'commit-tree', '-S', commit.tree, ...commit.parents.flatMap((parent) => ['-p', parent]), '-F', '-'],
-    author,
-    commit.message,
-  );
 }

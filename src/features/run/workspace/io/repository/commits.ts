@@ -16,6 +16,7 @@ export interface Commit {
   readonly authorLine: string;
   readonly committerLine: string;
   readonly message: string;
+  readonly isSigned: boolean;
 }
 
 export type CommitText = Pick<Commit, 'tree' | 'parents' | 'authorLine' | 'committerLine' | 'message'>;
@@ -106,6 +107,7 @@ function parse(text: string): Commit {
     authorLine: field('author'),
     committerLine: field('committer'),
     message: end < 0 ? '' : text.slice(end + 2),
+    isSigned: header.some((line) => line.startsWith('gpgsig')),
   };
 }
 

@@ -15,6 +15,7 @@ import { commitId, type CommitText, readCommit, trailers, writeCommit } from './
 import { type GitIo, gitOk, type Repository, repositoryAt } from './git.ts';
 import { baseRef, runBranchRef } from './names.ts';
 import { workingTreesOnBranch, moveRef, readRef } from './refs.ts';
+import { commitAsUser, readUserIdentity, type UserResult } from './user-commits.ts';
 
 export type LandStep = 'verified' | 'ref moved' | 'done';
 export const LAND_STEPS: readonly LandStep[] = ['verified', 'ref moved', 'done'];
@@ -51,11 +52,8 @@ export function landActivity(options: LandOptions = {}): ActivityFunction<work.L
         { retryable: true },
       );
     }
-    const commits = finalCommits.map(({ id }) => id);
+    const commits = await writeFinalCommits(io, repository, payload, finalCommits);
     const commit = commits.at(-1)!;
-    await Promise.all(
-      finalCommits.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
-    );
     await options.checkpoint?.('verified');
     const reflogMessage = `land ${chain.map((one) => `${one.task} ${one.fence}`).join(', ')}`.slice(0, REASON_MAX);
     if (!(await moveRef(io, repository, branch, commit, expected, reflogMessage)))
@@ -108,9 +106,37 @@ async function buildFinalCommits(io: GitIo, repository: Repository, payload: wor
   });
 }
 
+/** Writes the commits to land, with the user's identity and signature if the run asks for them, and returns their ids. */
+async function writeFinalCommits(
+  io: GitIo,
+  repository: Repository,
+  { chain, expected, asUser }: work.LandPayload,
+  finalCommits: readonly FinalCommit[],
+): Promise<string[]> {
+  const identity = asUser === true ? orRefuse(await readUserIdentity(io, repository.top)) : null;
+  if (identity === null) {
+    await Promise.all(
+      finalCommits.flatMap(({ id, text }, i) => (id === chain[i]!.commit ? [] : [writeCommit(repository.objects, text)])),
+    );
+    return finalCommits.map(({ id }) => id);
+  }
+  const commits: string[] = [];
+  for (const { text } of finalCommits) {
+    const parents = text.parents.with(0, commits.at(-1) ?? expected);
+    commits.push(orRefuse(await commitAsUser(io, repository.top, { ...text, parents }, identity)));
+  }
+  return commits;
+}
+
+function orRefuse<T>(result: UserResult<T>): T {
+  if (result.ok) return result.value;
+  const { what, details, next } = result.problem;
+  throw new ActivityError([what, ...details, next].join('; '), { retryable: false });
+}
+
 /**
  * Builds the result when the branch is at `found` instead of `payload.expected`. An earlier try whose outcome was lost may have
- * landed all or part of the chain. Its messages may have differed, so commits are recognised by their trailers as well as by id.
+ * landed all or part of the chain. Its messages and signatures may have differed, so commits are also recognised by their trailers.
  *
  * If the whole chain has landed, the result is a success. Otherwise it is a failure, whose `removed` lists the tasks that had
  * landed earlier but are no longer on the branch.

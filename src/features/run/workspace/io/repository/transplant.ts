@@ -40,12 +40,14 @@ export type Rebase = (commits: {
 export interface TransplantPlan {
   /** The tip of the run's branch. */
   readonly tip: string;
-  /** The commit of the target branch that the result builds on, or null if it shares no history with the run. */
+  /** The commit of the target branch that the result builds on, or null if the run's files must resolve no conflict. */
   readonly upstream: string | null;
   /** The commits of the tasks to exclude from the result, oldest first. */
   readonly leftOut: readonly LandedCommit[];
   /** The tips of other branches that the result builds on. People may have pushed commits of their own to them. */
   readonly heads?: readonly string[];
+  /** The address with which Skein committed to those branches, if that is not its own. */
+  readonly committer?: string | undefined;
   /** Tried before git's plain three-way merge when a commit is cherry-picked. */
   readonly rebase?: Rebase | undefined;
 }
@@ -130,7 +132,7 @@ export class Transplant {
    */
   async #resolve(merged: Merged): Promise<{ readonly ok: true; readonly tree: string } | Blocked> {
     const [io, options] = [this.#io, this.#options];
-    const { tip, upstream, leftOut, heads = [] } = this.#plan;
+    const { tip, upstream, leftOut, heads = [], committer } = this.#plan;
     const conflicts = merged.ok ? [] : merged.conflicts;
     const paths = new Set([...conflicts, ...this.#resolvedPaths]);
     if (paths.size === 0) return merged;
@@ -141,10 +143,20 @@ export class Transplant {
     for (const head of heads) {
       const committers = await gitOk(
         io,
-        ['log', '--format=%ce', '--full-history', head, `^${tip}`, `^${upstream}`, '--', ...paths],
+        [
+          'log',
+          '--format=%ce %(trailers:key=Skein-Run,keyonly,separator=)',
+          '--full-history',
+          head,
+          `^${tip}`,
+          `^${upstream}`,
+          '--',
+          ...paths,
+        ],
         options,
       );
-      if (committers.split('\n').some((email) => email !== '' && email !== GIT_EMAIL)) return { ...blocked, merge: head };
+      const isOwn = (line: string): boolean => line.startsWith(`${GIT_EMAIL} `) || line.startsWith(`${committer} Skein-Run`);
+      if (committers.split('\n').some((line) => line !== '' && !isOwn(line))) return { ...blocked, merge: head };
     }
     const runWithUpstream = await mergeCommits(io, options, tip, upstream);
     if (conflictsInPaths(runWithUpstream)) return { ...blocked, merge: upstream };
