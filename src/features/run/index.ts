@@ -130,6 +130,5 @@ export { DRAFT_PREFIX, draftWithAgent } from './tasks/drafting/draft-with-agent.
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 export { readTasks } from './tasks/read-tasks.ts';
-export { checkUserIdentity } from './workspace/io/repository/user-commits.ts';
 export { tokenFiles } from './workspace/io/environment/credentials.ts';
 export { storeVersion } from './history/reputation/archive.ts';

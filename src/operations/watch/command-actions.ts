@@ -66,7 +66,9 @@ function outcomeOf(command: Command, { by }: Remark, state: TicketState, observa
       return isContinued ? { answer, changes: { ...changes, ...retry }, isRetry: true } : { answer, changes };
     }
     case 'retry': {
-      const answer = state.round === null ? 'trying again whatever has failed or is paused.' : 'work is in progress.';
+      const retried =
+        state.task === null ? 'the ticket starts as soon as it can.' : 'trying again whatever has failed or is paused.';
+      const answer = state.round === null ? retried : 'work is in progress.';
       const limit = isOverBudget ? ' The cost limit stays as it is; `/skein budget USD` raises it.' : '';
       return { answer: answer + limit, changes: retry, isRetry: true };
     }

@@ -44,7 +44,7 @@ export async function mergeTicket(
   const { number } = stored.pull!;
   const forge = service.forge!;
   const outcome = await serviceStep(ctx, 'merge', async (signal): Promise<MergeOutcome> => {
-    const observation = await observe(service, ticket, number);
+    const observation = await observe(service, ticket, number, true);
     const { state: pullState, mergeQueue } = observation.pull!;
     if (pullState === 'merged') return { is: 'merged' };
     if (mergeQueue === 'queued') return { is: 'enqueued' };

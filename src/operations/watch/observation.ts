@@ -97,7 +97,8 @@ export interface Sources {
   readonly runVersions: () => Promise<ReadonlyMap<string, string>>;
 }
 
-export async function observe(sources: Sources, id: string, pullNumber: number | null): Promise<Observation> {
+/** `isStarted` is true for a ticket that is being worked on. It stays active even if its tracker cannot name the labeller. */
+export async function observe(sources: Sources, id: string, pullNumber: number | null, isStarted = false): Promise<Observation> {
   const { tracker, forge, people } = sources;
   // Read the ticket first. A merge closes it, so if it is closed, the pull request that is read next shows the merge.
   const ticket: TaskTicket | null = await tracker.read(id);
@@ -119,10 +120,11 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   if (ticket !== null && isWithheld(ticket)) withheld.push({ id: descriptionId(ticket), by: ticket.authors[0]!, at: null });
   const fromStrangers = all.filter(({ authors }) => !isNamed(authors[0] ?? ''));
   const decisions = fromStrangers.filter(({ review }) => review === 'approved' || review === 'changes-requested');
-  const activation = ticket?.isActive === true ? activationOf(ticket, isNamed) : null;
+  const isLabelTrusted = ticket !== null && (isNamed(ticket.labelledBy) || (isStarted && ticket.labelledBy === ''));
+  const activation = ticket?.isActive === true ? activationOf(ticket, isLabelTrusted) : null;
   const reopenedBy = pullWithComments?.reopenedBy;
   return {
-    isActive: activation !== null && isNamed(activation.by),
+    isActive: activation !== null && isLabelTrusted && (activation.how === 'labelled' || isNamed(activation.by)),
     activation,
     ...(ticket?.problem === undefined ? {} : { problem: ticket.problem }),
     description: ticket !== null && isTrusted(ticket) ? { title: ticket.title, text: ticket.text, by: ticket.authors[0]! } : null,
@@ -171,10 +173,8 @@ export function ticketBranch(id: string): string {
 }
 
 /** Both the label and a later reopening must be a named person's. If one is not, that is the one to report. */
-function activationOf({ labelledBy, reopenedBy }: Ticket, isNamed: (account: string) => boolean): Observation['activation'] {
-  return reopenedBy === undefined || !isNamed(labelledBy)
-    ? { by: labelledBy, how: 'labelled' }
-    : { by: reopenedBy, how: 'reopened' };
+function activationOf({ labelledBy, reopenedBy }: Ticket, isLabelTrusted: boolean): Observation['activation'] {
+  return reopenedBy === undefined || !isLabelTrusted ? { by: labelledBy, how: 'labelled' } : { by: reopenedBy, how: 'reopened' };
 }
 
 function isForSkein({ command, address }: ParsedComment): boolean {

@@ -266,8 +266,9 @@ export class TicketTurn {
 
   /** Reads the ticket and its pull request, and records what cannot be read later. */
   async #observe(): Promise<Observation> {
+    const { pull, task, stoppedAt } = this.#state;
     const read = (): Promise<Observation> =>
-      observe(this.#service, this.#id, this.#state.pull?.number ?? null).catch((error: unknown) => {
+      observe(this.#service, this.#id, pull?.number ?? null, task !== null && stoppedAt === null).catch((error: unknown) => {
         throw isRefusal(error) ? new NonRetryableError(error.message) : error;
       });
     const observation = await this.#ctx.step('read', read, RETRY_FOREVER);

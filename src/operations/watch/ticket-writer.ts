@@ -32,7 +32,8 @@ export class TicketWriter {
     const key = `${status.state}-${sha256Hex(JSON.stringify([comment, text.detail, occasion, ...change])).slice(0, 12)}`;
     if (key === state.shown) return state;
     // The status comment has a fixed key, so it is edited in place. If a person has to act, a separate comment asks for that.
-    const isUntouched = status.state === 'ignored' && state.task === null;
+    // A stranger's label gets no comment at all.
+    const isUntouched = status.state === 'ignored' && state.task === null && status.by !== '';
     const posts: Post[] = isUntouched ? [] : [{ ...ON_TICKET, key: 'status', markdown: comment }];
     if (text.next !== '') posts.push({ ...requestPlace(state, status), key, markdown: requestComment(text) });
     let { detail } = text;

@@ -64,7 +64,7 @@ async function createWatchFleet(
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
   const { clients, name, origin, warnings, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
   // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
-  const { spec } = unwrap(await runs.prepare({ ...request, tasks: [{ title: 'A ticket' }] }));
+  const { spec } = unwrap(await runs.prepare({ ...request, commitAsUser: true, tasks: [{ title: 'A ticket' }] }));
   if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)
     throw failure(
       'policy',
