@@ -40,7 +40,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the watch service', { ti
     rmSync(at('gate'));
 
     await first.close();
-    local.say(kept, 'owner', 'USE beta');
+    local.say(kept, 'owner', '/skein one more word\nUSE beta');
     await reaches(`${kept} working`);
     await reaches(`${kept} in-review`);
     local.say(kept, 'owner', '', { review: 'approved' });

@@ -1,62 +1,11 @@
 // What people, limits and outages do to `skein watch`, on a real Gitea with an agent that is a shell script.
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { renameSync, writeFileSync } from 'node:fs';
 import { afterAll, expect, it } from 'vitest';
-import { documentOf, jsonLines } from '../features/fleet/running-fleets.ts';
-import { scratchProject } from '../manual/examples.ts';
-import { type Gitea, hasGitea, startGitea } from './gitea.ts';
-import { watchedRepository } from './watched-repository.ts';
+import { documentOf } from '../features/fleet/running-fleets.ts';
+import { hasGitea } from './gitea.ts';
+import { RARELY, SLOWLY, stopGitea, watched } from './watch-service.ts';
 
-// Each turn adds a line to a file that is named after the ticket.
-const AGENT = `case "$1" in
-  *Resume*) ;;
-  *Hang*) exec sleep 987 ;;
-  *workflow*) mkdir -p .github/workflows; echo 'on: push' > .github/workflows/ci.yml; exit ;;
-  *Spy*) cat "$2" "$(dirname "$2")"/*; echo 'Was that all?'; exit ;;
-esac
-echo turn >> "$(echo "$1" | grep -o 'file-[a-z]*' | head -1).txt"
-`;
-const SLOWLY = { timeout: 180_000, interval: 200 };
-/** For conditions that start a process, here or in Gitea. */
-const RARELY = { ...SLOWLY, interval: 1000 };
-
-let started: Promise<Gitea> | undefined;
-afterAll(async () => (await started)?.[Symbol.asyncDispose]());
-
-async function watched(name: string, settings = '', flags = '') {
-  const site = await watchedRepository(await (started ??= startGitea()), name);
-  const project = scratchProject({ files: { 'agent.sh': AGENT } });
-  const tokenFile = join(project.directory, '../secrets/token');
-  const yaml = `forge: gitea
-watch: { people: [${site.maintainer.name.toUpperCase()}], seconds: 0.5, ${settings} }
-checks: [{ command: sh -n agent.sh, kind: build }]
-agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n`;
-  writeFileSync(join(project.directory, 'skein.yaml'), yaml);
-  const setUp = `git init -qb main && git add -A && git -c user.name=t -c user.email=t@example.invalid commit -qm first
-    git remote add origin ${site.remoteUrl} && git push -q ${site.repository.remoteUrlAs(site.maintainer)} main`;
-  execFileSync('sh', ['-ec', setUp], { cwd: project.directory, stdio: 'pipe' });
-  mkdirSync(join(tokenFile, '..'));
-  writeFileSync(tokenFile, site.bot.token);
-  const running = project.start(`SKEIN_FORGE_TOKEN_FILE=${tokenFile} exec skein watch --agent script ${flags} > ../log`);
-  const events = () =>
-    jsonLines(readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, ''));
-  const states = (ticket: number) => events().flatMap((one) => (one.ticket === String(ticket) ? one.state : []));
-  return Object.assign(site, {
-    project,
-    running,
-    tokenFile,
-    events,
-    states,
-    reaches: (ticket: number, state: string) => expect.poll(() => states(ticket).at(-1), SLOWLY).toBe(state),
-    open: (title: string) => site.repository.issue(site.maintainer, title, '', ['skein']),
-    turns: async (ticket: number, file: string) => {
-      const path = `${site.repository.path}/contents/${file}.txt?ref=skein/ticket-${ticket}`;
-      return atob((await site.maintainer.api('GET', path)).content).split('\n').length - 1;
-    },
-  });
-}
-
+afterAll(stopGitea);
 const withGitea = it.skipIf(!hasGitea);
 
 withGitea('with Gitea, only named people start, describe, approve and stop work', async () => {
@@ -75,11 +24,10 @@ withGitea('with Gitea, only named people start, describe, approve and stop work'
   expect(await site.turns(foreign, 'file-restated')).toBe(1);
 
   const hanging = await site.open('Hang on file-slow');
-  const isWorking = () => execFileSync('ps', ['-axo', 'args=']).toString().split('\n').includes('sleep 987');
-  await expect.poll(isWorking, RARELY).toBe(true);
+  await expect.poll(site.isHanging, RARELY).toBe(true);
   await repository.edit(maintainer, hanging, { state: 'closed' });
   await site.reaches(hanging, 'stopped');
-  await expect.poll(isWorking, RARELY).toBe(false);
+  await expect.poll(site.isHanging, RARELY).toBe(false);
   await repository.comment(maintainer, hanging, 'Resume');
   await repository.edit(maintainer, hanging, { state: 'open' });
   await site.reaches(hanging, 'in-review');
@@ -135,7 +83,7 @@ withGitea('with Gitea, feedback is bounded, and a push by a person is kept and m
   await repository.status(head.sha, 'ci', 'failure');
   await expect.poll(() => site.turns(ticket, 'file-a'), RARELY).toBe(2);
   await site.reaches(ticket, 'in-review');
-  await repository.comment(maintainer, number, 'Once more');
+  await repository.comment(maintainer, number, '/skein once more');
   await site.reaches(ticket, 'paused');
   expect(await site.turns(ticket, 'file-a')).toBe(2);
 
@@ -157,7 +105,7 @@ withGitea('with Gitea, feedback is bounded, and a push by a person is kept and m
 withGitea('with Gitea, an outage and an expired token lose nothing, and the daily budget holds', async () => {
   using site = await watched('outage', '', '--max-cost-day 2 --max-agents 1');
   const failures = () => site.events().flatMap(({ event, detail }) => (event === 'failed' ? detail : []));
-  await expect.poll(() => site.events().length, SLOWLY).toBe(1);
+  await expect.poll(() => site.events().at(-1)?.event, SLOWLY).toBe('watching');
   site.hooks.refuse = ({ method }) => (method === 'POST' ? 503 : null);
   const first = await site.open('Change file-a');
   await expect.poll(() => failures().join(), SLOWLY).toContain('503');
