@@ -159,3 +159,4 @@ export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } fr
 export { described } from './described.ts';
 export { userKey, userHash, looksShortened, SHORTENED_ID } from './user-key.ts';
 export { schemaFieldNames } from './json-schema.ts';
+export { isQuestion, messageTail } from './questions.ts';

@@ -39,7 +39,8 @@ export type {
 } from './types.ts';
 export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from './agents/io/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
-export { isQuestion, usageLimitWait } from './core/index.ts';
+export { isQuestion } from '../../core/protocol/questions.ts';
+export { usageLimitWait } from './core/index.ts';
 export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';
 export {

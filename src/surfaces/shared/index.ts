@@ -152,3 +152,4 @@ export {
 } from './documents.ts';
 export { flowDocument, runStatusDocument, statusDocument } from './status-document.ts';
 export { readReview, type Review, reviewDocument, waitingMessages } from './review.ts';
+export { activeUsageLimits, usageLimitDocument, usageLimitText } from './usage-limits.ts';

@@ -61,7 +61,8 @@ it('a limit is shown, outlasts a crash, reaches a later run, and ends with a swi
   expect(frame(status.reading.view, Date.now(), style).join('\n')).toContain(text);
   expect(frame(status.reading.view, resetsAt * 1000, style).join('\n')).not.toContain(text);
   const api = await startApi({ cwd: top });
-  const { body } = await api.get('/runs/1').finally(() => api.close());
+  const { body } = await api.get('/runs/1');
+  await api.close();
   expect(body.alerts).toEqual([text]);
   first.kill('SIGKILL');
   await first.ended;

@@ -4,7 +4,6 @@ import { work } from '../../../core/contracts/index.ts';
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { Activity, Context, Effects, Outcome, ActorInput } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { promptText } from '../agents/io/command.ts';
 import { usageLimitWait } from './usage-limit-wait.ts';
 import { WorkActor } from './work-actor.ts';
 
@@ -796,8 +795,6 @@ it.each([
   ['by default', {}, true],
   ['not with `questions: false`', { questions: false }, false],
   ['not for a task that Skein found', { tasks: [task('a', { given: false })] }, false],
-] as const)('the prompt says how to ask a question %s, without asking one', (_name, spec, isTold) => {
-  const payload = new Run(spec).begin();
-  const prompt = promptText(payload.task, '', payload);
-  expect([prompt.includes('question mark'), prompt.includes('?')]).toEqual([isTold, false]);
+] as const)('an agent may ask a question %s', (_name, spec, mayAsk) => {
+  expect(new Run(spec).begin().mayAsk === true).toBe(mayAsk);
 });

@@ -189,3 +189,9 @@ test.each([
 ])('a word in braces that is no placeholder gets a note: %s', (line, expected) => {
   expect(placeholderNotes({ name: 'a', kind: 'shell', argv: ['sh', '-c', line] }).join('\n')).toMatch(expected);
 });
+
+test('the prompt says how to ask a question only if the task would wait, and asks none itself', () => {
+  const prompt = promptText(task, 'it failed', { mayAsk: true, continues: true });
+  expect([prompt.includes('question mark'), prompt.includes('?')]).toEqual([true, false]);
+  expect(promptText(task, '')).not.toContain('question');
+});

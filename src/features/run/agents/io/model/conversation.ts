@@ -189,7 +189,7 @@ async function askWithRetries(
     const answer = await io.ask({ ...request, tools: io.tools, idleMs: limits.idleMs });
     spending.add(answer);
     if (answer.ok || !answer.retryable || isTooLong(answer)) return answer;
-    const { what: message, status = null, retryAfterMs = null } = answer;
+    const { what: message, status = null, retryAfterMs } = answer;
     const refusal = status === null ? null : classifyProviderError({ message, status, retryAfterMs })?.kind;
     if (refusal === 'quota' || refusal === 'usage-limit') return answer;
     if (tries === TRIES_MAX) return { ...answer, what: `${answer.what} (${TRIES_MAX} tries)` };
