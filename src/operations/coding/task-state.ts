@@ -67,7 +67,7 @@ export interface TaskState {
    * the commit of that work.
    */
   readonly mergesInto?: string | undefined;
-  /** Whether the run has stopped because too little was left in a budget's window. */
+  /** Whether the run has stopped because of a usage limit, or because too little was left in a budget's window. */
   readonly awaitsBudget?: boolean;
   /**
    * The latest call that started an agent or reached a new verdict. A person's later reply is sent with this call's request

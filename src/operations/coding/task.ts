@@ -138,8 +138,9 @@ export class CodingTask {
       const { reason, detail } = view.run;
       // `mergesInto` means that the new run exists only for a merge, and `#start` has stopped it on purpose.
       if (currentRun === null && this.#state.mergesInto !== undefined) return null;
-      const limit = isInterrupted(view) ? usageLimitWait(view, Date.now()) : null;
+      const limit = usageLimitWait(view, Date.now());
       if (limit !== null) {
+        await this.#save({ ...this.#state, awaitsBudget: true });
         this.#progress.report({ is: 'usage-limit', ...limit });
         return limit.until;
       }
@@ -346,7 +347,8 @@ export class CodingTask {
     };
     const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
     const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
-    const isStopped = isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view));
+    const isStopped =
+      isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view)) || usageLimitWait(view, Date.now()) !== null;
     const isDone = this.#awaitsItsMerge(view);
     if (isStopped && !isDone) return hasUnsentReply ? send : resume;
     const { remote } = this.#workplace;

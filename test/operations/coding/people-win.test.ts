@@ -104,7 +104,10 @@ it('does not push commits that were removed from the base', async () => {
 it("checks a person's commit against the base, also past an answer of the agent", async () => {
   const { call, push, starts, origin, at, head } = await started();
   await call();
-  writeFileSync(at('agent.sh'), `case "$SKEIN_PROMPT" in *'now merged'*) echo 'good again' > value ;; *) echo 'It is needed.' ;; esac`);
+  writeFileSync(
+    at('agent.sh'),
+    `case "$SKEIN_PROMPT" in *'now merged'*) echo 'good again' > value ;; *) echo 'It is needed.' ;; esac`,
+  );
   expect(await call(say('Why'))).toMatchObject({ state: 'needs-input', message: 'It is needed.' });
   const copy = push('work', 'value', 'more');
   push('main', 'other', 'a person');
