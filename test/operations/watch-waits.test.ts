@@ -63,7 +63,7 @@ it('a round that an earlier release sent in an unfinished turn is paid for once'
   const id = local.open('owner', 'Add a word');
   const first = await definition.open({ home: at('home') });
   await expect.poll(() => summary(id)).toBe('the agent waits for a reply');
-  await first.close();
+  await first.drain();
 
   // The turn of release 0.3.0: it reads the ticket, sends the round, and is stopped while it writes the status.
   local.say(id, 'owner', 'USE alpha');
