@@ -63,7 +63,7 @@ export const SECTIONS: readonly Section[] = [
     title: 'Forges and trackers',
     introduction: 'Read by [`skein watch`](../guides/watch.md#tokens), and by `skein pr` if `skein.yaml` names a `forge`.',
     variables: [
-      ['SKEIN_FORGE_TOKEN', "The forge's token", '`GITHUB_TOKEN`, `GH_TOKEN` or `GITEA_TOKEN`'],
+      ['SKEIN_FORGE_TOKEN', "The forge's token", '`GITHUB_TOKEN`, `GH_TOKEN`, `GITLAB_TOKEN` or `GITEA_TOKEN`'],
       ['SKEIN_FORGE_TOKEN_FILE', 'A file with that token, which is read for each request. It takes precedence'],
       [
         'SKEIN_FORGE_URL',

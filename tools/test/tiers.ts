@@ -36,7 +36,7 @@ export const SLOW: readonly string[] = [
   'test/features/memory/{aged,configurations,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,cascade,handlers,join}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
-  'test/features/forges/{github,linear}.test.ts',
+  'test/features/forges/{github,gitlab,gitlab-watch,linear}.test.ts',
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,change-check,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,pull-requests,reputation,review,screening,verdict}.test.ts',
   'test/features/run/checks/{activities,changes,dependencies,private-copies,strength}.test.ts',

@@ -1,5 +1,5 @@
 /**
- * Opens a client for GitHub, Gitea or Linear: finds the server, the repository and the token, and loads the client's code. Only
+ * Opens a client for GitHub, GitLab, Gitea or Linear: finds the server, the repository and the token, and loads the client's code. Only
  * the git remote and the environment can name a server, so no file in a repository can redirect the token.
  */
 import { resolve } from 'node:path';
@@ -18,6 +18,7 @@ export const FORGE_SECRET_VARIABLES: readonly string[] = [
   'GITHUB_TOKEN',
   'GH_TOKEN',
   'GITEA_TOKEN',
+  'GITLAB_TOKEN',
   'LINEAR_API_KEY',
   'LINEAR_API_KEY_FILE',
 ];
@@ -34,6 +35,7 @@ export async function openForge(options: {
 }): Promise<ForgeClient> {
   const { kind, remoteUrl } = options;
   const env = { ...options.env };
+  if (kind === 'gitlab') return openGitLabProject(remoteUrl, env);
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
@@ -46,6 +48,18 @@ export async function openForge(options: {
     kind === 'gitea'
       ? (await import('./gitea.ts')).openGitea(connection, server, repository)
       : (await import('./github.ts')).openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository);
+  return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
+}
+
+async function openGitLabProject(remoteUrl: string, env: Environment): Promise<ForgeClient> {
+  const { server, repository } = locateRepository(remoteUrl, env, { isNested: true });
+  const { host, hostname } = new URL(server);
+  // Like `GITHUB_TOKEN`, `GITLAB_TOKEN` goes to a self-managed server only if the user has named that server.
+  const isUsualHost = hostname === 'gitlab.com' || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
+  const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN', ...(isUsualHost ? ['GITLAB_TOKEN'] : [])];
+  const connection = connect(`GitLab at ${host}`, env, variables, (token) => `Bearer ${token}`);
+  const { openGitLab } = await import('./gitlab.ts');
+  const client = openGitLab(await loadPackage('@gitbeaker/core', 'GitLab'), connection, server, repository);
   return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
 }
 
@@ -72,22 +86,29 @@ export async function openLinear(options: {
 
 /**
  * Finds the server and `owner/name` of a git remote. `server` is the address of the web pages, without a final slash. Errors do
- * not quote the remote, which may contain a password.
+ * not quote the remote, which may contain a password. With `isNested`, the owner may be a group within groups. The remote then
+ * does not show where a path prefix of the server ends, so that takes `SKEIN_FORGE_URL` or `SKEIN_FORGE_REPOSITORY`.
  */
-export function locateRepository(remoteUrl: string, env: Environment): { server: string; repository: string } {
+export function locateRepository(
+  remoteUrl: string,
+  env: Environment,
+  { isNested = false } = {},
+): { server: string; repository: string } {
   const scpLike = /^(?:[^@/]+@)?(\[[^\]]+\]|[^:/@]{2,}):(?!\/\/)\/?(.*)$/.exec(remoteUrl.trim());
   const parsed = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);
   const remote = parsed?.hostname === '' ? null : parsed;
   const segments = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '').split('/');
-  const repository = env.SKEIN_FORGE_REPOSITORY || segments.slice(-2).join('/');
-  if (!/^(?!\.+\/)[\w.-]+\/(?!\.+$)[\w.-]+$/.test(repository)) {
+  const repository = env.SKEIN_FORGE_REPOSITORY || (isNested ? nestedPath(remote, env) : segments.slice(-2).join('/'));
+  const names = repository.split('/');
+  if ((isNested ? names.length < 2 : names.length !== 2) || !names.every((name) => /^(?!\.+$)[\w.-]+$/.test(name))) {
     const origin = env.SKEIN_FORGE_REPOSITORY ? 'SKEIN_FORGE_REPOSITORY' : "the remote's URL";
     throw failure('usage', `${origin} does not name a repository`, 'set SKEIN_FORGE_REPOSITORY to OWNER/NAME');
   }
   let url: URL | null = null;
   if (env.SKEIN_FORGE_URL) url = parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL);
   else if (remote?.protocol === 'http:' || remote?.protocol === 'https:') {
-    url = new URL(remote.origin + segments.slice(0, -2).join('/'));
+    const isOtherProject = isNested && segments.slice(-names.length).join('/') !== repository;
+    url = new URL(remote.origin + (isOtherProject ? '' : segments.slice(0, -names.length).join('/')));
     if (url.protocol === 'http:' && !isLoopback(url.hostname)) {
       const next = `use an https remote, or set SKEIN_FORGE_URL=${url.href} to allow it`;
       throw failure('usage', `the token would travel to ${url.host} unencrypted`, next);
@@ -95,8 +116,20 @@ export function locateRepository(remoteUrl: string, env: Environment): { server:
   } else if (remote !== null) url = URL.parse(`https://${remote.hostname}`);
   if (url === null)
     throw failure('usage', "the remote's URL does not name a server", 'set SKEIN_FORGE_URL to the address of the forge');
-  const origin = url.origin.replace(/^https:\/\/(?:ssh|www|api)\.github\.com$/, 'https://github.com');
-  return { server: origin + url.pathname.replace(/(\/api\/v[13])?\/*$/, ''), repository };
+  const origin = url.origin.replace(/^https:\/\/(?:ssh|altssh|www|api)\.(github|gitlab)\.com$/, 'https://$1.com');
+  return { server: origin + serverPath(url), repository };
+}
+
+function serverPath({ pathname }: URL): string {
+  return pathname.replace(/(\/api\/v[134])?\/*$/, '');
+}
+
+/** The whole path of a remote, without the path prefix of the server in `SKEIN_FORGE_URL`, which only HTTP remotes have. */
+function nestedPath(remote: URL | null, env: Environment): string {
+  const path = (remote?.pathname ?? '').replace(/(\.git)?\/*$/, '');
+  const isPrefixed = env.SKEIN_FORGE_URL && remote?.protocol.startsWith('http');
+  const prefix = isPrefixed ? `${serverPath(parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL!))}/` : '/';
+  return path.slice(path.startsWith(prefix) ? prefix.length : 1);
 }
 
 function parseServer(variable: string, text: string): URL {

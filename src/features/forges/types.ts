@@ -156,7 +156,7 @@ export interface Forge {
   gitEnvironment(): Promise<Readonly<Record<string, string>>>;
 }
 
-export type ForgeKind = 'github' | 'gitea';
+export type ForgeKind = 'github' | 'gitlab' | 'gitea';
 
 /** What every client knows about its use of the service. */
 export interface ServiceClient {

@@ -543,7 +543,7 @@ export interface PublishOptions extends ResolveOptions {
   /**
    * The hosting service of the remote. If set, its API is used instead of the `gh` program. Its token comes from the environment.
    */
-  readonly forge?: 'github' | 'gitea';
+  readonly forge?: 'github' | 'gitlab' | 'gitea';
   /** The remote to push to. Default: the one that the run's base branch pushes to. */
   readonly remote?: string;
   /** The branch that the pull request targets. Default: the branch that the run started from. */

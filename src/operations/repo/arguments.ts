@@ -60,7 +60,7 @@ const resolveOptions = is.shape({
   resolve: is.boolean,
   costDayMax: micros,
   onResolve: is.function,
-  forge: is.oneOf('github', 'gitea'),
+  forge: is.oneOf('github', 'gitlab', 'gitea'),
 });
 /** Checks only the known properties, because callers of earlier releases may pass additional ones. */
 const deliveryOptions: OptionRule = (value, name) => {

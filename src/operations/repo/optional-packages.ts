@@ -9,6 +9,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk'] },
   { gives: 'tickets and pull requests on GitHub', packages: ['@octokit/rest'] },
+  { gives: 'tickets and merge requests on GitLab', packages: ['@gitbeaker/core'] },
   { gives: 'tickets on Linear', packages: ['@linear/sdk'] },
   { gives: 'OIDC sign-in', packages: ['openid-client'] },
   { gives: 'passkeys', packages: ['@simplewebauthn/server'] },

@@ -244,7 +244,7 @@ export const SkeinFile = Type.Object(
     ),
     forge: option(
       "The service behind the remote, for pull requests and tickets. Its address comes from the remote's URL. Default: none; `skein pr` uses `gh`.",
-      Type.Unsafe<'github' | 'gitea'>({ type: 'string', enum: ['github', 'gitea'] }),
+      Type.Unsafe<'github' | 'gitlab' | 'gitea'>({ type: 'string', enum: ['github', 'gitlab', 'gitea'] }),
     ),
     watch: option(
       'What `skein watch` takes, and from whom.',

@@ -1,6 +1,6 @@
 /**
  * The remote operations of `skein pr`: fetching and pushing branches, and managing pull requests through `gh` or a configured
- * forge (GitHub or Gitea).
+ * forge (GitHub, GitLab or Gitea).
  */
 import { failure, unwrap } from '../../../platform/problem.ts';
 import { type Forge, ForgeError, type ForgePullRequest, mergeDescription, openForge } from '../../forges/index.ts';

@@ -50,7 +50,8 @@ export async function pullRequestTarget(
       `skein pr ${run} --remote NAME`,
     );
   // A branch may track a URL instead of a named remote, as after `gh pr checkout`.
-  if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote) === null))
+  const isNested = options.forge === 'gitlab';
+  if (!remotes.includes(remote) && (options.remote !== undefined || parseHostedUrl(remote, isNested) === null))
     return refuse('usage', `there is no remote "${remote}"`, known, `skein pr ${run} --remote NAME`);
 
   const base =
@@ -66,8 +67,8 @@ export async function pullRequestTarget(
     remotes.find((name) => config.get(`remote.${name}.gh-resolved`) === 'base') ??
     (remotes.includes('upstream') && !(await isOnlyInFork(repository, remote, base)) ? 'upstream' : remote);
   const pushUrl = config.get(`remote.${remote}.pushurl`);
-  const from = await hostedRepository(repository, remote, pushUrl ?? config.get(`remote.${remote}.url`));
-  const to = await hostedRepository(repository, receiving, config.get(`remote.${receiving}.url`));
+  const from = await hostedRepository(repository, remote, isNested, pushUrl ?? config.get(`remote.${remote}.url`));
+  const to = await hostedRepository(repository, receiving, isNested, config.get(`remote.${receiving}.url`));
   const isFork = from !== null && to !== null && from.name !== to.name;
   return { ok: true, value: { remote, pushUrl, receiving, repo: to?.name, fork: isFork ? from.owner : undefined, base } };
 }
@@ -86,19 +87,20 @@ async function isOnlyInFork(repository: string, fork: string, base: string | und
 }
 
 /** Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`. */
-async function hostedRepository(repository: string, remote: string, url: string = remote): Promise<HostedRepository | null> {
+async function hostedRepository(repository: string, remote: string, isNested: boolean, url: string = remote): Promise<HostedRepository | null> {
   return (
-    parseHostedUrl(url) ??
-    parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim())
+    parseHostedUrl(url, isNested) ??
+    parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim(), isNested)
   );
 }
 
-function parseHostedUrl(url: string): HostedRepository | null {
+/** With `isNested`, the owner may be a group within groups, as on GitLab. */
+function parseHostedUrl(url: string, isNested: boolean): HostedRepository | null {
   const [, host, owner, name] =
-    /^(?:(?:https?|ssh|git):\/\/)?(?:[^@/]+@)?(\w[\w.-]*)(?::\d+\/|:\/?|(?<=:\/\/.*)\/)([\w.-]+)\/([\w.-]+?)(?:\.git)?\/?$/.exec(
+    /^(?:(?:https?|ssh|git):\/\/)?(?:[^@/]+@)?(\w[\w.-]*)(?::\d+\/|:\/?|(?<=:\/\/.*)\/)([\w.-]+(?:\/[\w.-]+)*)\/([\w.-]+?)(?:\.git)?\/?$/.exec(
       url,
     ) ?? [];
-  if (host === undefined) return null;
+  if (host === undefined || (!isNested && owner!.includes('/'))) return null;
   // An SSH alias such as `github-work` is not a real host, so assume GitHub.
   const isDefault = !/\.[a-z]+$/i.test(host) || /(^|\.)github\.com$/i.test(host);
   return { owner: owner!, name: `${isDefault ? '' : `${host}/`}${owner}/${name}` };

@@ -58,7 +58,7 @@ export const RUNNING: Commands = {
     argumentsMax: 64,
     summary: 'Turn labelled tickets into pull requests, until stopped',
     description: [
-      'Gives each labelled ticket of GitHub, Gitea or Linear, or each task of a file, to an agent, and opens a pull request with the change that passes the checks. CI failures, review comments and conflicts go back to the same agent session. Only the people that `skein.yaml` names can start or steer work.',
+      'Gives each labelled ticket of GitHub, GitLab, Gitea or Linear, or each task of a file, to an agent, and opens a pull request with the change that passes the checks. CI failures, review comments and conflicts go back to the same agent session. Only the people that `skein.yaml` names can start or steer work.',
       'Each repository (default: this one) needs `forge` and `watch` in its `skein.yaml`. The token comes from `SKEIN_FORGE_TOKEN`. Prints one line per event, as JSON lines when piped.',
     ],
     flags: {

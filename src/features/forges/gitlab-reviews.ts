@@ -1,0 +1,156 @@
+/**
+ * Turns the notes of a merge request into comments and reviews. GitLab has no review object: an approval or a request for changes
+ * is a system note, and the summary that was submitted with it is an ordinary comment.
+ */
+import { ALL_PAGES, DEVELOPER, type GitLabApi, unlessMissing, type User, userAccount } from './gitlab-api.ts';
+import { isOthersComment, type Note, noteAuthor, type Position, restId, toComment } from './gitlab-notes.ts';
+import { digest } from './markers.ts';
+import type { Comment } from './types.ts';
+
+/** The summary of a review and its system note are written by one request, so they are at most this far apart. */
+const SUMMARY_DISTANCE_MS = 10_000;
+/** A background job writes the note for an approval, normally within this time. */
+const APPROVAL_NOTE_DELAY_MS = 60_000;
+const CACHED_HUNKS_MAX = 2000;
+
+interface Approval {
+  readonly user: User;
+  /** Absent before GitLab 18.4. */
+  readonly approved_at?: string;
+}
+
+/** A state of the merge request's diff. Each push adds one. */
+interface DiffVersion {
+  readonly head_commit_sha: string;
+  readonly created_at: string;
+}
+
+type FileDiff = Readonly<Record<'old_path' | 'new_path' | 'diff', string>>;
+
+export class GitLabReviews {
+  readonly #api: GitLabApi;
+  /** By the hash of a position, whose commits make it immutable. */
+  readonly #hunks = new Map<string, string | undefined>();
+
+  constructor(api: GitLabApi) {
+    this.#api = api;
+  }
+
+  async comments(iid: number, notes: readonly Note[]): Promise<Comment[]> {
+    const account = await this.#api.account();
+    const written = notes.filter((note) => isOthersComment(note, account));
+    const comments = await this.#approvals(iid, notes);
+    const summaries = new Set<Note>();
+    for (const [index, note] of notes.entries()) {
+      if (systemAction(note) !== 'requested_changes') continue;
+      const summary = written.findLast((each) => !summaries.has(each) && isSummary(each, note, notes));
+      if (summary !== undefined) summaries.add(summary);
+      const { text, authors } = summary === undefined ? { text: '', authors: [noteAuthor(note)] } : toComment(summary);
+      const request = { ...toComment(note), text, authors };
+      if (isWithdrawn(note, notes.slice(index + 1))) comments.set(note, { ...request, review: 'commented' });
+      else {
+        const isFromWriter = note.author !== null && (await this.#api.accessLevel(Number(restId(note.author.id)))) >= DEVELOPER;
+        comments.set(note, { ...request, review: 'changes-requested', isFromWriter });
+      }
+    }
+    const diffs = new Map<string, readonly FileDiff[]>();
+    for (const note of written.filter((each) => !summaries.has(each))) {
+      // A reply to a plain comment would turn it into an unresolved thread, which can block the merge.
+      const thread = note.resolvable && note.discussion !== null ? { thread: restId(note.discussion.id) } : {};
+      comments.set(note, { ...toComment(note), ...thread, ...(note.position && (await this.#locate(note.position, diffs))) });
+    }
+    return notes.flatMap((note) => comments.get(note) ?? []);
+  }
+
+  /** A push can remove approvals without a note for each, so the list of current approvals decides which ones stand. */
+  async #approvals(iid: number, notes: readonly Note[]): Promise<Map<Note, Comment>> {
+    const { rest, path } = this.#api;
+    const approvals = notes.filter((note) => systemAction(note) === 'approved');
+    if (approvals.length === 0) return new Map();
+    type State = { approved_by: Approval[] };
+    const current = (await rest.MergeRequestApprovals.showConfiguration<State>(path, { mergerequestIId: iid })).approved_by;
+    const versions = current.length === 0 ? [] : await rest.MergeRequests.allDiffVersions<DiffVersion[]>(path, iid, ALL_PAGES);
+    return new Map(
+      approvals.map((note): [Note, Comment] => {
+        const [comment, author] = [{ ...toComment(note), text: '' }, noteAuthor(note)];
+        const approval = current.find(({ user }) => userAccount(user) === author);
+        // A note's time has whole seconds. A note that is older than the approval belongs to an earlier one.
+        const [noteEndMs, approvedMs] = [comment.at + 1000, Date.parse(approval?.approved_at ?? '')];
+        if (approval === undefined || approvedMs > noteEndMs || note !== approvals.findLast((each) => noteAuthor(each) === author))
+          return [note, { ...comment, review: 'commented' }];
+        const commit = Number.isNaN(approvedMs)
+          ? headDuring(versions, comment.at - APPROVAL_NOTE_DELAY_MS, noteEndMs)
+          : headDuring(versions, approvedMs, approvedMs);
+        return [note, { ...comment, review: 'approved', commit }];
+      }),
+    );
+  }
+
+  /** `diffs` keeps the comparisons that one read has already fetched. */
+  async #locate(position: Position, diffs: Map<string, readonly FileDiff[]>): Promise<Pick<Comment, 'path' | 'line' | 'hunk'>> {
+    const [path, line] = [position.newPath ?? position.oldPath ?? '', position.newLine ?? position.oldLine];
+    const { baseSha, headSha } = position.diffRefs;
+    if (line === null) return { path };
+    const key = digest(position);
+    if (!this.#hunks.has(key) && baseSha !== null) {
+      if (!diffs.has(baseSha + headSha)) {
+        const comparison = this.#api.rest.Repositories.compare<{ diffs: FileDiff[] }>(this.#api.path, baseSha, headSha);
+        diffs.set(baseSha + headSha, (await unlessMissing(comparison))?.diffs ?? []);
+      }
+      const file = diffs.get(baseSha + headSha)!.find(({ new_path }) => new_path === path);
+      if (this.#hunks.size >= CACHED_HUNKS_MAX) this.#hunks.delete(this.#hunks.keys().next().value!);
+      this.#hunks.set(key, hunkUpTo(file?.diff ?? '', position));
+    }
+    const hunk = this.#hunks.get(key);
+    return { path, line, ...(hunk === undefined ? {} : { hunk }) };
+  }
+}
+
+function systemAction({ system, systemNoteMetadata }: Note): string | undefined {
+  return (system && systemNoteMetadata?.action) || undefined;
+}
+
+/** Whether `comment` was submitted with the request for changes. A command to Skein and a reply stay comments of their own. */
+function isSummary(comment: Note, request: Note, notes: readonly Note[]): boolean {
+  return (
+    noteAuthor(comment) === noteAuthor(request) &&
+    comment.position === null &&
+    Math.abs(Date.parse(comment.createdAt) - Date.parse(request.createdAt)) <= SUMMARY_DISTANCE_MS &&
+    notes.indexOf(comment) < notes.indexOf(request) &&
+    notes.find(({ discussion }) => discussion?.id === comment.discussion?.id) === comment &&
+    !comment.body.trimStart().startsWith('/skein')
+  );
+}
+
+/** A request for changes ends when its author approves, and while someone who can merge has bypassed the reviews. */
+function isWithdrawn(request: Note, later: readonly Note[]): boolean {
+  return (
+    later.some((note) => systemAction(note) === 'approved' && noteAuthor(note) === noteAuthor(request)) ||
+    later.findLast((note) => systemAction(note) === 'override')?.body.startsWith('bypassed') === true
+  );
+}
+
+/** The commit that the merge request had during this whole time, or the empty string if it changed. */
+function headDuring(versions: readonly DiffVersion[], fromMs: number, toMs: number): string {
+  const until = versions
+    .map(({ head_commit_sha: commit, created_at }) => ({ commit, atMs: Date.parse(created_at) }))
+    .filter(({ atMs }) => atMs <= toMs)
+    .toSorted((a, b) => a.atMs - b.atMs);
+  const first = until.findLastIndex(({ atMs }) => atMs < fromMs);
+  const commits = new Set(until.slice(Math.max(0, first)).map(({ commit }) => commit));
+  return commits.size === 1 ? [...commits][0]! : '';
+}
+
+/** The hunk that has the position, up to its line. Undefined for a line outside the hunks, which a reviewer has unfolded. */
+function hunkUpTo(diff: string, position: Position): string | undefined {
+  let [hunk, oldLine, newLine]: [string[], number, number] = [[], NaN, NaN];
+  for (const text of diff.replace(/\n$/, '').split('\n')) {
+    const header = /^@@ -(\d+)(?:,\d+)? \+(\d+)/.exec(text);
+    if (header !== null) [hunk, oldLine, newLine] = [[], Number(header[1]), Number(header[2])];
+    hunk.push(text);
+    if (header !== null || text.startsWith('\\')) continue;
+    const [inOld, inNew] = [text.startsWith('+') ? null : oldLine++, text.startsWith('-') ? null : newLine++];
+    if (position.newLine === null ? inOld === position.oldLine : inNew === position.newLine) return hunk.join('\n');
+  }
+  return undefined;
+}
