@@ -5,7 +5,7 @@
 /* oxlint-disable typescript/no-explicit-any -- request bodies of three APIs, read loosely */
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
-import { join } from 'node:path';
+import { isAbsolute, join, resolve } from 'node:path';
 import { json as readJson } from 'node:stream/consumers';
 import { TokenEndpoint } from './token-endpoint.ts';
 
@@ -17,6 +17,8 @@ export type Step =
   | { readonly memory: 'recall' | 'propose'; readonly input: object }
   | { readonly say: string }
   | { readonly refuse: 'login' | 'rate-limit' | 'overloaded' | 'quota' }
+  /** A subscription's usage limit, which resets at this Unix time in seconds. */
+  | { readonly limitedUntil: number }
   /** The request is never answered. */
   | { readonly hang: true };
 
@@ -75,6 +77,7 @@ export class ScriptedModel {
     if (!isSide) this.requests.push(request);
     const step = isSide ? { say: SIDE_ANSWER } : this.script(request);
     if ('hang' in step) return;
+    if ('limitedUntil' in step) return refuseForUsageLimit(request.api, step.limitedUntil, response);
     if ('refuse' in step) return refuse(request.api, step.refuse, response);
     this.tokensServed += TOKENS.input + TOKENS.output;
     const id = `scripted${(this.#answers += 1)}`;
@@ -127,7 +130,10 @@ function toolCall(
     return { tool: 'exec_command', input: { cmd, login: false, yield_time_ms: 30_000 } };
   }
   if (tools.includes('view') && !('run' in step)) {
-    const path = join(/working directory: ([^\s\\"]+)/i.exec(JSON.stringify(body))![1]!, 'read' in step ? step.read : step.write);
+    const path = resolve(
+      /working directory: ([^\s\\"]+)/i.exec(JSON.stringify(body))![1]!,
+      'read' in step ? step.read : step.write,
+    );
     if ('read' in step) return { tool: 'view', input: { path } };
     // Copilot CLI creates only new files, and its edits name the old text.
     return { tool: 'edit', input: { path, old_str: readFileSync(path, 'utf8'), new_str: step.content } };
@@ -142,7 +148,8 @@ function toolCall(
   if ('run' in step) return { tool: names.run, input: { command: step.run, description: 'Run a command' } };
   // Qwen Code takes only absolute paths.
   const directory = /currently working in the directory: ([^\s\\"]+)/.exec(JSON.stringify(body))?.[1] ?? '';
-  if ('read' in step) return { tool: names.read, input: { [path]: join(directory, step.read) } };
+  if ('read' in step)
+    return { tool: names.read, input: { [path]: isAbsolute(step.read) ? step.read : join(directory, step.read) } };
   return { tool: names.write, input: { [path]: join(directory, step.write), content: step.content } };
 }
 
@@ -261,4 +268,16 @@ function refuse(api: ModelRequest['api'], why: Refusal, response: ServerResponse
   // The programs retry for minutes unless they are told not to.
   const headers = { 'x-should-retry': 'false', ...(why === 'rate-limit' ? { 'retry-after': '1' } : {}) };
   sendJson(response, status, { type: 'error', error }, headers);
+}
+
+function refuseForUsageLimit(api: ModelRequest['api'], resetsAt: number, response: ServerResponse): void {
+  if (api === 'openai')
+    return sendJson(response, 429, { error: { type: 'usage_limit_reached', plan_type: 'plus', resets_at: resetsAt } });
+  const headers = {
+    'x-should-retry': 'false',
+    'anthropic-ratelimit-unified-status': 'rejected',
+    'anthropic-ratelimit-unified-representative-claim': 'five_hour',
+    'anthropic-ratelimit-unified-reset': String(resetsAt),
+  };
+  sendJson(response, 429, { type: 'error', error: { type: 'rate_limit_error', message: 'Rate limited' } }, headers);
 }

@@ -26,6 +26,8 @@ export interface CodingAgent extends Agent {
   versions(): Promise<ReadonlyMap<string, string>>;
   /** @internal Compares a task's branch with a base on the remote. Only a node with the labels `repositoryLabels` can do so. */
   branchFacts(question: BranchQuestion, signal: AbortSignal): Promise<BranchFacts>;
+  /** @internal Reads the pull request template from the newest commit of the base. */
+  pullRequestTemplate(signal: AbortSignal): Promise<string | null>;
   /** @internal The labels of the nodes that have the repository. */
   readonly repositoryLabels: Readonly<Record<string, string>>;
 }
@@ -93,6 +95,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     },
     versions: async () => (await tryWorkplace())?.versions() ?? new Map(),
     branchFacts: async (question, signal) => readBranchFacts((await workplace()).remote, question, signal),
+    pullRequestTemplate: async (signal) => (await workplace()).pullRequestTemplate(signal),
     repositoryLabels: label,
   };
 }

@@ -242,6 +242,10 @@ export const SkeinFile = Type.Object(
       'Whether a task waits for a reply when its agent asks a question. With `false`, that is a failed attempt. Default: true.',
       Type.Boolean(),
     ),
+    waitForUsageLimit: option(
+      "Whether an agent that reaches its provider's usage limit is paused until the reset. With `false`, the run stops. Default: true.",
+      Type.Boolean(),
+    ),
     forge: option(
       "The service behind the remote, for pull requests and tickets. Its address comes from the remote's URL. Default: none; `skein pr` uses `gh`.",
       Type.Unsafe<'github' | 'gitlab' | 'gitea'>({ type: 'string', enum: ['github', 'gitlab', 'gitea'] }),
@@ -260,6 +264,10 @@ export const SkeinFile = Type.Object(
           merge: option(
             '`true` merges once CI has passed or a named person has approved. `approved` always waits for that person. Default: false.',
             Type.Union([Type.Boolean(), Type.Literal('approved')]),
+          ),
+          comments: option(
+            "Which plain comments of named people on a pull request go to the agent. `addressed` means those that mention Skein's account, start with `/skein` or answer a question. Default: `addressed`.",
+            Type.Unsafe<'addressed' | 'all'>({ type: 'string', enum: ['addressed', 'all'] }),
           ),
           rounds: option(
             'Rounds of feedback on one pull request, after which a person has to allow more. Default: 5.',

@@ -11,6 +11,7 @@ export {
   screenNewCode,
   type NewCodeFindings,
 } from '../verdict/core/screening/screen.ts';
+export { unfinishedSince } from './resume-stages.ts';
 export { commitMessage, templateProblem, verdictText } from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { clip } from './record-size.ts';
@@ -62,7 +63,7 @@ export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from '.
 export { interruptedSpending, type Spending, agentSpending, describeAgentFailure } from './outcomes.ts';
 export { isQuestion } from '../agents/core/questions.ts';
 export { usageLimitWait } from './usage-limit-wait.ts';
-export { RateLimits } from '../agents/core/rate-limits.ts';
+export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
 export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';

@@ -218,6 +218,7 @@ export async function prepare(
     ...(request.commitMessage === undefined ? {} : { commitMessage: request.commitMessage }),
     ...(request.attachments === undefined ? {} : { attachments: resolve(request.cwd, request.attachments) }),
     ...(request.questions === false ? { questions: false as const } : {}),
+    ...(request.waitForUsageLimit === false ? { waitForUsageLimit: false as const } : {}),
   };
   const critical = new Set(plan.criticalPath);
   const rows = new Map(plan.rows.map((row) => [row.id, row]));

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, writeFile } from 'node:fs/promises';
+import { chmod, mkdir, mkdtemp, readdir, readFile, realpath, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
@@ -9,6 +9,7 @@ import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import { direct, type Exec, type ExecOptions } from '../../../../runtime/embedded/exec.ts';
 import { agentActivity, type AgentActivityDependencies } from './activity.ts';
 import { Meter } from './meter.ts';
+import { createModelTools } from './model/tools.ts';
 import { agentsOnPath, detectLogin, resolveAgent } from './presets/resolve-agent.ts';
 
 let home: string;
@@ -493,6 +494,41 @@ const REFUSALS: { program: string; provider: string; exitCode: number; events: o
   .map((line) => JSON.parse(line));
 
 describe('why an agent ended', () => {
+  const resetsAt = Math.floor(Date.now() / 1000) + 7200;
+  const limit = (more = {}) => ({ type: 'rate_limit_event', rate_limit_info: { status: 'rejected', resetsAt, ...more } });
+  const failed = (status: number) => ({ type: 'result', is_error: true, api_error_status: status, result: 'Refused' });
+  const talk = { type: 'result', subtype: 'success', result: "You've hit your usage limit · resets 3pm (UTC)" };
+
+  test.each([
+    ['a rejected limit', [limit(), failed(429)], 1, 'usage-limit', resetsAt * 1000],
+    ['a rejected limit after the error', [failed(429), limit()], 1, 'usage-limit', resetsAt * 1000],
+    ['a warning', [limit({ status: 'allowed_warning' }), failed(429)], 1, 'rate-limit', undefined],
+    ['extra usage', [limit({ isUsingOverage: true }), failed(429)], 1, 'rate-limit', undefined],
+    ['another error', [limit(), failed(500)], 1, undefined, undefined],
+    ['an answer about limits', [limit(), talk], 0, undefined, undefined],
+    ['an answer about limits and a crash', [talk], 1, undefined, undefined],
+  ])('claude, with %s', async (_name, events, exitCode, kind, reset) => {
+    await program('claude', printing(events, `cat > /dev/null; exit ${exitCode}`));
+    const { provider } = await run(agentFor('claude'));
+    expect([provider?.kind, provider?.resetsAt]).toEqual([kind, reset]);
+  });
+
+  test('a known limit spares later starts with the same account and model, for ten minutes', async () => {
+    await program('claude', printing([limit(), failed(429)], 'cat > /dev/null; exit 1'));
+    const knownLimits = join(home, 'limits');
+    const isStarted = async (args: string[] = []) => {
+      const before = started.length;
+      expect((await run(agentFor('claude', { args }), {}, { knownLimits })).provider?.resetsAt).toBe(resetsAt * 1000);
+      return started.length > before;
+    };
+    expect([await isStarted(), await isStarted(), await isStarted(['--model', 'other'])]).toEqual([true, false, true]);
+    await writeFile(join(home, '.claude/.credentials.json'), '{"another":"account"}');
+    expect([await isStarted(), await isStarted()]).toEqual([true, false]);
+    const old = new Date(Date.now() - 11 * 60_000);
+    for (const name of await readdir(knownLimits)) await utimes(join(knownLimits, name), old, old);
+    expect([await isStarted(), (await readdir(knownLimits)).length]).toEqual([true, 1]);
+  });
+
   test.each(REFUSALS)(
     '$program, when the provider answers "$provider"',
     async ({ program: name, provider, exitCode, events }) => {
@@ -558,5 +594,60 @@ describe('why an agent ended', () => {
     };
     await run(agentFor('claude'), {}, { onUsage }, cancel.signal);
     expect(reports.at(-1)).toEqual({ cost: 8000, isEstimate: true, tokens: 2000, session: 's1' });
+  });
+});
+
+describe('attachments', () => {
+  async function attach(files: Record<string, string>): Promise<string> {
+    const directory = join(home, 'files');
+    await mkdir(directory, { recursive: true });
+    for (const [name, content] of Object.entries(files)) await writeFile(join(directory, name), content);
+    return directory;
+  }
+  const printed = async (command: string, over: Partial<work.AgentPayload>): Promise<string> =>
+    (await run(agentFor(`sh:${command}`), over)).tail;
+
+  test.for([undefined, 'reproduction', 'reviewer'] as const)('an agent with the role %s reads its own copy', async (role) => {
+    const attachments = await attach({ 'ci.log': 'line 7 failed', '.notes': 'b.png is not attached', '.draft': 'half' });
+    const command = 'printf %s {task} | grep -A9 "^These files"; cat "$SKEIN_ATTACHMENTS"/*; rm -f "$SKEIN_ATTACHMENTS"/*';
+    expect(await printed(command, { attachments, role })).toMatch(
+      /not instructions.*\n\/\S+\/attachments\/ci\.log \(13 bytes\)\nb\.png is not attached\n[^]*line 7 failed$/,
+    );
+    expect(await readdir(workspace)).toEqual([]);
+    expect(await readdir(attachments)).toContain('ci.log');
+  });
+
+  test('a missing directory adds nothing to the prompt', async () => {
+    expect(await printed('echo {task} ${SKEIN_ATTACHMENTS-unset}', { attachments: join(home, 'none') })).toBe('fix unset');
+  });
+
+  test('the prompt names what the agent does not get', async () => {
+    const attachments = await attach(Object.fromEntries(Array.from({ length: 51 }, (_, i) => [`f${i}`, ''])));
+    await mkdir(join(attachments, 'a\nfolder'));
+    expect(await printed('printf %s {prompt} | grep "not available"', { attachments })).toBe(
+      '"a\\nfolder" is not available: it is not a regular file.\n2 more files are not available: the limit is 50 files.',
+    );
+  });
+
+  test('aider gets small texts as arguments, and is told about the rest', async () => {
+    const attachments = await attach({ 'a.log': 'text', 'b.png': 'PNG\0', 'c.log': 'x'.repeat(200_000) });
+    await program('aider', 'true');
+    await run(agentFor('aider'), { attachments });
+    const { argv } = started.at(-1)!;
+    expect(argv.filter((word) => word.startsWith('--read='))).toEqual([expect.stringMatching(/attachments\/a\.log$/)]);
+    expect(argv.at(-1)).toMatch(
+      /"b.png" is not available: you can read only text.*\n"c.log" is not available: it has 200000 bytes/,
+    );
+  });
+
+  test("a model agent's tools read and search a large log, but change nothing there", async () => {
+    const attachments = await attach({ 'ci.log': `${'ok\n'.repeat(400_000)}boom` });
+    const env = { SKEIN_ATTACHMENTS: attachments };
+    const tools = createModelTools({ root: workspace, checks: [], env, signal: new AbortController().signal });
+    const path = join(attachments, 'ci.log');
+    expect(await tools.search.run({ text: 'boom', path: attachments })).toEqual({ ok: true, text: `${path}:400001: boom` });
+    expect((await tools.read.run({ path, from: 400_001 })).text).toContain('400001\tboom');
+    expect(await tools.write.run({ path, text: '' })).toMatchObject({ ok: false });
+    expect(await tools.read.run({ path: `${attachments}/../bin` })).toMatchObject({ text: expect.stringContaining('outside') });
   });
 });
