@@ -29,11 +29,34 @@ describe('locateRepository', () => {
   });
 });
 
+describe('locateRepository with nested groups', () => {
+  const prefixed = { SKEIN_FORGE_URL: 'https://git.example/gitlab/api/v4' };
+
+  it.each([
+    ['https://gitlab.com/acme/web/shop.git', {}, 'https://gitlab.com'],
+    ['ssh://git@altssh.gitlab.com:443/acme/web/shop.git', {}, 'https://gitlab.com'],
+    ['git@git.example:acme/web/shop.git', {}, 'https://git.example'],
+    ['git@git.example:acme/web/shop.git', prefixed, 'https://git.example/gitlab'],
+    ['https://git.example/gitlab/acme/web/shop.git', prefixed, 'https://git.example/gitlab'],
+    ['https://git.example/gitlab/acme/web/shop', { SKEIN_FORGE_REPOSITORY: 'acme/web/shop' }, 'https://git.example/gitlab'],
+    ['https://git.example/a/mirror/of/it', { SKEIN_FORGE_REPOSITORY: 'acme/web/shop' }, 'https://git.example'],
+  ])('finds the server of %s with %o', (remote, env, server) => {
+    expect(locateRepository(remote, env, { isNested: true })).toEqual({ server, repository: 'acme/web/shop' });
+  });
+
+  it.each(['shop', 'acme/../user', 'acme//shop'])('refuses the project %s', (path) => {
+    expect(() => locateRepository('git@git.example:a/b', { SKEIN_FORGE_REPOSITORY: path }, { isNested: true })).toThrow(
+      /does not name a repository/,
+    );
+  });
+});
+
 describe('opening a client', () => {
   const remoteUrl = 'https://git.example/acme/shop';
 
   it.each([
     ['github', { GITHUB_TOKEN: 'secret', GITEA_TOKEN: 'secret' }, 'there is no token for GitHub at git.example'],
+    ['gitlab', { GITLAB_TOKEN: 'secret', GITHUB_TOKEN: 'secret' }, 'there is no token for GitLab at git.example'],
     ['gitea', { GITHUB_TOKEN: 'secret' }, 'there is no token for Gitea at git.example'],
     ['gitea', { GITEA_TOKEN: 'two\nlines' }, 'GITEA_TOKEN does not give a token: expected one word of ASCII characters'],
     [

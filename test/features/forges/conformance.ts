@@ -437,7 +437,7 @@ export function forgeConformance(getService: () => ForgeService): void {
     const expectChange = versionWatcher(() => forge.versions(`skein/${serial}/`), branch);
     await expectChange();
     await service.review('bot', number, 'PENDING', 'Unsent', [{ path: file, line: 1, body: 'Unsent line' }]);
-    await forge.tickets('any').comment(String(number), 'status', 'Checked');
+    await forge.comment!(number, 'status', 'Checked');
     for (const change of [
       () => service.status(head, 'test', 'pending'),
       () => service.status(head, 'lint', 'success'),

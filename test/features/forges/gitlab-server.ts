@@ -31,9 +31,8 @@ export interface GitLabServer extends LocalServer {
   readonly project: GitLabProject;
   /** What the client or the stand-in did against GitLab's schemas. */
   readonly violations: string[];
-  /** The routes that were requested, and those that the stand-in has. */
+  /** The route of each request so far. */
   readonly requested: string[];
-  readonly routes: readonly string[];
   readonly instance: { version: string; scopes: string[]; requestsPerMinute: number };
   token(person: string): string;
 }
@@ -214,8 +213,10 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       request(iid).isQueued = true;
       return [];
     },
-    'POST /projects/{id}/merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds': ([, iid]) =>
-      void (request(iid).isQueued = false) ?? {},
+    'POST /projects/{id}/merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds': ([, iid]) => {
+      request(iid).isQueued = false;
+      return {};
+    },
     'POST /projects/{id}/merge_requests/{noteable_id}/discussions/{discussion_id}/notes': ([, iid, id], { body }, by) => {
       const first = request(iid).notes.find(({ discussion }) => discussion === id) ?? fail(404, '404 Discussion Not Found');
       return { id: project.reply(by, request(iid), first, body).id };
@@ -306,5 +307,5 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       sendJson(response, error.status, error.body);
     }
   });
-  return { ...server, project, violations, requested, routes: Object.keys(routes), instance, token };
+  return { ...server, project, violations, requested, instance, token };
 }

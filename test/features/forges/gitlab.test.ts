@@ -134,7 +134,7 @@ describe('GitLab', () => {
 
   it('does not take a project that it cannot see for a deleted ticket', async () => {
     const other = await open(gitlab.url, { SKEIN_FORGE_REPOSITORY: 'acme/hidden' });
-    await expect(other.tickets('any').read('1')).rejects.toMatchObject({ code: 'refused', message: /Project Not Found/ });
+    await expect(other.tickets('any').read('1')).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('Project Not Found') });
     expect((await other.checkAccess!({ tickets: true, merge: false, base: 'main', people: [] })).missing).toEqual([
       'the role Developer in acme/hidden, which the token cannot see',
     ]);
