@@ -67,10 +67,14 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_FORGE_TOKEN_FILE', 'A file with that token, which is read for each request. It takes precedence'],
       [
         'SKEIN_FORGE_URL',
-        "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, and to allow plain http",
+        "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, for GitLab under a sub-path, to send `GITLAB_TOKEN` to a self-managed server, and to allow plain http",
         "from the remote's URL",
       ],
-      ['SKEIN_FORGE_REPOSITORY', 'The repository as `OWNER/NAME`', "from the remote's URL"],
+      [
+        'SKEIN_FORGE_REPOSITORY',
+        'The repository as `OWNER/NAME`. On GitLab, its full path with all groups',
+        "from the remote's URL",
+      ],
       ['LINEAR_API_KEY LINEAR_API_KEY_FILE', 'A personal API key or an OAuth token of Linear, or a file with it'],
       ['SKEIN_LINEAR_URL', 'Another endpoint for Linear'],
     ],

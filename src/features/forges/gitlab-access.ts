@@ -18,7 +18,9 @@ export async function checkAccess(api: GitLabApi, needs: AccessNeeds): Promise<A
   const scopes = (await orNull(rest.PersonalAccessTokens.show<{ scopes: string[] }>(), [400, 403, 404]))?.scopes;
   const hasScopes = scopes !== undefined && !scopes.includes('granular');
   const missing = hasScopes && !scopes.includes('api') ? ['the scope "api"'] : [];
-  const warnings = hasScopes ? [] : ['GitLab does not show what this token may do. If a request is refused, use one with the scope "api".'];
+  const warnings = hasScopes
+    ? []
+    : ['GitLab does not show what this token may do. If a request is refused, use one with the scope "api".'];
   if (hasScopes && !scopes.includes('api') && !scopes.includes('read_api')) return { missing, warnings };
 
   const project = await orNull(api.project(), [404]);

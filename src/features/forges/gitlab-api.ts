@@ -205,7 +205,10 @@ export function userAccount(user: User): string {
   return name === 'ghost' ? '' : name;
 }
 
-export function lastEvent(events: readonly ResourceEvent[], matches: (event: ResourceEvent) => boolean): ResourceEvent | undefined {
+export function lastEvent(
+  events: readonly ResourceEvent[],
+  matches: (event: ResourceEvent) => boolean,
+): ResourceEvent | undefined {
   return events.toSorted((a, b) => a.id - b.id).findLast(matches);
 }
 

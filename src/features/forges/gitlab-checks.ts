@@ -118,7 +118,9 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
     }
   }
   // A pipeline can fail or wait without a job that does, for example because its configuration is invalid.
-  const whole = toCheck(inherit({ ...pipeline, name: 'pipeline', allow_failure: false, description: pipeline.yaml_errors ?? null }));
+  const whole = toCheck(
+    inherit({ ...pipeline, name: 'pipeline', allow_failure: false, description: pipeline.yaml_errors ?? null }),
+  );
   const isExplained = whole.state === 'passed' || checks.some(({ state }) => CAUSES[whole.state].includes(state));
   return isExplained ? checks : [...checks, { ...whole, name: `${whole.name} (${pipeline.ref})` }];
 }

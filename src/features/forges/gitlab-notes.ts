@@ -49,7 +49,8 @@ export async function readNotes<Fields>(
   const notes = await collectNodes(async (after) => {
     type Found = { project: { item: (Fields & { notes: Page<Note> }) | null } | null };
     const found = (await api.query<Found>(query, { path: api.path, iid: String(iid), after })).project?.item;
-    if (!found) throw api.connection.error('refused', `has no ${kind === 'issue' ? 'issue' : 'merge request'} ${iid} in ${api.path}`);
+    if (!found)
+      throw api.connection.error('refused', `has no ${kind === 'issue' ? 'issue' : 'merge request'} ${iid} in ${api.path}`);
     item ??= found;
     return found.notes;
   });
@@ -71,7 +72,10 @@ export async function writeNote(
   const notes = kind === 'issue' ? api.rest.IssueNotes : api.rest.MergeRequestNotes;
   if (existing !== undefined) {
     if (normalize(existing.body) !== normalize(body)) await notes.edit(api.path, iid, restId(existing.id), { body });
-  } else if (thread === undefined || !(await unlessMissing(api.rest.MergeRequestDiscussions.addNote(api.path, iid, thread, body))))
+  } else if (
+    thread === undefined ||
+    !(await unlessMissing(api.rest.MergeRequestDiscussions.addNote(api.path, iid, thread, body)))
+  )
     await notes.create(api.path, iid, body);
 }
 

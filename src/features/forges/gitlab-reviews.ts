@@ -76,7 +76,11 @@ export class GitLabReviews {
         const approval = current.find(({ user }) => userAccount(user) === author);
         // A note's time has whole seconds. A note that is older than the approval belongs to an earlier one.
         const [noteEndMs, approvedMs] = [comment.at + 1000, Date.parse(approval?.approved_at ?? '')];
-        if (approval === undefined || approvedMs > noteEndMs || note !== approvals.findLast((each) => noteAuthor(each) === author))
+        if (
+          approval === undefined ||
+          approvedMs > noteEndMs ||
+          note !== approvals.findLast((each) => noteAuthor(each) === author)
+        )
           return [note, { ...comment, review: 'commented' }];
         const commit = Number.isNaN(approvedMs)
           ? headDuring(versions, comment.at - APPROVAL_NOTE_DELAY_MS, noteEndMs)

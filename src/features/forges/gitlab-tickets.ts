@@ -45,7 +45,9 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
     const account = await api.account();
     // GitLab writes the history just after the change, so it is read last, and covers at least the text above.
     const { notes } = await readNotes(api, 'issue', iid);
-    const edits = notes.filter(({ system, systemNoteMetadata }) => system && EDIT_ACTIONS.includes(systemNoteMetadata?.action ?? ''));
+    const edits = notes.filter(
+      ({ system, systemNoteMetadata }) => system && EDIT_ACTIONS.includes(systemNoteMetadata?.action ?? ''),
+    );
     const labelEvent = lastEvent(labelEvents, (event) => event.label?.name === label);
     const labelled = labelEvent?.action === 'add' ? labelEvent : undefined;
     const reopened = lastEvent(stateEvents, ({ state }) => state === 'reopened');

@@ -42,7 +42,10 @@ const MERGE_BLOCKS: Readonly<Record<string, string>> = {
 };
 
 interface ListedMergeRequest extends Readonly<
-  Record<'title' | 'web_url' | 'source_branch' | 'target_branch' | 'updated_at' | 'merge_status' | 'detailed_merge_status', string>
+  Record<
+    'title' | 'web_url' | 'source_branch' | 'target_branch' | 'updated_at' | 'merge_status' | 'detailed_merge_status',
+    string
+  >
 > {
   readonly iid: number;
   /** `locked` while it is being merged. */

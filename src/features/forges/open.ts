@@ -92,7 +92,7 @@ export async function openLinear(options: {
 export function locateRepository(
   remoteUrl: string,
   env: Environment,
-  { isNested = false } = {},
+  { isNested = false }: { readonly isNested?: boolean } = {},
 ): { server: string; repository: string } {
   const scpLike = /^(?:[^@/]+@)?(\[[^\]]+\]|[^:/@]{2,}):(?!\/\/)\/?(.*)$/.exec(remoteUrl.trim());
   const parsed = URL.parse(scpLike === null ? remoteUrl : `ssh://${scpLike[1]}/${scpLike[2]}`);

@@ -44,7 +44,14 @@ export class GitLabProject {
   /** The commit of each branch. `eve:NAME` is in her fork. */
   branches(): Map<string, string> {
     const lines = this.git(['for-each-ref', '--format=%(refname) %(objectname)'])!.split('\n');
-    return new Map(lines.map((line) => line.replace(/^refs\/heads\//, '').replace(/^refs\/eve\//, 'eve:').split(' ')));
+    return new Map(
+      lines.map((line) =>
+        line
+          .replace(/^refs\/heads\//, '')
+          .replace(/^refs\/eve\//, 'eve:')
+          .split(' '),
+      ),
+    );
   }
 
   /** Commits files. A new branch starts from main. */
@@ -55,7 +62,10 @@ export class GitLabProject {
     const data = (text: string) => `data ${Buffer.byteLength(text)}\n${text}\n`;
     const changes = Object.entries(files).map(([path, text]) => `M 644 inline ${path}\n${data(text)}`);
     const header = `commit ${ref}\nmark :1\ncommitter T <t@example.com> 1700000000 +0000\n${data(`Change ${++this.#serial}`)}`;
-    const commit = this.git(['fast-import', '--quiet'], `${header}${parent ? `from ${parent}\n` : ''}${changes.join('')}\nget-mark :1\n`)!;
+    const commit = this.git(
+      ['fast-import', '--quiet'],
+      `${header}${parent ? `from ${parent}\n` : ''}${changes.join('')}\nget-mark :1\n`,
+    )!;
     this.refresh();
     return commit;
   }
@@ -151,7 +161,10 @@ export class GitLabProject {
 
   lineNote(by: string, request, body: string, path: string, newLine: number | null, oldLine: number | null = null) {
     const diffRefs = { baseSha: this.git(['merge-base', request.baseSha, request.sha]), headSha: request.sha };
-    return this.note(by, request, body, { isThread: true, position: { oldPath: path, newPath: path, oldLine, newLine, diffRefs } });
+    return this.note(by, request, body, {
+      isThread: true,
+      position: { oldPath: path, newPath: path, oldLine, newLine, diffRefs },
+    });
   }
 
   reply(by: string, request, { discussion, position }, body: string) {
@@ -199,7 +212,15 @@ export class GitLabProject {
   }
 
   #item(by: string, title: string, body: string) {
-    return { by, title, body: this.#runQuickActions(by, body), state: 'opened', notes: [], stateEvents: [], updatedAt: this.now() };
+    return {
+      by,
+      title,
+      body: this.#runQuickActions(by, body),
+      state: 'opened',
+      notes: [],
+      stateEvents: [],
+      updatedAt: this.now(),
+    };
   }
 
   #event(by: string, fields: object): object {

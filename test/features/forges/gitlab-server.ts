@@ -126,7 +126,9 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     user: { can_merge: canMerge(by) },
   });
   const noteRoutes = (kind: string, find) => ({
-    [`POST /projects/{id}/${kind}/{noteable_id}/notes`]: ([, iid], { body }, by) => ({ id: project.note(by, find(iid), body).id }),
+    [`POST /projects/{id}/${kind}/{noteable_id}/notes`]: ([, iid], { body }, by) => ({
+      id: project.note(by, find(iid), body).id,
+    }),
     [`PUT /projects/{id}/${kind}/{noteable_id}/notes/{note_id}`]: ([, iid, id], { body }, by) => {
       project.editNote(by, find(iid).notes.find((note) => note.id === Number(id)) ?? fail(404, '404 Not found'), body);
       return { id: Number(id) };
@@ -142,7 +144,10 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
   /** By the path in the OpenAPI description. Each gets the path's values, the parameters and the token's user. */
   const routes = {
     'GET /user': (_, __, by) => user(by),
-    'GET /users': (_, { username }) => Object.keys(project.accessLevels).filter((each) => each.toLowerCase() === username).map(user),
+    'GET /users': (_, { username }) =>
+      Object.keys(project.accessLevels)
+        .filter((each) => each.toLowerCase() === username)
+        .map(user),
     'GET /metadata': () => ({ version: instance.version }),
     'GET /personal_access_tokens/self': () => ({ scopes: instance.scopes }),
     'GET /projects/{id}': ([id]) =>
@@ -150,7 +155,8 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
         ? { id: FORK_ID, namespace: { full_path: 'eve' } }
         : { id: PROJECT_ID, namespace: { full_path: 'acme/web' }, archived: false, ...project.settings },
     'GET /projects/{id}/members/all/{user_id}': ([, id]) => ({
-      access_level: Object.entries(project.accessLevels).find(([name]) => user(name).id === Number(id))?.[1] ?? fail(404, '404 Not found'),
+      access_level:
+        Object.entries(project.accessLevels).find(([name]) => user(name).id === Number(id))?.[1] ?? fail(404, '404 Not found'),
     }),
     'GET /projects/{id}/uploads/{secret}/{filename}': ([, secret, name]) =>
       project.uploads.get(`/uploads/${secret}/${name}`) ?? fail(404, '404 Not found'),
@@ -163,11 +169,17 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       diffs: (project.git(['diff', `${from}...${to}`]) ?? fail(404, '404 Ref Not Found'))
         .split(/^diff --git a\//m)
         .slice(1)
-        .map((text) => ({ old_path: text.split(' ')[0], new_path: text.split(' ')[0], diff: `${text.slice(text.indexOf('@@')).trimEnd()}\n` })),
+        .map((text) => ({
+          old_path: text.split(' ')[0],
+          new_path: text.split(' ')[0],
+          diff: `${text.slice(text.indexOf('@@')).trimEnd()}\n`,
+        })),
     }),
 
     'GET /projects/{id}/issues': (_, { state, labels }) =>
-      [...project.issues.values()].filter((each) => each.state === state && (!labels || each.labels.includes(labels))).map(showIssue),
+      [...project.issues.values()]
+        .filter((each) => each.state === state && (!labels || each.labels.includes(labels)))
+        .map(showIssue),
     'GET /projects/{id}/issues/{issue_iid}': ([, iid]) => showIssue(issue(iid)),
     'PUT /projects/{id}/issues/{issue_iid}': ([, iid], { state_event }, by) => {
       project.edit(by, issue(iid), { state: state_event === 'close' ? 'closed' : 'open' });
@@ -230,17 +242,27 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       ...pipeline(pipeline_id).statuses,
     ],
     'GET /projects/{id}/pipelines': (_, { sha }) =>
-      project.pipelines.filter((each) => each.sha === sha && each.source !== 'parent_pipeline').map(showPipeline).toReversed(),
+      project.pipelines
+        .filter((each) => each.sha === sha && each.source !== 'parent_pipeline')
+        .map(showPipeline)
+        .toReversed(),
     'GET /projects/{id}/pipelines/{pipeline_id}/jobs': ([, id]) =>
-      pipeline(id).jobs.filter((job) => !('downstream_pipeline' in job)).map(showJob),
+      pipeline(id)
+        .jobs.filter((job) => !('downstream_pipeline' in job))
+        .map(showJob),
     'GET /projects/{id}/pipelines/{pipeline_id}/bridges': ([, id]) =>
-      pipeline(id).jobs.filter((job) => 'downstream_pipeline' in job).map(showJob),
+      pipeline(id)
+        .jobs.filter((job) => 'downstream_pipeline' in job)
+        .map(showJob),
     'GET /projects/{id}/jobs/{job_id}/trace': ([, id]) =>
       Buffer.from(project.pipelines.flatMap(({ jobs }) => jobs).find((job) => job.id === Number(id)).log ?? ''),
   };
-  const patterns = Object.keys(routes).map((route) => [route, new RegExp(`^${route.replaceAll(/\{\w+\}/g, '([^/]+)')}$`)] as const);
+  const patterns = Object.keys(routes).map(
+    (route) => [route, new RegExp(`^${route.replaceAll(/\{\w+\}/g, '([^/]+)')}$`)] as const,
+  );
 
-  const graphqlUser = (name?: string) => (name === undefined ? null : { ...user(name), id: `gid://gitlab/User/${user(name).id}` });
+  const graphqlUser = (name?: string) =>
+    name === undefined ? null : { ...user(name), id: `gid://gitlab/User/${user(name).id}` };
   const graphqlItem = (item) =>
     item === undefined
       ? null
@@ -293,7 +315,8 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       if (/\/merge_requests(\/\{merge_request_iid\}(\/merge)?)?$/.test(route)) project.refresh();
       let result = routes[route](values, parameters, by);
       if (hasGitLabSchemas) violations.push(...checkExchange(route, parameters, result instanceof Uint8Array ? null : result));
-      if (result instanceof Uint8Array) return response.writeHead(200, { 'content-type': 'application/octet-stream' }).end(result);
+      if (result instanceof Uint8Array)
+        return response.writeHead(200, { 'content-type': 'application/octet-stream' }).end(result);
       const extra = { 'ratelimit-limit': instance.requestsPerMinute };
       if (Array.isArray(result) && !route.endsWith('/links')) {
         const [page, size] = [Number(parameters.page ?? 1), Math.min(Number(parameters.per_page ?? 20), 100)];

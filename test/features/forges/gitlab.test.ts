@@ -60,7 +60,13 @@ describe('GitLab as a forge', () =>
     comment: (by, number, body) => project.note(by, request(number), body),
     // The comments of an unsent review are no notes yet.
     review: (by, number, state, ...texts) => state === 'PENDING' || project.review(by, request(number), state, ...texts),
-    reply: (by, number, _file, body) => project.reply(by, request(number), request(number).notes.find((each) => each.position), body),
+    reply: (by, number, _file, body) =>
+      project.reply(
+        by,
+        request(number),
+        request(number).notes.find((each) => each.position),
+        body,
+      ),
     ownComments: (number) =>
       written(request(number)).flatMap(({ by, body, position }) => (by === 'bot' ? { body, file: position?.newPath } : [])),
     status: (commit, name, state, summary) =>
@@ -134,7 +140,10 @@ describe('GitLab', () => {
 
   it('does not take a project that it cannot see for a deleted ticket', async () => {
     const other = await open(gitlab.url, { SKEIN_FORGE_REPOSITORY: 'acme/hidden' });
-    await expect(other.tickets('any').read('1')).rejects.toMatchObject({ code: 'refused', message: expect.stringContaining('Project Not Found') });
+    await expect(other.tickets('any').read('1')).rejects.toMatchObject({
+      code: 'refused',
+      message: expect.stringContaining('Project Not Found'),
+    });
     expect((await other.checkAccess!({ tickets: true, merge: false, base: 'main', people: [] })).missing).toEqual([
       'the role Developer in acme/hidden, which the token cannot see',
     ]);
@@ -143,7 +152,9 @@ describe('GitLab', () => {
   it('reads each kind of job, also in child pipelines, and its log', async () => {
     const item = await publish();
     const log = 'section_start:1:step_script\r\u001B[0K\u001B[31mError: 1 is not 2\u001B[0m\n';
-    const child = project.pipeline({ sha: head, source: 'parent_pipeline', status: 'failed' }, [{ name: 'unit', status: 'failed', log }]);
+    const child = project.pipeline({ sha: head, source: 'parent_pipeline', status: 'failed' }, [
+      { name: 'unit', status: 'failed', log },
+    ]);
     const other = { id: 1, sha: 'a', ref: 'main', source: 'pipeline', status: 'running' };
     project.pipeline({ sha: head, ref: branch, status: 'failed' }, [{ name: 'superseded', status: 'failed' }]);
     project.pipeline({ sha: head, ref: branch, status: 'failed' }, [
@@ -181,13 +192,17 @@ describe('GitLab', () => {
     const ref = `refs/merge-requests/${item.iid}/merge`;
     project.pipeline({ sha: head, ref: 'other', status: 'failed' }, [{ name: 'nightly', status: 'failed' }]);
     project.pipeline({ sha: head, ref: branch, status: 'success' }, [{ name: 'test', status: 'success' }]);
-    project.pipeline({ sha: 'b'.repeat(40), sourceSha: head, ref, status: 'failed' }, [{ name: 'test', status: 'failed', log: 'Red' }]);
+    project.pipeline({ sha: 'b'.repeat(40), sourceSha: head, ref, status: 'failed' }, [
+      { name: 'test', status: 'failed', log: 'Red' },
+    ]);
     expect([await states(item), await forge.log(head, 'test')]).toEqual([{ test: 'failed' }, 'Red']);
     const next = project.push(branch, { 'next.txt': '' });
     expect(await states(item)).toEqual({});
     for (const [status, state] of Object.entries({ created: 'pending', skipped: 'skipped', failed: 'failed' })) {
       project.pipeline({ sha: next, ref: branch, status, yaml_errors: 'Unknown key' });
-      expect((await forge.read(item.iid)).checks).toMatchObject([{ name: `pipeline (${branch})`, state, summary: 'Unknown key' }]);
+      expect((await forge.read(item.iid)).checks).toMatchObject([
+        { name: `pipeline (${branch})`, state, summary: 'Unknown key' },
+      ]);
     }
   });
 
@@ -196,7 +211,8 @@ describe('GitLab', () => {
     project.push('main', { 'long.txt': lines.join('') });
     project.push((branch += '-long'), { 'long.txt': lines.with(1, '').with(24, 'changed\n').join('') });
     const item = await publish();
-    for (const [newLine, oldLine] of [[24], [null, 2], [14, 15], [null]]) project.lineNote('Ada', item, 'Why?', 'long.txt', newLine, oldLine);
+    for (const [newLine, oldLine] of [[24], [null, 2], [14, 15], [null]])
+      project.lineNote('Ada', item, 'Why?', 'long.txt', newLine, oldLine);
     project.note('Ada', item, 'Plain');
     project.note('Ada', item, 'A thread', { isThread: true });
     const { comments } = await forge.read(item.iid);
@@ -217,14 +233,23 @@ describe('GitLab', () => {
     project.review('Ada', item, 'APPROVED');
     const kinds = async () => (await reviews(item)).map(({ review }) => review);
     expect(await kinds()).toEqual(['commented', 'changes-requested', 'approved']);
-    expect((await forge.read(item.iid)).comments[0]).toEqual({ id: expect.any(String), at: expect.any(Number), authors: ['ada'], text: '/skein retry' });
+    expect((await forge.read(item.iid)).comments[0]).toEqual({
+      id: expect.any(String),
+      at: expect.any(Number),
+      authors: ['ada'],
+      text: '/skein retry',
+    });
     item.approvals = [];
     project.systemNote('Ada', item, 'override', 'bypassed reviews on this merge request');
     expect(await kinds()).toEqual(['commented', 'commented', 'commented']);
     project.systemNote('Ada', item, 'override', 'removed the bypass on this merge request');
     const next = project.push(branch, { 'next.txt': '' });
     project.review('Ada', item, 'APPROVED');
-    expect((await reviews(item)).slice(1)).toMatchObject([{ review: 'changes-requested' }, { review: 'commented' }, { commit: next }]);
+    expect((await reviews(item)).slice(1)).toMatchObject([
+      { review: 'changes-requested' },
+      { review: 'commented' },
+      { commit: next },
+    ]);
   });
 
   it('names no commit for an approval without a time that was given around a push', async () => {
@@ -269,7 +294,11 @@ describe('GitLab', () => {
     project.settings.merge_trains_enabled = true;
     expect([await queue(), await forge.merge(item.iid, head)]).toEqual(['required', expect.stringContaining('merge train')]);
     expect(await forge.enqueue!(item.iid, 'f'.repeat(40))).toMatch(/head/);
-    expect([await forge.enqueue!(item.iid, head), await forge.enqueue!(item.iid, head), await queue()]).toEqual([null, null, 'queued']);
+    expect([await forge.enqueue!(item.iid, head), await forge.enqueue!(item.iid, head), await queue()]).toEqual([
+      null,
+      null,
+      'queued',
+    ]);
     for (let i = 0; i < 2; i++) await forge.dequeue!(item.iid);
     expect([await queue(), versions.size]).toEqual(['required', 3]);
     item.block = 'not_approved';
@@ -286,7 +315,8 @@ describe('GitLab', () => {
     const link = project.upload(Uint8Array.of(1, 2));
     const download = (url: string) => forge.download!(1, url, 10);
     for (const place of [`/-/project/${PROJECT_ID}`, `/${PATH}`, `/${PATH}/-`])
-      for (const origin of ['', gitlab.url]) expect(await download(origin + PREFIX + place + link)).toEqual({ bytes: Uint8Array.of(1, 2) });
+      for (const origin of ['', gitlab.url])
+        expect(await download(origin + PREFIX + place + link)).toEqual({ bytes: Uint8Array.of(1, 2) });
     for (const url of [`${PREFIX}/acme/other${link}`, link.replace('scr', '..%2F'), `${link}/../../../user`])
       expect(await download(url)).toBeNull();
   });
@@ -325,6 +355,8 @@ describe.skipIf(!hasGitLabSchemas)("with GitLab's published schemas", () => {
   it('a wrong route, parameter or field is caught', () => {
     expect(checkExchange('GET /projects/{id}/pulls', {}, null)).toHaveLength(1);
     expect(checkExchange('POST /projects/{id}/merge_requests', { title: 'a', source_branch: 'b' }, null)).toHaveLength(1);
-    expect(checkExchange('GET /projects/{id}/issues', { state: 'open', label: 'a' }, [{ author: { login: 'a' } }])).toHaveLength(3);
+    expect(checkExchange('GET /projects/{id}/issues', { state: 'open', label: 'a' }, [{ author: { login: 'a' } }])).toHaveLength(
+      3,
+    );
   });
 });

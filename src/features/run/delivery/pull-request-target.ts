@@ -87,7 +87,12 @@ async function isOnlyInFork(repository: string, fork: string, base: string | und
 }
 
 /** Identifies a remote's repository from its URL as configured, or else as expanded by `insteadOf`. */
-async function hostedRepository(repository: string, remote: string, isNested: boolean, url: string = remote): Promise<HostedRepository | null> {
+async function hostedRepository(
+  repository: string,
+  remote: string,
+  isNested: boolean,
+  url: string = remote,
+): Promise<HostedRepository | null> {
   return (
     parseHostedUrl(url, isNested) ??
     parseHostedUrl((await asUser(repository, ['git', 'remote', 'get-url', '--', remote])).stdout.toString().trim(), isNested)

@@ -43,6 +43,12 @@ it.each([
     {},
     'origin --head skein/1 --base work --repo git.example.org/acme/app',
   ],
+  [
+    'a fork between nested groups on GitLab',
+    remote('origin', 'git@gitlab.com:team/forks/app.git') + remote('upstream', 'https://gitlab.com/acme/web/app'),
+    { forge: 'gitlab' },
+    'origin --head team/forks:skein/1 --base work --repo gitlab.com/acme/web/app',
+  ],
   ['no default', remote('alice') + remote('zed'), {}, 'there are several remotes, and none is the default for pushing'],
   ['an unknown remote', LOCAL, { remote: '--mirror' }, 'there is no remote "--mirror"'],
 ])('chooses remote and base for %s', async (_, config, options, expected) => {
