@@ -37,24 +37,24 @@ export interface Note {
 }
 
 /** The notes of an item, oldest first, with the further `fields` of that item. */
-export async function readNotes<Fields>(
+export async function readNotes(
   api: GitLabApi,
   kind: ItemKind,
   iid: number,
   fields = '',
-): Promise<{ readonly notes: Note[]; readonly item: Fields }> {
+): Promise<{ readonly notes: Note[]; readonly item: unknown }> {
   const query = `query($path: ID!, $iid: String!, $after: String) {
     project(fullPath: $path) { item: ${kind}(iid: $iid) { ${fields} ${select(['notes', 'first: 100', NOTE], true)} } } }`;
-  let item: Fields | undefined;
+  let item: unknown;
   const notes = await collectNodes(async (after) => {
-    type Found = { project: { item: (Fields & { notes: Page<Note> }) | null } | null };
+    type Found = { project: { item: { notes: Page<Note> } | null } | null };
     const found = (await api.query<Found>(query, { path: api.path, iid: String(iid), after })).project?.item;
     if (!found)
       throw api.connection.error('refused', `has no ${kind === 'issue' ? 'issue' : 'merge request'} ${iid} in ${api.path}`);
     item ??= found;
     return found.notes;
   });
-  return { notes, item: item! };
+  return { notes, item };
 }
 
 /** Creates Skein's comment with this key, or updates it. A new one goes into `thread`, if that still exists. */

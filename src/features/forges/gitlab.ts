@@ -89,10 +89,11 @@ export function openGitLab(
   async function readDetails(request: MergeRequest): Promise<{ notes: Note[]; checks: Check[] }> {
     // GraphQL has a head pipeline only if it belongs to the current commit.
     type Current = { diffHeadSha: string | null; headPipeline: { id: string } | null };
-    const { notes, item } = await readNotes<Current>(api, 'mergeRequest', request.iid, 'diffHeadSha headPipeline { id }');
+    const { notes, item } = await readNotes(api, 'mergeRequest', request.iid, 'diffHeadSha headPipeline { id }');
     const { sha, head_pipeline: pipeline } = request;
     if (sha === null || pipeline === undefined) return { notes, checks: [] };
-    const isCurrent = item.diffHeadSha === sha && restId(item.headPipeline?.id ?? '') === String(pipeline?.id);
+    const { diffHeadSha, headPipeline } = item as Current;
+    const isCurrent = diffHeadSha === sha && restId(headPipeline?.id ?? '') === String(pipeline?.id);
     return { notes, checks: await readChecks(api, request, sha, isCurrent ? pipeline : null) };
   }
 
@@ -113,7 +114,7 @@ export function openGitLab(
       ...(reopened === undefined ? {} : { reopenedBy: userAccount(reopened.user) }),
       ...(project.merge_trains_enabled === true && { mergeQueue: request.merge_when_pipeline_succeeds ? 'queued' : 'required' }),
       hasConflict: hasConflict || (status === 'can_be_merged' ? false : null),
-      checks: checks.map(({ logUrl: _, ...check }) => check),
+      checks: checks.map((check) => ({ name: check.name, state: check.state, summary: check.summary, url: check.url })),
       comments: await reviews.comments(iid, notes),
     };
   }

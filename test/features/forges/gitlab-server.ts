@@ -92,9 +92,13 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     status,
     web_url: web(`pipelines/${id}`),
   });
-  const showJob = ({ log: _, downstream_pipeline: child, ...job }) => ({
-    ...job,
-    web_url: web(`jobs/${job.id}`),
+  const showJob = ({ id, name, status, allow_failure, failure_reason, downstream_pipeline: child }) => ({
+    id,
+    name,
+    status,
+    allow_failure,
+    failure_reason,
+    web_url: web(`jobs/${id}`),
     ...(child !== undefined && { downstream_pipeline: child && showPipeline(child) }),
   });
   const mergeStatus = (item): string => {
