@@ -7,6 +7,7 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { failure } from '../../platform/problem.ts';
 import { isLoopback } from '../../runtime/embedded/http-guard.ts';
 import { Connection } from './connection.ts';
+import { APP_ID, APP_KEY_FILE, AppConnection } from './github-app.ts';
 import type { ForgeClient, ForgeKind, ServiceClient, Tracker } from './types.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -17,6 +18,7 @@ export const FORGE_SECRET_VARIABLES: readonly string[] = [
   'SKEIN_FORGE_TOKEN_FILE',
   'GITHUB_TOKEN',
   'GH_TOKEN',
+  APP_KEY_FILE,
   'GITEA_TOKEN',
   'GITLAB_TOKEN',
   'LINEAR_API_KEY',
@@ -26,7 +28,8 @@ export const FORGE_SECRET_VARIABLES: readonly string[] = [
 /**
  * The client for the repository at `remoteUrl`. It sends no request yet. `SKEIN_FORGE_URL` overrides the server and
  * `SKEIN_FORGE_REPOSITORY` the name. The token comes from the file `SKEIN_FORGE_TOKEN_FILE`, which is read for each request, else from
- * `SKEIN_FORGE_TOKEN`, else from the service's usual variable. Rejects with `ProblemError`.
+ * `SKEIN_FORGE_TOKEN`, else from the service's usual variable. A GitHub App, from `SKEIN_GITHUB_APP_ID` and
+ * `SKEIN_GITHUB_APP_KEY_FILE`, takes precedence over a token. Rejects with `ProblemError`.
  */
 export async function openForge(options: {
   readonly kind: ForgeKind;
@@ -38,6 +41,7 @@ export async function openForge(options: {
   if (kind === 'gitlab') return openGitLabProject(remoteUrl, env);
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
+  if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) return openGitHubApp(server, repository, env);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
   // `GITHUB_TOKEN` and `GH_TOKEN` normally hold a token for github.com. Use them for another server only if it is local or the
   // user has named it in `SKEIN_FORGE_URL`. The git remote alone is not enough.
@@ -130,6 +134,33 @@ function nestedPath(remote: URL | null, env: Environment): string {
   const isPrefixed = env.SKEIN_FORGE_URL && remote?.protocol.startsWith('http');
   const prefix = isPrefixed ? `${serverPath(parseServer('SKEIN_FORGE_URL', env.SKEIN_FORGE_URL!))}/` : '/';
   return path.slice(path.startsWith(prefix) ? prefix.length : 1);
+}
+
+async function openGitHubApp(server: string, repository: string, env: Environment): Promise<ForgeClient> {
+  const [id, keyFile] = [env[APP_ID]?.trim() ?? '', env[APP_KEY_FILE]];
+  if (id === '' || !keyFile)
+    throw failure(
+      'missing',
+      'a GitHub App needs both its id and its private key',
+      `set ${APP_ID} and ${APP_KEY_FILE}, or neither`,
+    );
+  if (!/^[\w.]{1,64}$/.test(id))
+    throw failure('usage', `${APP_ID} is not the id of an app`, "use the App ID or the Client ID from the app's settings");
+  const [{ openGitHub }, { apiRoot }] = await Promise.all([import('./github.ts'), import('./github-api.ts')]);
+  const settings = { id, keyFile: resolve(keyFile), root: apiRoot(server), repository };
+  let connection: AppConnection;
+  try {
+    connection = new AppConnection(`GitHub at ${new URL(server).host}`, settings);
+  } catch (error) {
+    throw failure('missing', errorMessage(error), `correct ${APP_KEY_FILE}`);
+  }
+  return {
+    ...openGitHub(await loadPackage('@octokit/rest', 'GitHub'), connection, server, repository),
+    async gitEnvironment() {
+      await connection.authenticate();
+      return gitEnvironment(server, connection.token(), env);
+    },
+  };
 }
 
 function parseServer(variable: string, text: string): URL {
