@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
 import { agent, fleet, watchFleet } from '../../src/index.ts';
-import { Changed, Work, Worked } from '../../src/operations/watch/messages.ts';
+import { Changed, Progressed, Work, Worked } from '../../src/operations/watch/messages.ts';
 import { NEW_TICKET } from '../../src/operations/watch/ticket-state.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { git } from '../features/run/repositories.ts';
@@ -63,13 +63,15 @@ it('a round that an earlier release sent in an unfinished turn is paid for once'
   const id = local.open('owner', 'Add a word');
   const first = await definition.open({ home: at('home') });
   await expect.poll(() => summary(id)).toBe('the agent waits for a reply');
+  await expect.poll(async () => (await first.status()).agents.find(({ name }) => name === 'reminder').completed).toBe(1);
   await first.drain();
 
   // The turn of release 0.3.0: it reads the ticket, sends the round, and is stopped while it writes the status.
   local.say(id, 'owner', 'USE alpha');
   const [{ authors: _authors, ...comment }] = local.tickets.get(id).comments;
   const writing = Promise.withResolvers();
-  const ticket = agent('ticket', { inputs: [Changed, Worked], state: NEW_TICKET }, async (_message, ctx) => {
+  const ticket = agent('ticket', { inputs: [Changed, Progressed, Worked], state: NEW_TICKET }, async (message, ctx) => {
+    if ('progress' in message) return;
     const description = { title: 'Add a word', text: '', by: 'owner' };
     const remarks = [{ ...comment, by: 'owner' }];
     await ctx.step('read', () => ({ isActive: true, description, remarks, withheld: [], blockers: [], pull: null }));
