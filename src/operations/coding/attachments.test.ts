@@ -98,7 +98,7 @@ it('limits the number of files, and prefers texts', async () => {
 it('keeps the end of a long text, and limits the total size', async () => {
   const { store, files, read } = task();
   const text = `${'x'.repeat(10 * MIB)}end`;
-  await store([...'abcdefg'].map((name) => ({ name, text })));
+  await store('abcdefg'.split('').map((name) => ({ name, text })));
   expect([files().length, read('a.txt').slice(-4)]).toEqual([6, 'xend']);
   expect(read('.notes')).toMatch(/^a.txt has only the last 10 MiB[^]*"g" is not attached: .* at most 64 MiB/);
 });
