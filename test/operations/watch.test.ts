@@ -34,8 +34,10 @@ test('tasks of two repositories become branches, follow their files and take rep
   expect((await shop.run('git log -1 skein/ticket-a')).stdout).toContain('test -f file-a.txt');
 
   // A file that cannot be read stops nothing, and a task keeps its identity when another is put before it.
-  shop.write({ 'tasks.md': '- [ ] Broken (needs: nothing)\n' });
-  await expect.poll(() => events().find(({ event }) => event === 'failed')?.detail, SLOWLY).toContain('tasks.md:1');
+  shop.write({ 'tasks.md': '' });
+  await expect
+    .poll(() => events().find(({ event }) => event === 'warning')?.message, SLOWLY)
+    .toContain('tasks.md:1: the file is empty');
   shop.write({ 'tasks.md': `- [x] Change file-a (id: a)\n${rest}` });
   blog.write({ 'tasks.md': `- [x] Готово\n${blog.read('tasks.md')}` });
   const { ticket } = events().find(({ state }) => state === 'needs-input');
@@ -46,6 +48,27 @@ test('tasks of two repositories become branches, follow their files and take rep
   expect(new Set(events().flatMap((one) => one.ticket ?? []))).toEqual(new Set(['a', 'b', 'c', ticket]));
   expect((await running.stop()).code).toBe(0);
   expect((await shop.run('git status --short')).stdout).toBe(' M tasks.md\n');
+});
+
+test('a bad ticket is reported and holds up only its dependants, until it is corrected', async ({ annotate }) => {
+  await annotate('three rounds of real runs');
+  const table = (status: string) => `Chave,Resumo,Status,Needs,Cor
+a,Change file-a,${status},,azul
+b,Change file-b,Aberto,a,
+c,Change file-c,Aberto,,\n`;
+  const shop = repository('', 'watch: { tickets: tasks.csv, seconds: 0.2 }');
+  shop.write({ 'tasks.csv': table('Signoff'), '../log': '' });
+  const running = shop.start(
+    'exec skein watch --agent script --column Chave=id --column Resumo=title --read-status Aberto=open > ../log',
+  );
+  const events = () => jsonLines(shop.read('../log').replace(/[^\n]*$/, ''));
+  const latest = () => ['a', 'b', 'c'].map((id) => events().findLast(({ ticket }) => ticket === id)?.state);
+  await expect.poll(latest, SLOWLY).toEqual(['unusable', 'blocked', 'in-review']);
+  expect(events().find(({ ticket }) => ticket === 'a').detail).toContain('tasks.csv:2: unknown status `Signoff`; write `To Do`');
+  shop.write({ 'tasks.csv': table('Aberto') });
+  await expect.poll(latest, SLOWLY).toEqual(['in-review', 'blocked', 'in-review']);
+  expect(events().filter(({ message }) => message.includes('fields not used: Cor'))).toHaveLength(1);
+  expect((await running.stop()).code).toBe(0);
 });
 
 test('what would fail every ticket is refused at the start', async ({ annotate }) => {

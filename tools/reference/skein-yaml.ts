@@ -91,7 +91,7 @@ const HEAD = ['Key', 'Type', 'Description', 'Default'];
 
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
-  const { checks, sandbox, limits, policies } = file.properties!;
+  const { checks, sandbox, watch, limits, policies } = file.properties!;
   return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
     'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
@@ -105,6 +105,9 @@ export function skeinYamlPage(): string {
     '## sandbox',
     'See [Sandbox](../guides/sandbox.md).',
     table(HEAD, rows(sandbox!)),
+    '## watch',
+    'See [`skein watch`](../guides/watch.md).',
+    table(HEAD, rows(watch!)),
     '## agents',
     'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
     ...agentTables(),

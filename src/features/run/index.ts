@@ -129,6 +129,7 @@ export type { DraftOptions, PlanDraft } from './tasks/drafting/types.ts';
 export { DRAFT_PREFIX, draftWithAgent } from './tasks/drafting/draft-with-agent.ts';
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
+export { type ListedTasks, listTasks, type ReadingOptions } from './tasks/list-tasks.ts';
 export { readTasks } from './tasks/read-tasks.ts';
 export { tokenFiles } from './workspace/io/environment/credentials.ts';
 export { storeVersion } from './history/reputation/archive.ts';

@@ -215,6 +215,10 @@ export interface RunRequest {
   readonly tasksFile: string | null;
   /** How to interpret an ambiguous Markdown or text file, like `--read-as`. Default: inferred from the file, with a note. */
   readonly readAs?: readonly ('checkboxes' | 'headings' | 'bullets' | 'lines' | 'ordered' | 'unordered')[];
+  /** The fields that the columns of a table stand for, like `--column`: `{ Resumo: 'title' }`. */
+  readonly columns?: Readonly<Record<string, string>>;
+  /** The states that a team's own statuses stand for, like `--read-status`: `{ Signoff: 'done' }`. */
+  readonly statuses?: Readonly<Record<string, string>>;
   /** The working directory of tasks that name none, absolute or relative to `cwd`, like `--directory`. Default: the top of the repository. */
   readonly directory?: string;
   /** Additional tasks, one per string, like `-m`. */
@@ -503,6 +507,10 @@ export interface AddTaskOptions extends TaskEditOptions {
   readonly wait?: boolean;
   /** How `addTasks` interprets an ambiguous file, like `--read-as`. */
   readonly readAs?: NonNullable<RunRequest['readAs']>;
+  /** The fields that the columns of a table stand for, like `--column`. */
+  readonly columns?: NonNullable<RunRequest['columns']>;
+  /** The states that a team's own statuses stand for, like `--read-status`. */
+  readonly statuses?: NonNullable<RunRequest['statuses']>;
 }
 
 /** The result of `Runs.addTasks`. */

@@ -48,7 +48,9 @@ const runRequest: OptionRule = (value, name) => {
     is.object(value, name) ?? is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ?? base(given.base, `${name}.base`)
   );
 };
-const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
+const addOptions = is.optional(
+  is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text), columns: is.object, statuses: is.object }),
+);
 const agentChoice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
   const texts = is.listOf(text);

@@ -18,7 +18,7 @@ import type { SkeinFile } from '../../features/run/config/index.ts';
 import { asUser, tokenFiles } from '../../features/run/index.ts';
 import { failure } from '../../platform/problem.ts';
 import type { Runs } from '../repo/index.ts';
-import { FILE_AUTHOR, taskFileTracker } from './task-file-tracker.ts';
+import { FILE_AUTHOR, type TaskFileOptions, taskFileTracker } from './task-file-tracker.ts';
 import type { WatchOptions } from './watch-fleet.ts';
 
 type Environment = Readonly<Record<string, string | undefined>>;
@@ -46,6 +46,7 @@ export async function openWatchSources(
   { forge: kind, watch = {} }: SkeinFile,
   env: Environment,
   isClustered: boolean,
+  taskFile: TaskFileOptions = {},
 ): Promise<WatchSources> {
   const { tickets: source, merge = false } = watch;
   // Normalize the label and the account names. A pasted value can look right and yet match nothing, because of a non-breaking
@@ -64,6 +65,8 @@ export async function openWatchSources(
     throw configError('a cluster cannot take tickets from a file, which only one node has', 'remove --store');
   if (isFile && !existsSync(resolve(repository, source)))
     throw configError(`there is no task file ${source}`, 'correct "watch.tickets"');
+  if (!isFile && (taskFile.readAs ?? taskFile.columns ?? taskFile.statuses) !== undefined)
+    taskFile.onNote?.('--read-as, --column and --read-status have no effect, because the tickets do not come from a task file');
   // Agents must not read token files. The sandbox hides the whole directory of each. `directory` is null for a file whose
   // directory cannot be hidden.
   const exposed = tokenFiles(env, repository).find(({ directory }) => directory === null);
@@ -104,7 +107,9 @@ export async function openWatchSources(
     .slice(-2)
     .join('/');
   return {
-    tickets: isFile ? taskFileTracker(resolve(repository, source), doneFile) : (linear ?? forge!.tickets(label)),
+    tickets: isFile
+      ? taskFileTracker(resolve(repository, source), doneFile, { ...taskFile, shown: source })
+      : (linear ?? forge!.tickets(label)),
     ...(forge === undefined ? {} : { forge }),
     people: isFile ? [...people, FILE_AUTHOR] : people,
     base,

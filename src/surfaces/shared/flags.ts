@@ -139,6 +139,18 @@ export const READ_AS: Flags = {
     help: 'What the tasks of a Markdown or text file are (`checkboxes`, `headings`, `bullets` or `lines`), or whether tasks run in the order written (`ordered` or `unordered`)',
     default: 'decided from the file, with a note',
   },
+  column: {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=FIELD',
+    help: 'The field that a column of a task table stands for, such as `Resumo=title`',
+  },
+  'read-status': {
+    type: 'string',
+    multiple: true,
+    value: 'NAME=STATE',
+    help: 'Whether a status in a task file means `open`, `done`, `cancelled` or `postponed`, such as `Signoff=done`',
+  },
 };
 
 /** The coding agent programs that Skein has built-in settings for. */

@@ -5,5 +5,5 @@
 export { checkLimitTargets } from './limits.ts';
 export type { Overrides } from './overrides.ts';
 export { parseSkeinText, skeinFile } from './read.ts';
-export { definedAgents, parseReadAs, buildRunRequest, type Settings, resolveSettings } from './request.ts';
+export { definedAgents, parseReadingOptions, buildRunRequest, type Settings, resolveSettings } from './request.ts';
 export { AGENTS, parseSkeinFile, SkeinFile } from './skein-file.ts';

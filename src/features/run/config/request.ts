@@ -162,8 +162,8 @@ export function buildRunRequest(
   if (!allow.ok) return allow;
   const screening = parseScreeningOptions(flags, file);
   if (!screening.ok) return screening;
-  const readAs = parseReadAs(flags);
-  if (!readAs.ok) return readAs;
+  const reading = parseReadingOptions(flags);
+  if (!reading.ok) return reading;
   const directory = flags.text('directory');
   const passEnv = [...flags.all('pass-env'), ...(env.SKEIN_PASS_ENV ?? '').split(',').filter((name) => name !== '')];
   const invalid = passEnv.find((name) => !/^[A-Za-z_][A-Za-z0-9_]*$/.test(name));
@@ -178,7 +178,7 @@ export function buildRunRequest(
       cwd,
       tasksFile: flags.words[0] ?? null,
       messages: flags.all('message'),
-      ...(readAs.value.length === 0 ? {} : { readAs: readAs.value }),
+      ...reading.value,
       ...(directory === null ? {} : { directory }),
       agents,
       // The agents that are defined but not selected. They only improve error messages.
@@ -214,12 +214,24 @@ export function buildRunRequest(
   };
 }
 
-/** Parses `--read-as`, which selects how a task list is interpreted. */
-export function parseReadAs(flags: Overrides): Outcome<readonly TaskReading[]> {
+/** Parses `--read-as`, `--column` and `--read-status`, which select how a task list is interpreted. */
+export function parseReadingOptions(flags: Overrides): Outcome<Pick<RunRequest, 'readAs' | 'columns' | 'statuses'>> {
   const named = flags.all('read-as').flatMap((list) => list.split(',').map((word) => word.trim()));
   const invalid = named.find((name) => !READINGS.some((reading) => reading === name));
   if (invalid !== undefined) return usage(`--read-as: "${invalid}" is not a reading`, `use one of ${READINGS.join(', ')}`);
-  return { ok: true, value: READINGS.filter((reading) => named.includes(reading)) };
+  const value: { readAs?: TaskReading[]; columns?: Record<string, string>; statuses?: Record<string, string> } = {};
+  if (named.length > 0) value.readAs = READINGS.filter((reading) => named.includes(reading));
+  for (const [flag, key, example] of [
+    ['column', 'columns', 'Resumo=title'],
+    ['read-status', 'statuses', 'Signoff=done'],
+  ] as const)
+    for (const pair of flags.all(flag)) {
+      const [, name, meaning] = /^(.+)=\s*([^=\s][^=]*)$/s.exec(pair.trim()) ?? [];
+      if (name === undefined)
+        return usage(`--${flag}: "${pair}" is not NAME=MEANING`, `write, for example, --${flag} ${example}`);
+      value[key] = { ...value[key], [name.trim()]: meaning!.toLowerCase() };
+    }
+  return { ok: true, value };
 }
 
 /** Parses `--allow` and the file's `allow:`, which list the kinds of change that may land without review. */

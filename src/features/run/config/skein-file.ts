@@ -3,7 +3,7 @@
  * line or `SKEIN_AGENT` selects them, because they cost money. This module does no I/O, and is loaded only if the file exists.
  */
 import type { Static, TSchema } from 'typebox';
-import { isMap as isMapNode, LineCounter, parseDocument } from 'yaml';
+import { isMap as isMapNode, LineCounter, parseDocument, type YAMLError } from 'yaml';
 import type { Outcome, Problem } from '../../../platform/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../../core/protocol/evidence-options.ts';
 import { HALT_SCOPES } from '../../../core/protocol/halt-order.ts';
@@ -347,7 +347,8 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
   const lines = new LineCounter();
   const document = parseDocument(text, { lineCounter: lines, prettyErrors: false });
   const at = (offset: number): string => `${name}:${lines.linePos(offset).line}`;
-  if (document.errors.length > 0) return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${error.message}`));
+  if (document.errors.length > 0)
+    return refuse(document.errors.map((error) => `${at(error.pos[0])}: ${describeSyntaxError(text, error)}`));
   // `maxAliasCount` limits the expansion of YAML aliases, so that a small file cannot become a huge value.
   let value: unknown;
   try {
@@ -362,6 +363,17 @@ export function parseSkeinFile(text: string, name = 'skein.yaml'): Outcome<Skein
     return `${at(node?.range?.[0] ?? 0)}: ${message}`;
   });
   return details.length > 0 ? refuse(details) : { ok: true, value: value as SkeinFile };
+}
+
+/** Describes a YAML error. For a value such as `@octocat`, the parser's message does not say what to write. */
+function describeSyntaxError(text: string, { code, pos: [start], message }: YAMLError): string {
+  if (code !== 'BAD_SCALAR_START') return message;
+  const value =
+    /^.[^\n,\]}]*/
+      .exec(text.slice(start, start + 200))?.[0]
+      .replace(/\s+#.*/, '')
+      .trim() ?? '';
+  return `a value that starts with ${text[start]} must be in quotes: write ${JSON.stringify(value)}`;
 }
 
 interface Finding {
@@ -470,9 +482,13 @@ type SchemaError = Readonly<Record<'keyword' | 'schemaPath' | 'instancePath' | '
 
 /** Describes a schema error. For a choice of constants it lists them, which the validator's message does not. */
 function describeSchemaError(schema: object, { keyword, schemaPath, message }: SchemaError): string {
+  const schemaAt = (steps: readonly string[]): unknown =>
+    steps.reduce<unknown>((node, step) => (node as Record<string, unknown> | undefined)?.[step], schema);
+  const steps = schemaPath.split('/').slice(1);
+  const allowed = schemaAt([...steps, 'enum']);
+  if (Array.isArray(allowed)) return `must be one of ${allowed.join(', ')}`;
   if (keyword !== 'const' && keyword !== 'type') return message;
-  const steps = schemaPath.split('/').slice(1, -1);
-  const choices = steps.reduce<unknown>((node, step) => (node as Record<string, unknown> | undefined)?.[step], schema);
+  const choices = schemaAt(steps.slice(0, -1));
   if (!Array.isArray(choices)) return message;
   const values = choices.map((choice: { readonly const?: string }) => choice.const);
   return values.includes(undefined) ? message : `must be one of ${values.join(', ')}`;

@@ -65,7 +65,8 @@ export async function addTasks(site: Site, run: string, file: string, options: A
   if (!before.ok) return before;
   const ids = new Set(before.value.view.tasks.map(({ spec }) => spec.id));
   const { directory } = before.value.view.run.spec;
-  const source = { cwd: process.cwd(), tasksFile: file, messages: [], readAs: options.readAs ?? [] };
+  const { readAs = [], columns = {}, statuses = {} } = options;
+  const source = { cwd: process.cwd(), tasksFile: file, messages: [], readAs, columns, statuses };
   const read = await readTasks(source, [...ids], directory);
   if (!read.ok) return read;
   const by = await resolvePersonName(site.repository, options.by);

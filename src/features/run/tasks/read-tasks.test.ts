@@ -1,4 +1,4 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -155,13 +155,14 @@ it('counts the rows of a CSV file before it is parsed, without empty ones and li
 });
 
 describe('a folder', () => {
-  function folder(files: Record<string, string>, tasksFile = 'backlog') {
+  function folder(files: Record<string, string>, tasksFile = 'backlog', links: Record<string, string> = {}) {
     const cwd = mkdtempSync(join(tmpdir(), 'skein-backlog-'));
     onTestFinished(() => rmSync(cwd, { recursive: true }));
     for (const [name, text] of Object.entries(files)) {
       mkdirSync(dirname(join(cwd, 'backlog', name)), { recursive: true });
       writeFileSync(join(cwd, 'backlog', name), text);
     }
+    for (const [name, target] of Object.entries(links)) symlinkSync(target, join(cwd, 'backlog', name));
     return readTasks({ cwd, tasksFile, messages: [] });
   }
   const task = (id: string, more = '') =>
@@ -182,6 +183,34 @@ describe('a folder', () => {
         list: [{ id: 'SHOP-2.01' }, { id: 'SHOP-10', needs: ['SHOP-2.01'], text: '- [ ] #1 Fast' }],
         notes: expect.arrayContaining([expect.stringContaining('readme.md: no front matter'), '1 dependency is already done']),
       },
+    });
+  });
+
+  it('has tasks in its subfolders, and names those that it leaves out', async () => {
+    const files = {
+      'a.md': task('1', 'dependencies: [SHOP-2, SHOP-3]\n'),
+      'web/forms/b.md': task('2'),
+      'web/Archive/2024/c.md': task('3'),
+      'drafts/d.md': task('4'),
+      'e.md': task('5', 'dependencies: [SHOP-4]\n'),
+      'node_modules/f.md': task('6'),
+      '.trash/g.md': task('7'),
+    };
+    expect(await folder(files, 'backlog', { 'web/loop': '..', self: 'self' })).toMatchObject({
+      value: {
+        list: [{ id: 'SHOP-1', needs: ['SHOP-2'] }, { id: 'SHOP-2' }],
+        notes: expect.arrayContaining(
+          ['drafts/ are left out', 'web/Archive/ are left out', 'web/loop is a link', 'e.md: waits for `SHOP-4`'].map((text) =>
+            expect.stringContaining(text),
+          ),
+        ),
+      },
+    });
+  });
+
+  it('names what is beside `tasks`', async () => {
+    expect(await folder({ 'tasks/a.md': task('1'), 'docs/b.md': task('2'), 'c.md': task('3') })).toMatchObject({
+      value: { list: [{ id: 'SHOP-1' }], notes: ['only tasks/ and completed/ are read, not c.md, docs'] },
     });
   });
 

@@ -2,16 +2,18 @@
  * Reads the tasks of a run from its task file or folder, from the `-m` messages of the command line, and from the tasks passed
  * through the API. The parsers report each error as a `TaskProblem`, which has a line, a message (`what`) and a remedy (`todo`).
  */
-import { isUtf8 } from 'node:buffer';
-import { createReadStream, readdirSync, readFileSync, statSync } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import { basename, isAbsolute, join, relative, resolve } from 'node:path';
+import { isAbsolute, join, relative, resolve } from 'node:path';
 import type { work } from '../../../core/contracts/index.ts';
-import { type ReadOptions, TASKS_MAX } from './core/draft.ts';
-import type { FolderFile, ParsedTasks, TaskProblem } from './core/task-file.ts';
+import type { ReadOptions } from './core/draft.ts';
+import type { Folder } from './core/folder.ts';
+import type { ParsedTasks, TaskProblem } from './core/task-file.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import type { RunRequest } from '../types.ts';
+import { decodeText } from './decode-text.ts';
+import { readFolder } from './task-folder.ts';
 
 export interface Tasks {
   readonly list: readonly work.TaskSpec[];
@@ -19,15 +21,14 @@ export interface Tasks {
 }
 
 const BYTES_MAX = 128 * 1024 * 1024; // more than the parser accepts in any encoding, and less than a string can hold
-const FILES_MAX = 2 * TASKS_MAX;
-const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
 
 /**
  * Reads all tasks of a request. When tasks are added to a live run, `otherIds` are the ids of its existing tasks, on which the
  * new tasks may depend. `directory` is the run's working directory, relative to the top of the repository.
  */
 export async function readTasks(
-  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'> & Pick<ReadOptions, 'hasStableIds'>,
+  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'columns' | 'statuses' | 'tasks'> &
+    Pick<ReadOptions, 'hasStableIds'>,
   otherIds: readonly string[] = [],
   directory = '',
 ): Promise<Outcome<Tasks>> {
@@ -41,30 +42,13 @@ export async function readTasks(
       : isAbsolute(request.tasksFile)
         ? request.tasksFile
         : relative(request.cwd, path) || '.';
-    const options = { readAs: request.readAs, directory, hasStableIds: request.hasStableIds };
-    let source: Buffer | FolderFile[] | TaskProblem;
-    try {
-      if (!isPiped && (await stat(path)).isDirectory()) source = readFolder(path);
-      else source = await readBounded(isPiped ? process.stdin : path);
-    } catch (error) {
-      return refuse(
-        'missing',
-        (error as NodeJS.ErrnoException).code === 'ENOENT' && (error as NodeJS.ErrnoException).path === path
-          ? `there is no task file ${path}`
-          : `the task file ${shown} cannot be read: ${(error as Error).message}`,
-        [],
-        "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
-      );
-    }
-    let parsed: ParsedTasks;
-    if (Buffer.isBuffer(source)) parsed = await parseTaskFile(source, shown, otherIds, options);
-    else if (Array.isArray(source)) parsed = (await import('./core/task-file.ts')).parseFolder(source, otherIds, options);
-    else parsed = { ok: false, problems: [source] };
+    const { readAs, columns, statuses, hasStableIds } = request;
+    const options = { readAs, columns, statuses, directory, hasStableIds };
+    const read = await parseSource(isPiped ? null : path, shown, otherIds, options);
+    if (!read.ok) return read;
+    const parsed = read.value;
     if (!parsed.ok) {
-      const details = parsed.problems.map(
-        ({ file, line, what, todo }) =>
-          `${file === undefined ? shown : join(shown, file)}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`,
-      );
+      const details = parsed.problems.map((problem) => formatProblem(problem, shown));
       return refuse('missing', `${shown} cannot be used as a task file`, details, `correct ${shown}; nothing was started`);
     }
     list.push(...parsed.tasks);
@@ -107,6 +91,36 @@ export async function readTasks(
   return { ok: true, value: { list, notes } };
 }
 
+/** Reads and parses a task file or folder, or standard input if `path` is null. `shown` is its name in messages. */
+export async function parseSource(
+  path: string | null,
+  shown: string,
+  otherIds: readonly string[],
+  options: ReadOptions,
+): Promise<Outcome<ParsedTasks>> {
+  let source: Buffer | Folder | TaskProblem;
+  try {
+    if (path !== null && (await stat(path)).isDirectory()) source = readFolder(path);
+    else source = await readBounded(path ?? process.stdin);
+  } catch (error) {
+    return refuse(
+      'missing',
+      (error as NodeJS.ErrnoException).code === 'ENOENT' && (error as NodeJS.ErrnoException).path === path
+        ? `there is no task file ${path}`
+        : `the task file ${shown} cannot be read: ${(error as Error).message}`,
+      [],
+      "correct the path, or give the task directly: skein run -m 'fix the parser' --agent <agent>",
+    );
+  }
+  if (Buffer.isBuffer(source)) return { ok: true, value: await parseTaskFile(source, shown, otherIds, options) };
+  if ('files' in source) return { ok: true, value: (await import('./core/task-file.ts')).parseFolder(source, otherIds, options) };
+  return { ok: true, value: { ok: false, problems: [source] } };
+}
+
+export function formatProblem({ file, line, what, todo }: TaskProblem, shown: string): string {
+  return `${file === undefined ? shown : join(shown, file)}${line > 0 ? `:${line}` : ''}: ${what}; ${todo}`;
+}
+
 /** Reads up to `BYTES_MAX`, so that an endless pipe or device is rejected too. */
 async function readBounded(source: string | AsyncIterable<Buffer | string>): Promise<Buffer | TaskProblem> {
   const tooLarge = { line: 0, what: `the file has more than ${BYTES_MAX} bytes`, todo: 'split it into several runs' };
@@ -120,41 +134,6 @@ async function readBounded(source: string | AsyncIterable<Buffer | string>): Pro
     if ((size += chunks.at(-1)!.length) > BYTES_MAX) return tooLarge;
   }
   return Buffer.concat(chunks);
-}
-
-/**
- * Reads the Markdown files of a folder. It also supports the layout of the Backlog.md tool, which keeps open tasks in `tasks/`
- * and finished tasks in `completed/`. Finished tasks are read because open tasks may name them as dependencies.
- */
-function readFolder(path: string): FolderFile[] | TaskProblem {
-  const isFolder = (name: string): boolean => statSync(join(path, name), { throwIfNoEntry: false })?.isDirectory() === true;
-  const tasks = isFolder('tasks') ? 'tasks' : '.';
-  const completed = tasks === 'tasks' ? 'completed' : basename(path) === 'tasks' ? '../completed' : null;
-  const namesIn = (folder: string): string[] =>
-    readdirSync(join(path, folder))
-      .filter((name) => /^[^.].*\.(?:md|markdown)$/i.test(name))
-      .toSorted(new Intl.Collator('en', { numeric: true }).compare)
-      .map((name) => join(folder, name));
-  const open = namesIn(tasks);
-  const names = [...open, ...(completed !== null && isFolder(completed) ? namesIn(completed) : [])];
-  const tooLarge = (what: string): TaskProblem => ({
-    line: 0,
-    what: `the folder has more than ${what}`,
-    todo: 'split it into several runs',
-  });
-  if (names.length > FILES_MAX) return tooLarge(`${FILES_MAX} Markdown files`);
-  const files: FolderFile[] = [];
-  let size = 0;
-  for (const [i, name] of names.entries()) {
-    const entry = statSync(join(path, name));
-    if (!entry.isFile()) continue;
-    if ((size += entry.size) > FOLDER_BYTES_MAX) return tooLarge(`${FOLDER_BYTES_MAX} bytes of Markdown`);
-    const text = decodeText(readFileSync(join(path, name)))?.text;
-    if (text === undefined)
-      return { file: name, line: 0, what: 'the file is not text in UTF-8 or UTF-16', todo: 'save it as UTF-8 text' };
-    files.push({ name, text, isCompleted: i >= open.length });
-  }
-  return files;
 }
 
 /** Parses a task file in any supported format and encoding. */
@@ -175,27 +154,4 @@ export async function parseTaskFile(
   const parsed = parseTasks(text, fileName, readCsv, otherIds, options);
   if (!parsed.ok || encoding !== 'windows-1252') return parsed;
   return { ...parsed, notes: [`${fileName} is not valid UTF-8 and is read as Windows-1252`, ...parsed.notes] };
-}
-
-/** Decodes a text file in its detected encoding, or returns null for a binary file. */
-export function decodeText(bytes: Buffer): { readonly text: string; readonly encoding: string } | null {
-  const encoding = detectEncoding(bytes);
-  if (encoding === null) return null;
-  // DOS editors end a file with Ctrl-Z.
-  const hasEndMark = bytes.at(-1) === 0x1a && !encoding.startsWith('utf-16');
-  return { text: new TextDecoder(encoding).decode(hasEndMark ? bytes.subarray(0, -1) : bytes), encoding };
-}
-
-/**
- * Detects the encoding, or returns null for a binary file. PowerShell's `>` writes UTF-16, and Excel's CSV uses the Windows code
- * page.
- */
-function detectEncoding(bytes: Buffer): 'utf-8' | 'utf-16le' | 'utf-16be' | 'windows-1252' | null {
-  // Recognise UTF-16 by a byte order mark, or by zeros in alternating positions among the first four bytes.
-  const [a, b, c, d] = bytes;
-  if ((a === 0 && b === 0) || (c === 0 && d === 0)) return null; // UTF-32 or binary data
-  if ((a === 0xff && b === 0xfe) || (b === 0 && d === 0)) return 'utf-16le';
-  if ((a === 0xfe && b === 0xff) || (a === 0 && c === 0)) return 'utf-16be';
-  if (isUtf8(bytes)) return 'utf-8';
-  return bytes.includes(0) ? null : 'windows-1252';
 }

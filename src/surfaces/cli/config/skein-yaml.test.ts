@@ -228,3 +228,13 @@ test.for([
 ])('the one mistake in %j is named with its line', ([text, message]) => {
   expect(parseSkeinFile(text!)).toMatchObject({ problem: { details: [expect.stringContaining(message!)] } });
 });
+
+test.each([
+  ['forge: GitHub', /^skein.yaml:1: forge must be one of github, gitea/],
+  ['routing: fastest', /routing must be one of adaptive, /],
+  ['checks: [{ command: make, sarif-level: all }]', /sarif-level must be one of note, warning, error/],
+  ['watch:\n  people: [a, @octocat]', /^skein.yaml:2: a value that starts with @ must be in quotes: write "@octocat"/],
+  ['watch:\n  people:\n    - @octocat # the owner', /write "@octocat"$/],
+])('the error for %j says what to write', (text, expected) => {
+  expect(parseSkeinFile(text)).toMatchObject({ problem: { details: [expect.stringMatching(expected)] } });
+});

@@ -13,6 +13,8 @@ import { titleSlug } from './ids.ts';
 import { closest } from './spelling.ts';
 import { readListField } from './task-spec.ts';
 
+const SUGGESTIONS_MAX = 20; // each one compares a name with many ids
+
 /**
  * Returns the drafts that become tasks, in order, each with the ids that it depends on. `outside` has the ids of the run's other
  * tasks.
@@ -65,18 +67,20 @@ export function resolveNeeds(
   const graph = contradicts ? needs : withOrder;
   leaveOutWaiting(graph, waiting, ids, diagnostics);
   for (const cycle of findCycles(graph, ids)) {
-    const { path, lines } = cycle;
+    const { path, members } = cycle;
+    const lines = [...new Set(members.map(({ line }) => line))].toSorted((a, b) => a - b);
     const shown = path.length > 12 ? [...path.slice(0, 6), '...', ...path.slice(-5)] : path;
     const where = diagnostics.sources.length > 0 ? diagnostics.formatPlaces(lines) : `lines ${lines.slice(0, 12).join(', ')}`;
     const what = `tasks have a circular dependency: ${shown.join(' -> ')} (${where})`;
-    diagnostics.problem(cycle.line, what, 'remove one of these `needs`');
+    for (const draft of diagnostics.isPerTask ? members : [cycle.first])
+      diagnostics.taskProblem(draft, what, 'remove one of these `needs`');
   }
   const resolved = new Map<Draft, string[]>();
   for (const [draft, own] of graph) {
     const names = [...new Set([...own.map((one) => ids.get(one)!), ...lineage(draft).flatMap((one) => external.get(one) ?? [])])];
     if (names.length > NEEDS_MAX)
-      diagnostics.problem(
-        draft.line,
+      diagnostics.taskProblem(
+        draft,
         `\`${ids.get(draft)}\` waits for more than ${NEEDS_MAX} tasks`,
         'split the list into several runs',
       );
@@ -119,12 +123,16 @@ function resolveStatedNeeds(
 ): StatedNeeds {
   const findDraft = createDraftLookup(drafts, ids);
   const result: StatedNeeds = { stated: new Map(), external: new Map(), waiting: new Map() };
+  let suggestions = 0;
   // Handles a link to a task that is not in the list. `state` is that task's state, if the source gives it. `tentative` means
   // that the words may not refer to a task at all.
   const handleMissingReference = (draft: Draft, { name, state, tentative }: Reference): void => {
     if (state === 'open' || state === 'postponed') result.waiting.set(draft, name);
-    else if (state === undefined && tentative !== true)
-      out.note(draft.line, `depends on \`${clip(name)}\`, which matches no single task in this list; it runs without waiting`);
+    else if (state === undefined && tentative !== true) {
+      const what = `depends on \`${clip(name)}\`, which matches no single task in this list`;
+      if (out.isPerTask) out.taskProblem(draft, what, 'name a task of the list, or remove or reword the dependency');
+      else out.note(draft.line, `${what}; it runs without waiting`);
+    }
   };
   for (const draft of drafts) {
     for (const { name } of draft.blocks) {
@@ -132,16 +140,16 @@ function resolveStatedNeeds(
       if (blocked !== undefined && blocked !== draft) append(result.stated, blocked, draft);
     }
     if (draft.state !== 'open') continue;
-    for (const name of readListField(draft.fields.needs, 'needs', draft.line, out)) {
+    for (const name of out.collect(draft.problems, () => readListField(draft.fields.needs, 'needs', draft.line, out))) {
       const need = findDraft(name);
       // If a draft's own name is also the id of one of the run's other tasks, `needs` means that other task.
       if (need !== undefined && !(need === draft && outside.has(name))) append(result.stated, draft, need);
       else if (outside.has(name)) append(result.external, draft, name);
-      else if (out.problems.length < 20) {
-        const close = closest(name, [...ids.values(), ...outside].slice(0, 1_000));
+      else {
+        const close = suggestions++ < SUGGESTIONS_MAX ? closest(name, [...ids.values(), ...outside].slice(0, 1_000)) : null;
         const todo =
           close === null ? 'give the id of a task in this file, or remove it from `needs`' : `did you mean \`${close}\`?`;
-        out.problem(draft.line, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`, todo);
+        out.taskProblem(draft, `\`${ids.get(draft)}\` needs \`${clip(name)}\`, which is not a task`, todo);
       }
     }
     for (const reference of draft.dependsOn) {
@@ -202,7 +210,7 @@ function leaveOutWaiting(
 function findCycles(
   graph: ReadonlyMap<Draft, readonly Draft[]>,
   ids: ReadonlyMap<Draft, string>,
-): { line: number; path: readonly string[]; lines: number[] }[] {
+): { first: Draft; path: readonly string[]; members: Draft[] }[] {
   const drafts = [...graph.keys()];
   const neededIds = (draft: Draft): string[] => [
     ...new Set(graph.get(draft)!.flatMap((one) => (graph.has(one) ? ids.get(one)! : []))),
@@ -210,7 +218,6 @@ function findCycles(
   const dag = buildDependencyDag(drafts.map((draft) => ({ id: ids.get(draft)!, needs: neededIds(draft) })));
   return (dag.ok ? [] : dag.problems).flatMap((problem) => {
     if (problem.kind !== 'cycle') return [];
-    const lines = [...new Set(problem.positions.map((i) => drafts[i]!.line))].toSorted((a, b) => a - b);
-    return [{ line: drafts[problem.at]!.line, path: problem.path, lines }];
+    return [{ first: drafts[problem.at]!, path: problem.path, members: problem.positions.map((i) => drafts[i]!) }];
   });
 }

@@ -8,15 +8,16 @@ import { clip, type Diagnostics, type Draft, withoutControls } from './draft.ts'
 const DIRECTORY_MAX = 1024;
 
 /** Validates the task's `directory` and returns it relative to the top of the repository. The top itself is ''. */
-export function readTaskDirectory({ fields: { directory }, line }: Draft, diagnostics: Diagnostics): string {
+export function readTaskDirectory(draft: Draft, diagnostics: Diagnostics): string {
+  const { directory } = draft.fields;
   if (directory === undefined || directory === null) return '';
   const given = typeof directory === 'string' || typeof directory === 'number' ? withoutControls(String(directory)).trim() : null;
   const names = (given ?? '').split('/').filter((name) => name !== '' && name !== '.');
   const isInside =
     !/^(?:[/\\]|~(?:\/|$)|[A-Za-z]:[/\\])/.test(given ?? '') && !names.some((name) => /^\.(?:\.|git)$/i.test(name));
   if (given !== null && isInside && given.length <= DIRECTORY_MAX) return names.join('/');
-  diagnostics.problem(
-    line,
+  diagnostics.taskProblem(
+    draft,
     `\`${clip(given ?? JSON.stringify(directory))}\` is not a directory in the repository`,
     'write one path relative to the top of the repository, such as apps/shop',
   );

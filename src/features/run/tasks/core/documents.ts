@@ -6,8 +6,18 @@
  * Beads (task trackers). In `Diagnostics`, a problem rejects the list and a note only informs the user.
  */
 import { type Document, isMap, isScalar, isSeq, LineCounter, parseDocument, type ParsedNode, visit, type YAMLMap } from 'yaml';
-import { ATTRIBUTES, clip, type Diagnostics, type Draft, isRecord, RECORDS_MAX, type TaskProblem } from './draft.ts';
+import {
+  ATTRIBUTES,
+  clip,
+  type Diagnostics,
+  type Draft,
+  isRecord,
+  type ReadOptions,
+  RECORDS_MAX,
+  type TaskProblem,
+} from './draft.ts';
 import { entryLines, jsonError, jsonSizeProblem, lineAt } from './json-text.ts';
+import { readPhases } from './phase-records.ts';
 import { orderInSequence } from './phases.ts';
 import { fieldMeaning } from './record-fields.ts';
 import { RecordReader } from './record-reader.ts';
@@ -17,24 +27,29 @@ import { yamlError, yamlSizeProblem } from './yaml-text.ts';
 const ALIASES_MAX = 100; // limits YAML alias expansion, against "billion laughs" documents
 /** The key of the task list in Ralph's `prd.json`. */
 const RALPH_KEY = 'userStories';
-const LIST_KEYS = ['tasks', 'issues', 'items', RALPH_KEY];
+const TASK_KEYS = ['tasks', 'issues', 'items', RALPH_KEY, 'user_stories', 'stories'];
+const PHASES_KEY = 'phases';
+const LIST_KEYS = [...TASK_KEYS, PHASES_KEY];
+/** Keys that show that an object with a title is a whole plan, in a layout that is not read, and not a single issue. */
+const PLAN_KEYS = ['epics', 'features', 'milestones', 'sprints', 'requirements', 'todos'];
 
 interface Yaml {
   readonly document: Document.Parsed;
   readonly lineOf: (node: ParsedNode | null | undefined) => number;
 }
 
-export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
+export function readYaml(text: string, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
   const lines = new Map<unknown, number[]>();
-  const reader = new RecordReader(diagnostics, lines);
+  const reader = new RecordReader(diagnostics, options, lines);
   const yaml = parseYaml(text, 0, diagnostics);
   if (yaml === null) return [];
   const { document, lineOf: getLine } = yaml;
   let list: unknown = document.contents;
+  let key: string | null = null;
   if (isMap<ParsedNode, ParsedNode>(list)) {
     const top = list;
     const keys = keyLines(top, yaml, diagnostics);
-    const key = listKey(
+    key = listKey(
       [...keys.keys()],
       (name) => isSeq(top.get(name, true)),
       (name) => keys.get(name)!,
@@ -46,19 +61,33 @@ export function readYaml(text: string, diagnostics: Diagnostics): Draft[] {
   // Records the line of each sub-task, at any depth, for the reader's messages.
   const recordSubtaskLines = (node: unknown, value: unknown): void => {
     if (!isMap(node) || !isRecord(value)) return;
-    for (const [key, entries] of Object.entries(value)) {
-      const inner = Array.isArray(entries) && fieldMeaning(key)?.meaning === 'subtasks' ? node.get(key, true) : null;
+    for (const [name, entries] of Object.entries(value)) {
+      const hasTasks = fieldMeaning(name)?.meaning === 'subtasks' || TASK_KEYS.includes(name);
+      const inner = Array.isArray(entries) && hasTasks ? node.get(name, true) : null;
       if (!isSeq<ParsedNode>(inner)) continue;
       lines.set(entries, inner.items.map(getLine));
       inner.items.forEach((item, i) => recordSubtaskLines(item, (entries as unknown[])[i]));
     }
   };
-  for (const node of withinRecordLimit(list.items, diagnostics)) {
-    if (reader.isFull) break;
+  const readNode = (node: ParsedNode): { value: unknown } | null => {
     const entry = nodeToValue(node, yaml, diagnostics);
-    if (entry === null) break;
-    recordSubtaskLines(node, entry.value);
-    reader.addValue(entry.value, getLine(node));
+    recordSubtaskLines(node, entry?.value);
+    return entry;
+  };
+  const nodes = withinRecordLimit(list.items, diagnostics);
+  if (key === PHASES_KEY) {
+    const phases = nodes.map((node) => readNode(node)?.value);
+    lines.set(phases, nodes.map(getLine));
+    return readPhases(phases, TASK_KEYS, lines, options, diagnostics);
+  }
+  for (const node of nodes) {
+    let isReadable = true;
+    reader.addEntry(getLine(node), () => {
+      const entry = readNode(node);
+      isReadable = entry !== null;
+      return entry === null ? null : reader.addValue(entry.value, getLine(node));
+    });
+    if (reader.isFull || (!isReadable && !diagnostics.isPerTask)) break;
   }
   return reader.finish();
 }
@@ -124,16 +153,25 @@ function keyLines(
   return seen;
 }
 
-export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
-  if (isJsonLines(text)) return readJsonLines(text, diagnostics);
+export function readJson(text: string, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
+  if (isJsonLines(text)) return readJsonLines(text, options, diagnostics);
   const parsed = parseJson(text, 0, diagnostics);
   if (parsed === null) return [];
   let list = parsed.value;
   // For a Ralph file, the project's name and description, which are added to every task. Null for any other format.
   let story: string | null = null;
+  let key: string | null = null;
   if (isRecord(list) && !containsTaskList(list)) {
+    const plan = Object.entries(list).find(
+      ([name, value]) => PLAN_KEYS.includes(name) && Array.isArray(value) && value.some(isRecord),
+    );
+    if (plan !== undefined)
+      return reportNoList(
+        `if the entries of \`${plan[0]}\` are the tasks, rename that key to \`tasks\`; if each has a list of tasks, to \`phases\``,
+        diagnostics,
+      );
     // A single issue, as `gh issue view --json` prints it.
-    if (Object.keys(list).some((key) => fieldMeaning(key)?.meaning === 'title')) list = [list];
+    if (Object.keys(list).some((name) => fieldMeaning(name)?.meaning === 'title')) list = [list];
     else {
       const tag = taskMasterTag(list, diagnostics);
       if (tag !== null) list = list[tag];
@@ -144,14 +182,15 @@ export function readJson(text: string, diagnostics: Diagnostics): Draft[] {
     const isRalph = Array.isArray(top[RALPH_KEY]);
     const keys = Object.keys(top).filter((name) => !isRalph || (name !== 'project' && name !== 'description'));
     const getLine = (name: string): number => lineAt(text, text.lastIndexOf(JSON.stringify(name)));
-    const key = listKey(keys, (name) => Array.isArray(top[name]), getLine, diagnostics);
+    key = listKey(keys, (name) => Array.isArray(top[name]), getLine, diagnostics);
     list = key === null ? null : top[key];
     if (key === RALPH_KEY) story = [top['project'], top['description']].filter((part) => typeof part === 'string').join(': ');
   }
   if (!Array.isArray(list)) return reportNoList('write [{"title": "fix the parser"}]', diagnostics);
   const entries = withinRecordLimit(list as unknown[], diagnostics);
   const lines = entries.length === 0 ? new Map<unknown, number[]>() : entryLines(text, parsed.value);
-  const reader = new RecordReader(diagnostics, lines);
+  if (key === PHASES_KEY) return readPhases(entries, TASK_KEYS, lines, options, diagnostics);
+  const reader = new RecordReader(diagnostics, options, lines);
   const lineNumberAt = (i: number): number => lines.get(entries)?.[i] ?? 1;
   if (story !== null) return readStories(entries, story, reader, lineNumberAt, diagnostics);
   entries.forEach((value, i) => reader.addValue(value, lineNumberAt(i)));
@@ -191,16 +230,20 @@ function readStories(
   return drafts;
 }
 
-export function readJsonLines(text: string, diagnostics: Diagnostics): Draft[] {
-  if (text.trimStart().startsWith('[')) return readJson(text, diagnostics);
-  const reader = new RecordReader(diagnostics);
-  withinRecordLimit(text.split('\n'), diagnostics).forEach((line, i) => {
-    const parsed = line.trim() === '' || reader.isFull ? null : parseJson(line, i + 1, diagnostics);
-    if (parsed === null) return;
+export function readJsonLines(text: string, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
+  if (text.trimStart().startsWith('[')) return readJson(text, options, diagnostics);
+  const reader = new RecordReader(diagnostics, options);
+  const readLine = (source: string, line: number): Draft | null => {
+    const parsed = parseJson(source, line, diagnostics);
+    if (parsed === null) return null;
     // The Beads tracker also exports records that are not issues.
     const kind = isRecord(parsed.value) ? parsed.value['_type'] : undefined;
-    if (typeof kind === 'string' && kind !== 'issue') diagnostics.note(i + 1, `a \`${clip(kind)}\` record is not a task`);
-    else reader.addValue(parsed.value, i + 1);
+    if (typeof kind !== 'string' || kind === 'issue') return reader.addValue(parsed.value, line);
+    diagnostics.note(line, `a \`${clip(kind)}\` record is not a task`);
+    return null;
+  };
+  withinRecordLimit(text.split('\n'), diagnostics).forEach((source, i) => {
+    if (source.trim() !== '' && !reader.isFull) reader.addEntry(i + 1, () => readLine(source, i + 1));
   });
   return reader.finish();
 }

@@ -38,6 +38,15 @@ export type Fields = Partial<Record<Key, unknown>>;
 
 export interface ReadOptions {
   readonly readAs?: readonly TaskReading[] | undefined;
+  /** Maps the names of a table's columns to fields, such as `Resumo` to `title`. */
+  readonly columns?: Readonly<Record<string, string>> | undefined;
+  /** Maps a team's own status names to known ones, such as `Signoff` to `done`. */
+  readonly statuses?: Readonly<Record<string, string>> | undefined;
+  /**
+   * For a service, where no person sees a plan first. A problem in one task then concerns only that task, and an unknown status
+   * or dependency is a problem instead of a note.
+   */
+  readonly isPerTask?: boolean | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
   readonly directory?: string | undefined;
   /**
@@ -86,11 +95,18 @@ export interface Draft {
    * after them.
    */
   leadLength?: number;
+  /** With `isPerTask`, the problems of this task. */
+  readonly problems: TaskProblem[];
+  /** True if it only holds the place of an entry that could not be read or identified. */
+  isPlaceholder?: boolean;
+  /** The id of the task that it became. */
+  taskId?: string;
 }
 
 export function newDraft(line: number, fields: Fields, state: State = 'open'): Draft {
   const hasOwnWork = [fields.checks, fields.repairs].some((value) => value !== undefined);
-  return { line, fields, state, aliases: [], dependsOn: [], blocks: [], after: [], parent: null, hasOwnWork, context: '' };
+  const links = { aliases: [], dependsOn: [], blocks: [], after: [], parent: null };
+  return { line, fields, state, ...links, hasOwnWork, context: '', problems: [] };
 }
 
 export interface TaskProblem {
@@ -119,10 +135,40 @@ export class Diagnostics {
   readonly #notes = new Map<string, number[]>();
   /** The files of a folder, or empty when a single file is read. */
   readonly sources: Source[] = [];
+  readonly isPerTask: boolean;
+  /** The list that new problems are added to. */
+  #target = this.problems;
+
+  constructor(isPerTask = false) {
+    this.isPerTask = isPerTask;
+  }
 
   problem(line: number, what: string, todo: string): void {
-    if (this.problems.length >= PROBLEMS_MAX || this.problems.some((one) => one.line === line && one.what === what)) return;
-    this.problems.push({ line, what, todo });
+    if (this.#target.length >= PROBLEMS_MAX || this.#target.some((one) => one.line === line && one.what === what)) return;
+    this.#target.push({ line, what, todo });
+  }
+
+  /** Runs `read` for one task. With `isPerTask`, its problems are added to `problems` and do not reject the list. */
+  collect<T>(problems: TaskProblem[], read: () => T): T {
+    const outer = this.#target;
+    if (this.isPerTask) this.#target = problems;
+    try {
+      return read();
+    } finally {
+      this.#target = outer;
+    }
+  }
+
+  /** Like `collect`, for a function that creates the task's draft. */
+  readTask(read: () => Draft): Draft {
+    const problems: TaskProblem[] = [];
+    const draft = this.collect(problems, read);
+    draft.problems.push(...problems);
+    return draft;
+  }
+
+  taskProblem(draft: Draft, what: string, todo: string): void {
+    this.collect(draft.problems, () => this.problem(draft.line, what, todo));
   }
 
   /** Adds a note. Notes with the same text are merged, and line 0 means the file as a whole. */
@@ -148,10 +194,11 @@ export class Diagnostics {
   /** Formats the notes. `unit` is what a position is called: `line` for a file, and `message` for tasks from the command line. */
   notes(unit: 'line' | 'message' = 'line'): string[] {
     const all = [...this.#notes];
+    const max = this.isPerTask ? Infinity : NOTES_MAX;
     const shown = all
-      .slice(0, NOTES_MAX)
+      .slice(0, max)
       .map(([text, lines]) => (lines.length === 0 ? text : `${this.formatPlaces(lines, unit)}: ${text}`));
-    const rest = all.slice(NOTES_MAX);
+    const rest = all.slice(max);
     const restLines = rest.flatMap(([, lines]) => lines);
     const general = rest.filter(([, lines]) => lines.length === 0).map(([text]) => text);
     const more =

@@ -10,6 +10,8 @@ export interface Line {
   readonly isCode: boolean;
 }
 
+type EntryForm = 'item' | 'section' | 'text';
+
 const WRAPPED_LINES_MAX = 40; // the most lines that a title, or attributes in one pair of parentheses, may span
 const BULLET = /^\s*(?:[-*+]|\d{1,9}[.)])\s/;
 
@@ -35,10 +37,14 @@ export function readEntry(
   body: readonly Line[],
   state: State,
   sharedDiagnostics: Diagnostics,
-  form: 'item' | 'section' | 'text' = 'text',
+  form: EntryForm = 'text',
 ): Draft {
   // Only the id of a finished task matters, so discard its diagnostics.
   const diagnostics = state === 'open' ? sharedDiagnostics : new Diagnostics();
+  return diagnostics.readTask(() => parseEntry(head, body, state, diagnostics, form));
+}
+
+function parseEntry(head: Line, body: readonly Line[], state: State, diagnostics: Diagnostics, form: EntryForm): Draft {
   const fields: Fields = {};
   const lines = [head, ...body];
   // The lines without their attributes. Attributes are read only in the first paragraph and on lines that start with `(`.

@@ -3,11 +3,13 @@
  * is the task's text.
  */
 import { readYamlRecord } from './documents.ts';
-import type { Diagnostics } from './draft.ts';
+import type { Diagnostics, Draft } from './draft.ts';
+import { unquote } from './attributes.ts';
 import { parseMarkers } from './markers.ts';
 import type { Outline } from './outline.ts';
 import { phaseIn } from './phases.ts';
 import type { Field, RecordReader } from './record-reader.ts';
+import { documentStatus } from './status-lines.ts';
 import { boxesIn, isExplicitTask, isTaskHeading } from './task-sections.ts';
 
 /** Front matter lists that set no field but are appended to the text, so that the agent sees them. */
@@ -33,18 +35,15 @@ export function isOneTask(outline: Outline): boolean {
   );
 }
 
-/** Adds the file's task to `reader`. `offset` is the number of lines in the files before this one. */
-export function addFileTask(
-  outline: Outline,
-  offset: number,
-  isDone: boolean,
-  reader: RecordReader,
-  diagnostics: Diagnostics,
-): void {
+/**
+ * Adds the file's task to `reader`, or returns null if the front matter is not valid. `offset` is the number of lines in the
+ * files before this one.
+ */
+export function addFileTask(outline: Outline, offset: number, reader: RecordReader, diagnostics: Diagnostics): Draft | null {
   // Backlog.md accepts `assignee: @name`, which is invalid YAML, so quote it.
   const source = outline.frontMatter.replace(/^((?:assignee|reporter):[ \t]*)\[?(@[^\]'\n]*)\]?$/gm, "$1'$2'");
   const record = readYamlRecord(source, offset, diagnostics);
-  if (record === null) return;
+  if (record === null) return null;
   const lists = APPENDED_LISTS.flatMap((name) => {
     const entries = [record[name]].flat().filter((entry) => typeof entry === 'string');
     return entries.length === 0 ? [] : `## ${name[0]!.toUpperCase()}${name.slice(1)}\n\n- ${entries.join('\n- ')}`;
@@ -52,10 +51,33 @@ export function addFileTask(
   const body = outline.lines.join('\n').trim();
   const fields: Field[] = Object.entries(record).filter(([name]) => !APPENDED_LISTS.includes(name));
   const steps = boxesIn(outline.blocks).map(({ title }) => parseMarkers(title).state);
-  const isTicked = record['status'] === undefined && steps.length > 0 && steps.every((state) => state === 'done');
+  const status = record['status'] === undefined ? documentStatus(outline) : null;
+  if (status !== null) fields.push(['status', status.name]);
+  const isTicked =
+    record['status'] === undefined && status === null && steps.length > 0 && steps.every((state) => state === 'done');
   const draft = reader.addFields([...fields, ['text', [body, ...lists].join('\n\n').trim()]], offset + 1);
-  if (isDone || isTicked) draft.state = 'done';
-  // Backlog.md writes a link as `task-7` even if the project's ids look like `BACK-7`, so add `task-7` and `7` as aliases.
-  const number = typeof record['id'] === 'string' ? /^[A-Za-z]+-([\d.]+)$/.exec(record['id'])?.[1] : undefined;
+  if (isTicked) draft.state = 'done';
+  return withNumberAliases(draft);
+}
+
+/**
+ * Adds a task for a file that cannot be read, with the fields that identify it, as far as they can be found line by line. Its
+ * ticket keeps its id that way, and the tasks that depend on it wait.
+ */
+export function addUnreadableFile(text: string, offset: number, reader: RecordReader): Draft {
+  const head = /^\s*---[^]*?(?:\n---|$)/.exec(text.slice(0, 20_000))?.[0] ?? '';
+  const fields = [...head.matchAll(/^(id|title|parent|parent_task_id):[ \t]*(\S.*)/gm)].map(([, name, value]) => [
+    name!,
+    unquote(value!),
+  ]);
+  const draft = reader.addFields(Object.entries({ title: 'unreadable file', ...Object.fromEntries(fields) }), offset + 1);
+  draft.isPlaceholder = draft.fields.id === undefined;
+  return withNumberAliases(draft);
+}
+
+/** Backlog.md writes a link as `task-7` even if the project's ids look like `BACK-7`, so this adds `task-7` and `7` as aliases. */
+function withNumberAliases(draft: Draft): Draft {
+  const number = typeof draft.fields.id === 'string' ? /^[A-Za-z]+-([\d.]+)$/.exec(draft.fields.id)?.[1] : undefined;
   if (number !== undefined) draft.aliases.push(`task-${number}`, number);
+  return draft;
 }

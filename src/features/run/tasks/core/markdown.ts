@@ -16,7 +16,7 @@
  */
 import type { TaskReading } from '../../../../core/protocol/task-readings.ts';
 import { mentionsAttribute, UNREAD_ATTRIBUTE } from './attributes.ts';
-import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
+import { type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
 import { hasAttributes, type Line, readEntry } from './entry.ts';
 import { addFileTask, isOneTask } from './front-matter.ts';
 import { parseMarkers, sectionKind } from './markers.ts';
@@ -25,8 +25,10 @@ import { type Block, outdent, type Outline, parseMarkdownOutline } from './outli
 import { orderPhases, phasesByLine } from './phases.ts';
 import { areLinesTasks, headingTasks, lineTasks } from './plain-forms.ts';
 import { RecordReader } from './record-reader.ts';
+import { stateNamed } from './status.ts';
+import { applyDocumentStatus, applyStatus, sectionStatus } from './status-lines.ts';
 import { markdownTable, readTable } from './table.ts';
-import { taskSections } from './task-sections.ts';
+import { isTaskHeading, taskSections, withoutCriteria } from './task-sections.ts';
 
 /**
  * The most characters of context per task. Introductory prose is repeated in every task below it, so the total is limited too.
@@ -53,35 +55,39 @@ interface Surroundings {
   readonly isDone: boolean;
 }
 
-export function readMarkdown(
-  text: string,
-  isMarkdownFile: boolean,
-  readAs: readonly TaskReading[],
-  diagnostics: Diagnostics,
-): Draft[] {
+export function readMarkdown(text: string, isMarkdownFile: boolean, options: ReadOptions, diagnostics: Diagnostics): Draft[] {
+  const { readAs = [], columns = {} } = options;
   const outline = parseMarkdownOutline(text, diagnostics);
   if (diagnostics.problems.length > 0) return [];
   const form = readAs.find((reading) => reading !== 'ordered' && reading !== 'unordered');
-  if (form === undefined && isOneTask(outline)) {
-    const reader = new RecordReader(diagnostics);
-    addFileTask(outline, 0, false, reader, diagnostics);
+  const hasColumns = Object.keys(columns).length > 0;
+  if (form === undefined && !hasColumns && isOneTask(outline)) {
+    const reader = new RecordReader(diagnostics, options);
+    addFileTask(outline, 0, reader, diagnostics);
     const other = outline.blocks.some(containsCheckbox) ? 'checkboxes' : 'bullets or --read-as headings';
     diagnostics.note(0, `the front matter has a title, so the file is one task; to read a list from it, use --read-as ${other}`);
     return reader.finish();
   }
   if (outline.frontMatter !== '') diagnostics.note(1, 'front matter is not read', outline.frontMatter.split('\n').length + 1);
   const setsOrder = !readAs.includes('ordered') && !readAs.includes('unordered');
-  let isChecklist = form !== 'bullets' && form !== 'lines' && outline.blocks.some(containsCheckbox);
+  let isChecklist = !hasColumns && form !== 'bullets' && form !== 'lines' && outline.blocks.some(containsCheckbox);
   let blocks = isChecklist && form !== 'checkboxes' ? taskSections(outline, form === 'headings', diagnostics) : null;
   if (blocks === null && form === 'headings') isChecklist = false;
-  const table = isChecklist || (form ?? 'checkboxes') !== 'checkboxes' ? null : markdownTable(outline, diagnostics);
+  const table = isChecklist || (form ?? 'checkboxes') !== 'checkboxes' ? null : markdownTable(outline, options, diagnostics);
   if (table !== null) {
-    const rows = readTable(table, diagnostics);
-    if (setsOrder) orderPhases(rows, phasesByLine(outline.blocks, outline.lines), diagnostics);
+    const rows = readTable(table, options, diagnostics);
+    const phases = phasesByLine(outline.blocks, outline.lines);
+    if (setsOrder) orderPhases(rows, ({ line }) => phases.get(line), diagnostics);
     return rows;
   }
+  if (hasColumns) {
+    diagnostics.problem(0, '--column is given, but the file has no table with a title column', 'correct it or leave it out');
+    return [];
+  }
+  if (isChecklist && form === undefined) blocks ??= withoutCriteria(outline, diagnostics);
   blocks ??= isChecklist ? [...outline.blocks] : plainTasks(outline, form, isMarkdownFile, diagnostics);
-  const placed = new ListReader(outline, isChecklist, diagnostics).read(blocks);
+  const placed = new ListReader(outline, isChecklist, options, diagnostics).read(blocks);
+  if (form === undefined) applyDocumentStatus(outline, placed, options, diagnostics);
   if (placed.length === 0 && diagnostics.problems.length === 0)
     diagnostics.problem(1, 'the file has no task outside comments, code blocks and notes', EXAMPLE);
   return applyNumbering(placed, { isChecklist, phases: phasesByLine(blocks, outline.lines), setsOrder }, diagnostics);
@@ -116,6 +122,7 @@ function containsCheckbox(block: Block): boolean {
 class ListReader {
   readonly #outline: Outline;
   readonly #isChecklist: boolean;
+  readonly #options: ReadOptions;
   readonly #diagnostics: Diagnostics;
   readonly #placed: Placed[] = [];
   /** The prose blocks that were considered as a task's context, with their text. */
@@ -123,7 +130,8 @@ class ListReader {
   #contextMax = CONTEXT_MAX;
   #openTasks = 0;
 
-  constructor(outline: Outline, isChecklist: boolean, diagnostics: Diagnostics) {
+  constructor(outline: Outline, isChecklist: boolean, options: ReadOptions, diagnostics: Diagnostics) {
+    this.#options = options;
     this.#outline = outline;
     this.#isChecklist = isChecklist;
     this.#diagnostics = diagnostics;
@@ -200,19 +208,16 @@ class ListReader {
       for (const one of prose) this.#noteUnread(one);
       return;
     }
-    if (marks.box === '')
-      return this.#diagnostics.problem(
-        block.line,
-        '`[]` is not a checkbox',
-        'write `- [ ]` for an open task, `- [x]` for a done one',
-      );
     const state = above.isDone && marks.box === null ? 'done' : marks.state;
     if (marks.title === '' && state === 'open') {
-      if (marks.box === null) return this.#noteUnread(block);
+      if (marks.box === null || this.#diagnostics.isPerTask) return this.#noteUnread(block);
       return this.#diagnostics.problem(block.line, 'a task without a title', 'describe the task after the checkbox');
     }
     if (marks.state === 'done' && marks.box === null) this.#diagnostics.note(block.line, 'marked as done; left out');
     if (state === 'postponed') this.#diagnostics.note(block.line, `[${marks.box}] is neither open nor done; left out`);
+
+    if (state === 'open' && block.children.some(isTaskHeading))
+      this.#diagnostics.note(block.line, 'task headings are indented below this item, so they are its text; unindent them');
 
     const candidates = nested.filter((child) => !this.#isChecklist || this.#containsBox(child));
     // If one nested item is a sub-task, all of them are. Otherwise they are steps in this task's text, except that unticked boxes
@@ -223,14 +228,16 @@ class ListReader {
     const head = { number: block.line, text: marks.title, isCode: false };
     const body = this.#bodyLines(block, subtasks);
     if (this.#isChecklist && block.level === 0) this.#noteStrayBoxes(head, body);
-    const draft = readEntry(
-      head,
-      body,
-      state,
-      this.#diagnostics,
-      block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text',
-    );
-    if (state === 'open') this.#openTasks++;
+    const status = block.level > 0 ? sectionStatus(this.#outline, block) : null;
+    const named = stateNamed(status?.name ?? '', this.#options.statuses);
+    const form = block.level === 0 ? 'item' : this.#isChecklist ? 'section' : 'text';
+    const draft = readEntry(head, body, named === 'done' ? named : state, this.#diagnostics, form);
+    // A task in review is not done, even if all its steps are ticked.
+    if (status !== null && (state === 'open' || named === 'postponed'))
+      applyStatus(draft, status, this.#options, this.#diagnostics);
+    if (marks.box === '')
+      this.#diagnostics.taskProblem(draft, '`[]` is not a checkbox', 'write `- [ ]` for an open task, `- [x]` for a done one');
+    if (draft.state === 'open') this.#openTasks++;
     draft.parent = parent;
     draft.hasOwnWork ||= draft.fields.text !== '';
     if (state === 'open') draft.context = this.#buildContext(above);

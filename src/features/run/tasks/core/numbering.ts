@@ -24,9 +24,11 @@ const SPEC_KIT = /^[*[]{0,2}(T\d{3,4}[a-z]?)\b/;
 const KIRO = /^\*{0,2}(\d{1,3}(?:\.\d{1,3})+|\d{1,3}(?=\.))\.?\*{0,2}\s/;
 /** Captures the number or id that starts a title, as in `Task 3`, `ENG-12` or `1.2)`. */
 const LABEL =
-  /^\W{0,4}(?:(?:task|step|issue|ticket|story|feature) #?(\d+(?:\.\d+)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
+  /^\W{0,4}(?:(?:task|step|issue|ticket|(?:user )?story|feature) #?(\d+(?:[a-z]\b)?(?:\.\d+(?:[a-z]\b)?)*)|(T-?\d+|[A-Z]\d+(?=:)|[A-Z][A-Z0-9]+-\d+)\b|(\d+(?:\.\d+)*)[.):]\s)/i;
 /** Matches a title that suggests a sequence, such as `Task 1` or `Step A`. */
 const SEQUENCE = /^\W{0,6}(?:task|step|任务)[ -]?#?(?:\d|[A-Z]\d*\b)/i;
+/** Matches a story that is numbered within its epic, such as `Story 2.1`. Each builds on those before it. */
+const EPIC_STORY = /^\W{0,6}story \d+\.\d/i;
 
 const draftTitle = (draft: Draft): string => String(draft.fields.title);
 const kiroNumber = (title: string): string | null => KIRO.exec(title)?.[1]!.replace(/\.0$/, '') ?? null;
@@ -78,10 +80,17 @@ export function applyNumbering(
   else if (hasSteps && !hasExplicitNeeds && sequence.length > 1) {
     orderInSequence(drafts);
     orderNote = 'numbered tasks with steps run one after another; use `needs` or --read-as unordered to set another order';
+  } else if (
+    !hasExplicitNeeds &&
+    open.filter(({ draft, isHeading }) => isHeading && EPIC_STORY.test(draftTitle(draft))).length > 1
+  ) {
+    orderInSequence(drafts);
+    orderNote = 'numbered stories run one after another; use `needs` or --read-as unordered to set another order';
   }
   if (!setsOrder) return drafts;
   if (orderNote !== null) diagnostics.note(0, orderNote);
-  if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, phases, diagnostics)) return drafts;
+  if (drafts.some(({ after }) => after.length > 0) || orderPhases(drafts, ({ line }) => phases.get(line), diagnostics))
+    return drafts;
   const isNumbered = sequence.length > 1 || open.filter((one) => one.isNumbered).length > 1;
   if (orderNote === null && isNumbered && !hasExplicitNeeds && drafts.every(({ dependsOn }) => dependsOn.length === 0))
     diagnostics.note(

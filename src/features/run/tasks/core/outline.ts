@@ -54,6 +54,8 @@ export function parseMarkdownOutline(text: string, diagnostics: Diagnostics): Ou
   if (deep > 0) return reject(deep, `lists or quotes are nested ${NESTING_MAX} levels deep`, 'flatten them');
   lengthenOuterFences(source);
   const code = /```|~~~/.test(text) ? fencedLines(source) : new Set<number>();
+  const conflict = source.findIndex((line, i) => line.startsWith('<<<<<<< ') && !code.has(i + 1));
+  if (conflict >= 0) return reject(conflict + 1, 'the file has an unresolved merge conflict', 'resolve it');
   const lines = withoutComments(source, code, diagnostics).map((line, i) => (code.has(i + 1) ? line : withStandardMarker(line)));
   return { lines, blocks: parseLines(lines, 0, 0), code, frontMatter };
 }

@@ -61,10 +61,14 @@ export function phasesByLine(blocks: readonly Block[], lines: readonly string[])
 }
 
 /** Makes phases run in numeric order, regardless of their position in the file. Returns whether they imposed any order. */
-export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number, Phase>, diagnostics: Diagnostics): boolean {
+export function orderPhases(
+  drafts: readonly Draft[],
+  getPhase: (draft: Draft) => Phase | undefined,
+  diagnostics: Diagnostics,
+): boolean {
   const runs = runnable(drafts);
-  const groups = [...groupBy(runs, ({ line }) => phases.get(line)?.join('.') ?? '')];
-  const ordered = groups.flatMap(([name, own]) => (name === '' ? [] : { phase: phases.get(own[0]!.line)!, own }));
+  const groups = [...groupBy(runs, (draft) => getPhase(draft)?.join('.') ?? '')];
+  const ordered = groups.flatMap(([name, own]) => (name === '' ? [] : { phase: getPhase(own[0]!)!, own }));
   if (ordered.length < 2) return false;
   let previous: readonly Draft[] = [];
   for (const { own } of ordered.toSorted((a, b) => compare(a.phase, b.phase))) {
@@ -81,7 +85,7 @@ export function orderPhases(drafts: readonly Draft[], phases: ReadonlyMap<number
     0,
     `${ordered.length} phases run one after another, and the tasks of one phase in parallel; --read-as ordered runs one task at a time, and --read-as unordered ignores the phases`,
   );
-  for (const { line } of runs) if (!phases.has(line)) diagnostics.note(line, 'in no phase, so it waits for none');
+  for (const draft of runs) if (getPhase(draft) === undefined) diagnostics.note(draft.line, 'in no phase, so it waits for none');
   return true;
 }
 

@@ -7,6 +7,7 @@ import { hasOpenAttributes } from './attributes.ts';
 import { hasAttributes, WRAP_COLUMN_MIN } from './entry.ts';
 import { parseMarkers, sectionKind } from './markers.ts';
 import { type Block, indentWidth, type Outline } from './outline.ts';
+import { isStoryHeading } from './task-sections.ts';
 
 const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
 
@@ -17,22 +18,25 @@ const TASK_LABEL = /^\W{0,4}(?:(?:task|step|issue|ticket) #?\d|T-?\d+\b)/i;
 export function headingTasks({ blocks, lines }: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   const headings = blocks.filter((block) => block.kind === 'heading');
   // Headings that are explicitly tasks: they have a label such as "Task 1", attributes or a checkbox.
-  const marked = headings.filter(
-    ({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || parseMarkers(title).box !== null,
-  );
+  // Stories are the tasks at any level, unless they are divided into labelled tasks.
+  const hasStories = headings.some(isStoryHeading) && !headings.some(({ title }) => /^\W{0,4}(?:task #?|T-?)\d/i.test(title));
+  const marked = hasStories
+    ? headings.filter((heading) => isStoryHeading(heading) || hasAttributes(heading.title))
+    : headings.filter(({ title }) => TASK_LABEL.test(title) || hasAttributes(title) || parseMarkers(title).box !== null);
   // Headings that could be tasks: all but generic section titles such as "Backlog" or "Done".
   const named = headings.filter(({ title }) => title !== '' && sectionKind(title) === null);
   const level = marked.length > 0 ? marked.reduce((least, one) => Math.min(least, one.level), 6) : taskLevel(blocks, named);
   const onlyLabelled = marked.some(({ title }) => TASK_LABEL.test(title));
-  const chosen = new Set((onlyLabelled ? marked : named).filter((heading) => heading.level === level));
-  if (chosen.size === 0) return null;
+  const chosen = new Set(hasStories ? marked : (onlyLabelled ? marked : named).filter((heading) => heading.level === level));
+  // A title alone is what remains of a list whose last task was removed.
+  if (chosen.size === 0 || (marked.length === 0 && !isForced && blocks.length === 1 && level === 1)) return null;
 
   const result: Block[] = [];
   const sections: Block[][] = [];
   let open: Block | null = null;
   for (const block of blocks) {
-    if (block.kind === 'heading' && block.level <= level) open = null;
-    if (chosen.has(block)) {
+    if (block.kind === 'heading' && block.level <= (open?.level ?? 0)) open = null;
+    if (open === null && chosen.has(block)) {
       result.push((open = { ...block, kind: 'item', children: [] }));
       sections.push([]);
     } else if (open === null) result.push(block);

@@ -14,15 +14,17 @@ import {
   isRecord,
   type Key,
   newDraft,
+  type ReadOptions,
   type Reference,
   type State,
+  type TaskProblem,
   TASKS_MAX,
 } from './draft.ts';
 import { readMessage } from './entry.ts';
 import { type Meaning, fieldMeaning, normalizeFieldName } from './record-fields.ts';
 import { referencesIn } from './references.ts';
 import { resembles, suggestion } from './spelling.ts';
-import { stateNamed } from './status.ts';
+import { reportUnknownStatus, stateNamed } from './status.ts';
 
 /** A field of a record. Names may repeat, because Jira writes one column for each link. */
 export type Field = readonly [name: string, value: unknown];
@@ -46,6 +48,7 @@ const PARENT_TEXT_MAX = 16_000;
 /** Collects the records of one list. Parents are linked at the end, because they may come after their sub-tasks. */
 export class RecordReader {
   readonly #diagnostics: Diagnostics;
+  readonly #statuses: ReadOptions['statuses'];
   readonly #drafts: Draft[] = [];
   readonly #unused = new Set<string>();
   /** Pairs of a sub-task and its parent. Either may still be an unresolved name. */
@@ -56,8 +59,13 @@ export class RecordReader {
   readonly #entryLines: ReadonlyMap<unknown, readonly number[]>;
   #openCount = 0;
 
-  constructor(diagnostics: Diagnostics, entryLines: ReadonlyMap<unknown, readonly number[]> = new Map()) {
+  constructor(
+    diagnostics: Diagnostics,
+    { statuses }: ReadOptions,
+    entryLines: ReadonlyMap<unknown, readonly number[]> = new Map(),
+  ) {
     this.#diagnostics = diagnostics;
+    this.#statuses = statuses;
     this.#entryLines = entryLines;
   }
 
@@ -66,14 +74,31 @@ export class RecordReader {
     return this.#openCount > TASKS_MAX;
   }
 
+  /**
+   * Runs `read`, which adds one entry of the list, or returns null. If problems are kept per task, an entry that could not be
+   * read leaves a placeholder, which keeps its position in the order of the list.
+   */
+  addEntry(line: number, read: () => Draft | null): Draft | null {
+    const problems: TaskProblem[] = [];
+    let draft = this.#diagnostics.collect(problems, read);
+    if (draft === null && problems.length > 0)
+      draft = this.#add({ ...newDraft(line, { title: 'unreadable entry' }), isPlaceholder: true });
+    draft?.problems.push(...problems);
+    return draft;
+  }
+
+  /** Reports an entry that cannot be read. */
+  reject(line: number, what: string, todo: string): Draft | null {
+    return this.addEntry(line, () => (this.#diagnostics.problem(line, what, todo), null));
+  }
+
   /** Adds a string or object as a task. Returns null if the value is not a task or the list is full. */
   addValue(value: unknown, line: number): Draft | null {
     if (this.isFull) return null;
     if (typeof value === 'string') return this.#add(readMessage(value.trim(), line, this.#diagnostics));
     if (isRecord(value)) return this.addFields(flattenFields(value), line);
     const shown = Array.isArray(value) ? 'a list' : String(value);
-    this.#diagnostics.problem(line, `a task is ${shown}`, 'write text, or keys such as `title:`');
-    return null;
+    return this.reject(line, `a task is ${shown}`, 'write text, or keys such as `title:`');
   }
 
   /**
@@ -82,6 +107,10 @@ export class RecordReader {
    * for a nested sub-task.
    */
   addFields(given: readonly Field[], line: number, parent: Draft | null = null, depth = 0): Draft {
+    return this.#diagnostics.readTask(() => this.#readRecord(given, line, parent, depth));
+  }
+
+  #readRecord(given: readonly Field[], line: number, parent: Draft | null, depth: number): Draft {
     const all = this.#groupByMeaning(given, line);
     const fieldsWith = (meaning: Meaning): Field[] => all.get(meaning) ?? [];
     const fields: Fields = {};
@@ -148,7 +177,7 @@ export class RecordReader {
       for (let above: Draft | null = parent; above !== null && depth < DEPTH_MAX; above = above.parent)
         depth = above === child ? DEPTH_MAX : depth + 1;
       if (depth >= DEPTH_MAX)
-        this.#diagnostics.problem(child.line, 'parents form a cycle or too long a chain', 'remove one of them');
+        this.#diagnostics.taskProblem(child, 'parents form a cycle or too long a chain', 'remove one of them');
       else this.#linkToParent(child, parent);
     }
     const parents = new Set(this.#drafts.map((draft) => draft.parent));
@@ -247,8 +276,9 @@ export class RecordReader {
    */
   #readState(fieldsWith: (meaning: Meaning) => Field[], draft: Draft): State {
     const words = fieldsWith('status').map(([, value]) => referenceName(value));
-    const named = words.map(stateNamed);
-    const isSet = ([, value]: Field): boolean => stateNamed(referenceName(value)) !== 'open' && referenceName(value) !== '0';
+    const named = words.map((word) => stateNamed(word, this.#statuses));
+    const isSet = ([, value]: Field): boolean =>
+      stateNamed(referenceName(value), this.#statuses) !== 'open' && referenceName(value) !== '0';
     if (named.includes('cancelled')) return 'cancelled';
     if (named.includes('done')) return 'done';
     if (fieldsWith('cancelledFlag').some(isSet)) return 'cancelled';
@@ -260,8 +290,9 @@ export class RecordReader {
       this.#diagnostics.note(draft.line, `status \`${clip(words[waiting]!)}\`; left out`);
       return 'postponed';
     }
-    if (words.length > 0 && named.every((state) => state === null))
-      this.#diagnostics.note(draft.line, `unknown status \`${clip(words[0]!)}\` is read as open`);
+    // Jira files a status such as "QA" under the category "In Progress". That is enough for a run, but not for a service.
+    if (named.includes(null) && (this.#diagnostics.isPerTask || !named.some(Boolean)))
+      reportUnknownStatus(draft, words[named.indexOf(null)]!, this.#diagnostics);
     return 'open';
   }
 }

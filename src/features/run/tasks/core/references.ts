@@ -7,7 +7,7 @@ import type { Reference } from './draft.ts';
  */
 const PHRASE =
   /\b(depends (?:up)?on|depending on|blocked by)[*_:\s]{1,8}|(?:\(|^[\s*_+-]{0,40})(depends|dependencies|prerequisites?)[*_]{0,2}:[*_\s]{0,8}|(?:\(|^[\s*_+-]{0,40}|\b(?=\w+ (?:#\d|T\d{3}|(?:task|step) \d)))(after|requires|needs)[*_:\s]{1,8}/gim;
-const NAME = /^(?:(?:tasks?|steps?|issues?|items?) )?[`*[]{0,2}(#?[\w-]+(?:\.[\w-]+)*)[`*\]]{0,2}/i;
+const NAME = /^(?:(?:tasks?|steps?|issues?|items?|story|stories) )?[`*[]{0,2}(#?[\w-]+(?:\.[\w-]+)*)[`*\]]{0,2}/i;
 const SEPARATOR = /^(?: ?, ?(?:and )?| and | ?[&+] ?| (?=#))/;
 const RANGE = /^T(\d{3,4}) ?(?:[-–]|to|through) ?T(\d{3,4})/;
 const NAMES_MAX = 256; // the most dependencies that a task can have
@@ -32,7 +32,8 @@ export function referencesIn(text: string): Reference[] {
       rest = rest.slice(name[0].length);
       if (range !== null) found.push(...expandRange(range[1]!, range[2]!));
       else {
-        const isId = /^(?:#\d+|T\d{3,4}[a-z]?|[A-Z][A-Z0-9]+-\d+)$/.test(name[1]!) || /^(?:task|step)s? \d/i.test(name[0]);
+        const isId =
+          /^(?:#\d+|T\d{3,4}[a-z]?|[A-Z][A-Z0-9]+-\d+)$/.test(name[1]!) || /^(?:tasks?|steps?|story|stories) \d/i.test(name[0]);
         // Accept a name that does not look like an id only if a separator or the end of the line follows. In `after 3 retries`
         // and `depends on parser speed`, the first word is not a task.
         if (isId || /^ ?(?:[,;.)&+_*]|and |$)/.test(rest)) {

@@ -1,5 +1,6 @@
 /** Reads tasks from rows: a tracker's CSV export, or a Markdown table. The header row names the fields. */
-import { clip, type Diagnostics, type Draft } from './draft.ts';
+import { clip, type Diagnostics, type Draft, type ReadOptions } from './draft.ts';
+import { columnField, missingColumn } from './columns.ts';
 import type { Outline } from './outline.ts';
 import { fieldMeaning, normalizeFieldName } from './record-fields.ts';
 import { type Field, RecordReader } from './record-reader.ts';
@@ -13,14 +14,15 @@ export interface Row {
 const PREAMBLE_ROWS_MAX = 20; // an export may have a title and filters above its header
 
 /** Whether these cells are a header row, with a column from which a title can be taken. */
-export function isHeader(cells: readonly string[]): boolean {
-  return cells.some((cell) => fieldMeaning(cell)?.meaning === 'title' || normalizeFieldName(cell) === 'description');
+export function isHeader(cells: readonly string[], options: ReadOptions = {}): boolean {
+  const names = cells.map((cell) => columnField(cell, options));
+  return names.some((name) => fieldMeaning(name)?.meaning === 'title' || normalizeFieldName(name) === 'description');
 }
 
-export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[] {
+export function readTable(all: readonly Row[], options: ReadOptions, diagnostics: Diagnostics): Draft[] {
   const rows = all.filter(({ cells }) => cells.some((cell) => cell.trim() !== ''));
   const countKnownColumns = ({ cells }: Row): number =>
-    isHeader(cells) ? cells.filter((cell) => fieldMeaning(cell) !== undefined).length : 0;
+    isHeader(cells, options) ? cells.filter((cell) => fieldMeaning(columnField(cell, options)) !== undefined).length : 0;
   const scores = rows.slice(0, PREAMBLE_ROWS_MAX).map(countKnownColumns);
   // The header is the first row with several known columns, or else the first row with only a title column.
   const at = scores.some((score) => score > 1) ? scores.findIndex((score) => score > 1) : scores.indexOf(1);
@@ -30,12 +32,19 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
     diagnostics.problem(
       rows[0]?.line ?? 1,
       `no column holds the title; found: ${found}`,
-      'add a header row with `Title` or `Summary`',
+      "add a header row with `Title` or `Summary`, or name the column with --column 'NAME=title'",
     );
     return [];
   }
+  const missing = missingColumn(header, options);
+  if (missing !== undefined) {
+    const what = `--column names \`${clip(missing)}\`, but the table has no such column`;
+    diagnostics.problem(rows[at]!.line, what, `use one of ${clip(header.join(', '))}`);
+    return [];
+  }
+  const names = header.map((cell) => columnField(cell, options));
   for (const { line } of rows.slice(0, at)) diagnostics.note(line, 'above the header row; left out');
-  const reader = new RecordReader(diagnostics);
+  const reader = new RecordReader(diagnostics, options);
   for (const { line, cells } of rows.slice(at + 1)) {
     if (reader.isFull) break;
     if (cells.every((cell, i) => cell.trim() === (header[i] ?? ''))) {
@@ -44,11 +53,11 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
     }
     if (cells.slice(header.length).some((cell) => cell.trim() !== '')) {
       const what = `the row has ${cells.length} cells and the header ${header.length}`;
-      diagnostics.problem(line, what, 'put quotes around a value that contains the separator');
+      reader.reject(line, what, 'put quotes around a value that contains the separator');
       continue;
     }
     const fields: Field[] = [];
-    header.forEach((name, i) => {
+    names.forEach((name, i) => {
       // Exports put an apostrophe before text that a spreadsheet would take for a formula.
       const value = (cells[i] ?? '').trim().replace(/^'(?=[-+=@>])/, '');
       const key = normalizeFieldName(name);
@@ -71,7 +80,7 @@ export function readTable(all: readonly Row[], diagnostics: Diagnostics): Draft[
  * Returns the rows of the pipe tables that list tasks, or null if there are none. They are parsed here because CommonMark has no
  * tables.
  */
-export function markdownTable({ blocks, lines }: Outline, diagnostics: Diagnostics): Row[] | null {
+export function markdownTable({ blocks, lines }: Outline, options: ReadOptions, diagnostics: Diagnostics): Row[] | null {
   const splitCells = (line: number): string[] =>
     (lines[line - 1] ?? '')
       .trim()
@@ -80,7 +89,9 @@ export function markdownTable({ blocks, lines }: Outline, diagnostics: Diagnosti
       .map((cell) => cell.replaceAll('\\|', '|').trim());
   const tables = blocks.filter(({ kind, line, end }) => {
     const header = kind === 'text' && end > line + 1 ? splitCells(line) : [];
-    const namesTasks = header.some((cell) => /^(?:task|title|summary)/.test(normalizeFieldName(cell))) && isHeader(header);
+    const namesTasks =
+      header.some((cell) => /^(?:task|title|summary)/.test(normalizeFieldName(columnField(cell, options)))) &&
+      isHeader(header, options);
     return namesTasks && header.length > 1 && splitCells(line + 1).every((cell) => /^:?-+:?$/.test(cell));
   });
   if (tables.length === 0) return null;

@@ -9,6 +9,7 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { type TaskReading, READINGS } from '../../../../core/protocol/task-readings.ts';
+import { columnField, namesProblem } from './columns.ts';
 import { readJson, readJsonLines, readYaml } from './documents.ts';
 import {
   clip,
@@ -22,20 +23,18 @@ import {
   withoutEscapes,
 } from './draft.ts';
 import { readMessage } from './entry.ts';
-import { addFileTask, hasTitle } from './front-matter.ts';
-import { lineAt } from './json-text.ts';
+import { type Folder, readFolderFiles } from './folder.ts';
+import { listDrafts, type TaskListing } from './listing.ts';
 import { readMarkdown } from './markdown.ts';
-import { parseMarkdownOutline, splitFrontMatter } from './outline.ts';
 import { orderInSequence } from './phases.ts';
-import { RecordReader } from './record-reader.ts';
 import { finalizeDrafts } from './finalize-drafts.ts';
-import { stateNamed } from './status.ts';
 import { isHeader, readTable, type Row } from './table.ts';
 
 export type { TaskProblem };
 
+/** `listing` is set with `isPerTask`. `tasks` is then empty, because a task with a problem must not reach a run. */
 export type ParsedTasks =
-  | { readonly ok: true; readonly tasks: work.TaskSpec[]; readonly notes: string[] }
+  | { readonly ok: true; readonly tasks: work.TaskSpec[]; readonly notes: string[]; readonly listing?: TaskListing }
   | { readonly ok: false; readonly problems: TaskProblem[] };
 
 /** Splits CSV text into rows. The caller supplies it, because the CSV library needs Node. */
@@ -50,6 +49,7 @@ const FILE_MAX = 4 * 1024 * 1024;
  * time.
  */
 const EXPORT_MAX = 32 * 1024 * 1024;
+const ONLY_TABLES = '--column applies only to CSV and to Markdown tables';
 const DELIMITERS = [',', ';', '\t', '|'];
 const HEADER_LINES_MAX = 20;
 const FORMS: readonly TaskReading[] = ['checkboxes', 'headings', 'bullets', 'lines'];
@@ -78,81 +78,32 @@ export function parseTasks(
   otherIds: readonly string[] = [],
   options: ReadOptions = {},
 ): ParsedTasks {
-  const diagnostics = new Diagnostics();
+  const diagnostics = new Diagnostics(options.isPerTask);
   const tooLong = (max: number): ParsedTasks =>
     parseFailure(0, `the file has ${text.length} characters, more than ${max}`, 'split it into several runs');
   if (text.length > EXPORT_MAX) return tooLong(EXPORT_MAX);
   const clean = stripCodeFence(normalizeText(text));
-  const format = detectFormat(clean, fileName);
+  const format = detectFormat(clean, fileName, options);
   if (text.length > FILE_MAX && format !== 'json' && format !== 'jsonl' && format !== 'csv') return tooLong(FILE_MAX);
   if (clean.trim() === '') return parseFailure(1, 'the file is empty', EXAMPLE);
   const forms = FORMS.filter((form) => options.readAs?.includes(form));
   if (forms.length > 0 && format !== 'markdown' && format !== 'text')
     return parseFailure(0, `--read-as ${forms[0]} applies only to Markdown and plain text`, 'leave it out');
-  return draftsToTasks(
-    () => readByFormat(clean, format, readCsv, options.readAs ?? [], diagnostics),
-    otherIds,
-    options,
-    diagnostics,
-  );
-}
-
-/**
- * A Markdown file in a folder of tasks. If `isCompleted`, it is from the `completed` folder and is done regardless of its status.
- */
-export interface FolderFile {
-  readonly name: string;
-  readonly text: string;
-  readonly isCompleted: boolean;
+  if (Object.keys(options.columns ?? {}).length > 0 && (format === 'yaml' || format === 'json' || format === 'jsonl'))
+    return parseFailure(0, ONLY_TABLES, 'leave it out');
+  return draftsToTasks(() => readByFormat(clean, format, readCsv, options, diagnostics), otherIds, options, diagnostics);
 }
 
 /** Parses a folder with one task per file, as the Backlog.md tool keeps it. */
-export function parseFolder(
-  files: readonly FolderFile[],
-  otherIds: readonly string[] = [],
-  options: ReadOptions = {},
-): ParsedTasks {
+export function parseFolder({ files, notes }: Folder, otherIds: readonly string[] = [], options: ReadOptions = {}): ParsedTasks {
   const form = FORMS.find((one) => options.readAs?.includes(one));
   if (form !== undefined)
     return parseFailure(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
-  const diagnostics = new Diagnostics();
-  const readAll = (): Draft[] => {
-    const reader = new RecordReader(diagnostics);
-    // The lines of all files are numbered in one sequence, and `offset` is the number of lines in the earlier files.
-    let offset = 0;
-    for (const { name, text, isCompleted } of files) {
-      if (reader.isFull) break;
-      diagnostics.sources.push({ name, offset });
-      const clean = normalizeText(text);
-      // Collect this file's diagnostics separately, and pass on only the problems of an unfinished task. Notes are dropped,
-      // because Backlog.md marks its sections with HTML comments, and each of those would get a note.
-      const fileDiagnostics = new Diagnostics();
-      const { frontMatter } = splitFrontMatter(clean);
-      const isDone = isCompleted || stateNamed(/^status:(.*)/m.exec(frontMatter)?.[1] ?? '') === 'done';
-      const outline = isDone
-        ? { frontMatter, lines: [], blocks: [], code: new Set<number>() }
-        : parseMarkdownOutline(clean, fileDiagnostics);
-      if (!isDone)
-        for (const { line, what, todo } of fileDiagnostics.problems) diagnostics.problem(offset + (line || 1), what, todo);
-      if (hasTitle(outline)) addFileTask(outline, offset, isDone, reader, isDone ? fileDiagnostics : diagnostics);
-      else if (!isDone) diagnostics.note(offset + 1, 'no front matter with a `title`; left out');
-      offset += lineAt(clean, clean.length);
-    }
-    const drafts = reader.finish();
-    // In Backlog.md, a parent task has its own acceptance criteria. So once none of its sub-tasks is open, it runs as a task
-    // itself.
-    const parentsOfOpenTasks = new Set(drafts.flatMap(({ state, parent }) => (state === 'open' ? parent : [])));
-    for (const draft of drafts) draft.hasOwnWork ||= !parentsOfOpenTasks.has(draft);
-    const names = clip(files.map(({ name }) => name).join(', '));
-    if (drafts.length === 0 && diagnostics.problems.length === 0)
-      diagnostics.problem(
-        0,
-        'no Markdown file in the folder has front matter with a `title`',
-        `name a task file instead${names === '' ? '' : `; it has ${names}`}`,
-      );
-    return drafts;
-  };
-  return draftsToTasks(readAll, otherIds, options, diagnostics);
+  if (Object.keys(options.columns ?? {}).length > 0) return parseFailure(0, ONLY_TABLES, 'leave it out');
+  const diagnostics = new Diagnostics(options.isPerTask);
+  for (const note of notes) diagnostics.note(0, note);
+  const normalized = files.map((file) => ({ ...file, text: normalizeText(file.text) }));
+  return draftsToTasks(() => readFolderFiles(normalized, options, diagnostics), otherIds, options, diagnostics);
 }
 
 /** Validates `--read-as`, reads the drafts and turns them into final tasks. */
@@ -168,11 +119,17 @@ function draftsToTasks(
   const conflicting = [FORMS, ORDERS].map((kind) => kind.filter((one) => readAs.includes(one))).find(({ length }) => length > 1);
   if (conflicting !== undefined)
     return parseFailure(0, `--read-as names both ${conflicting[0]} and ${conflicting[1]}`, 'keep one of them');
+  const invalid = namesProblem(options);
+  if (invalid !== null) return { ok: false, problems: [invalid] };
   try {
     const drafts = readDrafts();
     if (readAs.includes('ordered')) orderInSequence(drafts);
     if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
-    return toParsedTasks(finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options.hasStableIds), diagnostics, 'line');
+    const finalize = (): work.TaskSpec[] => finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options.hasStableIds);
+    if (!diagnostics.isPerTask) return toParsedTasks(finalize(), diagnostics, 'line');
+    const listing = listDrafts(drafts, finalize, diagnostics);
+    const parsed = toParsedTasks([], diagnostics, 'line');
+    return parsed.ok ? { ...parsed, listing } : parsed;
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return parseFailure(0, `the file is nested too deeply: ${clip(error.message)}`, 'flatten it');
@@ -225,15 +182,15 @@ function readByFormat(
   text: string,
   format: Format,
   readCsv: CsvReader | undefined,
-  readAs: readonly TaskReading[],
+  options: ReadOptions,
   diagnostics: Diagnostics,
 ): Draft[] {
-  if (format === 'yaml') return readYaml(text, diagnostics);
-  if (format === 'json') return readJson(text, diagnostics);
-  if (format === 'jsonl') return readJsonLines(text, diagnostics);
-  if (format !== 'csv') return readMarkdown(text, format === 'markdown', readAs, diagnostics);
-  const rows = readCsv?.(text, detectDelimiter(text, HEADER_LINES_MAX) ?? ',');
-  if (Array.isArray(rows)) return readTable(rows, diagnostics);
+  if (format === 'yaml') return readYaml(text, options, diagnostics);
+  if (format === 'json') return readJson(text, options, diagnostics);
+  if (format === 'jsonl') return readJsonLines(text, options, diagnostics);
+  if (format !== 'csv') return readMarkdown(text, format === 'markdown', options, diagnostics);
+  const rows = readCsv?.(text, detectDelimiter(text, HEADER_LINES_MAX, options) ?? ',');
+  if (Array.isArray(rows)) return readTable(rows, options, diagnostics);
   const { line, what, todo } = rows ?? { line: 0, what: 'no CSV reader was given', todo: 'pass one to parseTasks' };
   diagnostics.problem(line, what, todo);
   return [];
@@ -248,25 +205,24 @@ function stripCodeFence(text: string): string {
   return text.slice(0, text.indexOf('```')) + whole.slice(start, end);
 }
 
-function detectFormat(text: string, fileName: string): Format {
+function detectFormat(text: string, fileName: string, options: ReadOptions): Format {
   const known = EXTENSIONS.get(/\.([a-z0-9]{1,10})$/i.exec(fileName)?.[1]?.toLowerCase() ?? '');
   if (known !== undefined) return known;
   const start = text.trimStart();
   if (start.startsWith('{')) return 'json';
   if (start.startsWith('[') && /^(?:[{"[]|\]\s*$)/.test(start.slice(1).trimStart())) return 'json';
-  if (!start.startsWith('|') && (/^sep=.\n/.test(start) || detectDelimiter(start, 1) !== null)) return 'csv';
+  if (!start.startsWith('|') && (/^sep=.\n/.test(start) || detectDelimiter(start, 1, options) !== null)) return 'csv';
   const isYaml =
     /^(?:tasks:|-\s+(?:id|title|text|needs|claims|checks|agent|estimate|allow|repairs|capabilities|directory|summary|name|description)\s*:)/m;
   return isYaml.test(text) && !/^\s{0,40}[-*+] \[[ xX]\] /m.test(text) ? 'yaml' : 'text';
 }
 
 /** Returns the delimiter that splits one of the first lines into a header row of several columns, or null. */
-function detectDelimiter(text: string, linesMax: number): string | null {
+function detectDelimiter(text: string, linesMax: number, options: ReadOptions): string | null {
   for (const line of text.split('\n', linesMax)) {
     const splits = DELIMITERS.map((delimiter) => ({ delimiter, cells: line.split(delimiter) }));
-    const found = splits.find(
-      ({ cells }) => cells.length > 1 && isHeader(cells.filter((cell) => /^[\s"]*[\w ]+[\s"]*$/.test(cell.slice(0, 80)))),
-    );
+    const isName = (cell: string): boolean => /^[\s"]*[\w ]+[\s"]*$/.test(columnField(cell.slice(0, 200), options).slice(0, 80));
+    const found = splits.find(({ cells }) => cells.length > 1 && isHeader(cells.filter(isName), options));
     if (found !== undefined) return found.delimiter;
   }
   return null;

@@ -17,8 +17,11 @@ const CRITERIA =
   /^[^\p{L}]{0,8}(?:(?:acceptance|success|exit|done|completion) criteria|acceptance|definition of done|done when)\b[^\p{L}]*$/iu;
 /** Matches sections whose checkboxes are for a reviewer to tick, and are not tasks. */
 const NON_TASK_SECTION =
-  /criteria|acceptance|definition of done|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)/i;
-const STATUS = /^[\s*_>-]{0,8}status[*_]{0,2}:[*_\s]{0,4}([^(,;]{1,40})/i;
+  /criteria|acceptance|definition of done|done when|verif|validation|checklist|prerequisite|review|sign-?off|before (?:you|merg|start)|\b(?:deliverables|(?:success|quality|key) (?:metrics|gates?|indicators)|(?:performance|coverage|quality) targets|outcomes|out of scope|open questions)\b/i;
+/** Matches the title of a list that says when work is finished, such as "Phase 2 success criteria". */
+const CRITERIA_TITLE =
+  /\b(?:(?:acceptance|success|exit|done|completion|verification|validation) criteria|definition of done|done when|success metrics)(?: \(.{0,40}\)| for .{0,40})?[^\p{L}]*$/iu;
+const STORY = /^[^\p{L}\d]{0,6}(?:(?:user )?story[ -]?#?|US-?)\d/iu;
 /** The character in the checkbox for each state. */
 const BOXES: Readonly<Record<State, string>> = { open: ' ', done: 'x', cancelled: 'x', postponed: '-' };
 
@@ -30,6 +33,10 @@ interface Section {
 
 export function isTaskHeading({ kind, title }: Block): boolean {
   return kind === 'heading' && LABEL.test(parseMarkers(title).title);
+}
+
+export function isStoryHeading({ kind, title }: Block): boolean {
+  return kind === 'heading' && STORY.test(parseMarkers(title).title);
 }
 
 /** Returns the checkbox items among these blocks, at any depth. */
@@ -51,7 +58,14 @@ export function isExplicitTask({ title }: Block): boolean {
 export function taskSections(outline: Outline, isForced: boolean, diagnostics: Diagnostics): Block[] | null {
   // If there are task headings, a heading such as "Step 1" is part of a task or groups several, and is not a task itself.
   const tasks = findSections(outline.blocks, (heading) => isTaskHeading(heading) && !/^\W{0,8}step/i.test(heading.title));
-  const labelled = tasks.some(({ blocks }) => boxesIn(blocks).length > 0) ? tasks : findSections(outline.blocks, isTaskHeading);
+  // In a requirements document, the stories are the work. Other labels, such as "FR-1:" or "Feature 2", describe or group it.
+  const stories = findSections(
+    outline.blocks,
+    (heading) => isStoryHeading(heading) || (/^\W{0,8}task\b/i.test(heading.title) && isTaskHeading(heading)),
+  );
+  const hasStories = stories.filter(({ heading }) => isStoryHeading(heading)).length > 1;
+  const hasSteps = tasks.some(({ blocks }) => boxesIn(blocks).length > 0);
+  const labelled = hasStories ? stories : hasSteps ? tasks : findSections(outline.blocks, isTaskHeading);
   // Without labelled headings, take the headings that have acceptance criteria.
   const sections = labelled.length > 0 ? labelled : sectionsWithCriteria(outline);
   const sectionBlocks = new Set(sections.flatMap(({ blocks }) => blocks));
@@ -61,15 +75,15 @@ export function taskSections(outline: Outline, isForced: boolean, diagnostics: D
     (block) => !sectionBlocks.has(block) && !nonTaskCheckboxes.has(block) && boxesIn([block]).length > 0,
   );
   // The checkboxes are the tasks if there is no task section. Unless headings are forced, they are also the tasks if one inside a
-  // section is explicitly a task, or if all of them lie outside the sections.
-  if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || (steps.length === 0 && outsideTasks.length > 0)))) {
+  // section is explicitly a task, or if all of them lie outside sections that are not stories.
+  const areAllOutside = steps.length === 0 && outsideTasks.length > 0 && !hasStories;
+  if (sections.length === 0 || (!isForced && (steps.some(isExplicitTask) || areAllOutside))) {
     const hint = 'the checkboxes are read as tasks, not the headings; for the reverse, use --read-as headings';
     for (const { heading } of sections) diagnostics.note(heading.line, hint);
-    if (sections.length === 0 && !isForced) noteCriteria(outline, diagnostics);
     return null;
   }
 
-  const items = new Map(sections.map((section) => [section.heading, sectionToItem(section, outline.lines)]));
+  const items = new Map(sections.map((section) => [section.heading, sectionToItem(section)]));
   const first = outline.blocks.findIndex((block) => items.has(block) || block === outsideTasks[0]);
   const ancestors = enclosingHeadings(outline.blocks, first);
   const reading =
@@ -135,47 +149,80 @@ function sectionsWithCriteria(outline: Outline): Section[] {
   return sections.length > 1 || hasOnlyCriteria ? sections : [];
 }
 
-function noteCriteria(outline: Outline, diagnostics: Diagnostics): void {
-  const note =
-    'acceptance criteria are read as tasks; remove their checkboxes, or label the heading of their task: `## Task 1: ...`';
-  for (const block of findCriteria(outline).keys())
-    if (parseMarkers(block.title).state === 'open') diagnostics.note(block.line, note);
+/**
+ * Returns the blocks of a checklist without its criteria, which say when the tasks are finished. If it has nothing but criteria,
+ * they are the tasks.
+ */
+export function withoutCriteria(outline: Outline, diagnostics: Diagnostics): Block[] {
+  const lists = [...checklistTitles(outline)];
+  const criteria = new Set(
+    lists.flatMap(([block, titles]) =>
+      titles.some((title) => CRITERIA_TITLE.test(title) || CRITERIA.test(title)) && !boxesIn([block]).some(isExplicitTask)
+        ? block
+        : [],
+    ),
+  );
+  const areTasks = criteria.size === lists.length;
+  const note = areTasks
+    ? 'acceptance criteria are read as tasks; remove their checkboxes, or label the heading of their task: `## Task 1: ...`'
+    : 'criteria are not tasks; left out, unless you use --read-as checkboxes';
+  for (const block of criteria) if (parseMarkers(block.title).state === 'open') diagnostics.note(block.line, note);
+  return outline.blocks.filter((block) => areTasks || !criteria.has(block));
+}
+
+/**
+ * Maps each top-level item that contains checkboxes to the titles that describe it, outermost first: the enclosing headings below
+ * the document's title and the nearest phase, and then the labels above its list.
+ */
+function checklistTitles({ blocks, lines }: Outline): Map<Block, string[]> {
+  const found = new Map<Block, string[]>();
+  const above: Block[] = [];
+  let label = '';
+  for (const block of blocks) {
+    if (block.kind === 'heading') {
+      while ((above.at(-1)?.level ?? 0) >= block.level) above.pop();
+      above.push(block);
+      label = '';
+    } else if (block.kind === 'text') label = lines[block.end - 1]!.slice(0, 100);
+    else if (boxesIn([block]).length > 0) {
+      const isBoundary = ({ level, title }: Block): boolean =>
+        level === 1 || (phaseIn(title) !== null && !CRITERIA_TITLE.test(title));
+      const headings = above.slice(above.findLastIndex(isBoundary) + 1).map(({ title }) => title.slice(0, 200));
+      const parent = parseMarkers(block.title).box === null ? block.title.slice(0, 100) : '';
+      const labels = [label, parent].filter(
+        (text) => CRITERIA.test(text) || /^\W{0,4}\w[^.!?]{0,50}(?::[*_]*|\*\*)\s*$/.test(text),
+      );
+      found.set(block, [...headings, ...labels]);
+    }
+  }
+  return found;
 }
 
 /** Returns the checkboxes outside the task sections that are not work, such as a table of contents or a reviewer's checklist. */
-function findNonTaskCheckboxes(
-  { blocks, lines }: Outline,
-  sectionBlocks: ReadonlySet<Block>,
-  sections: readonly Section[],
-): Set<Block> {
+function findNonTaskCheckboxes(outline: Outline, sectionBlocks: ReadonlySet<Block>, sections: readonly Section[]): Set<Block> {
   const taskLabel = (title: string): string | undefined => LABEL.exec(parseMarkers(title).title)?.[0].replace(/[^\p{L}\d]/gu, '');
   const labels = new Set(sections.map(({ heading }) => taskLabel(heading.title) ?? ''));
   const nonTaskCheckboxes = new Set<Block>();
-  let [heading, label] = ['', ''];
-  for (const block of sections.length === 0 ? [] : blocks) {
-    if (block.kind === 'heading') [heading, label] = [block.level > 1 && phaseIn(block.title) === null ? block.title : '', ''];
-    else if (block.kind === 'text') label = lines[block.end - 1]!.slice(0, 100);
+  for (const [block, titles] of sections.length === 0 ? [] : checklistTitles(outline)) {
     const boxes = sectionBlocks.has(block) ? [] : boxesIn([block]);
     if (boxes.length === 0 || boxes.some(isExplicitTask)) continue;
-    if (NON_TASK_SECTION.test(heading) || CRITERIA.test(label) || boxes.every(({ title }) => labels.has(taskLabel(title) ?? '?')))
-      nonTaskCheckboxes.add(block);
+    const isContents = boxes.every(({ title }) => labels.has(taskLabel(title) ?? '?'));
+    if (isContents || titles.some((title) => NON_TASK_SECTION.test(title))) nonTaskCheckboxes.add(block);
   }
   return nonTaskCheckboxes;
 }
 
 /**
- * Converts a section to a checklist item. Its state comes from the heading's checkbox or suffix, from a `Status:` line, or from
- * all its steps being ticked.
+ * Converts a section to a checklist item. It is done if the heading's checkbox or suffix says so, or if all its steps are ticked.
+ * `status-lines.ts` reads the status in its text.
  */
-function sectionToItem({ heading, blocks }: Section, lines: readonly string[]): Block {
+function sectionToItem({ heading, blocks }: Section): Block {
   const end = blocks.at(-1)?.end ?? heading.end;
   const marks = parseMarkers(heading.title);
-  const status = lines.slice(heading.end, Math.min(end, heading.end + 8)).flatMap((line) => STATUS.exec(line)?.[1] ?? []);
-  const named = stateNamed(status[0] ?? /(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '');
+  const named = stateNamed(/(?:[([]| [-–—] )(\w{4,12})[)\]]?\W{0,4}$/.exec(heading.title.slice(-40))?.[1] ?? '');
   const steps = boxesIn(blocks).map(({ title }) => parseMarkers(title).state);
   let state = marks.state;
-  if (state === 'open' && (named === 'done' || (named === 'cancelled' && status.length > 0))) state = named;
-  else if (state === 'open' && status.length > 0 && named === 'postponed') state = named;
+  if (state === 'open' && named === 'done') state = named;
   else if (marks.box === null && steps.includes('done') && steps.every((one) => one === 'done' || one === 'cancelled'))
     state = 'done';
   return { ...heading, kind: 'item', title: `[${BOXES[state]}] ${marks.title}`, end, children: [] };

@@ -35,11 +35,12 @@ interface Resolved {
 }
 
 /** Builds the specification of one task. Its claims and checks are rewritten to work from the top of the repository. */
-export function buildTaskSpec(
-  draft: Draft,
-  { id, needs, directory, claimsFrom }: Resolved,
-  diagnostics: Diagnostics,
-): work.TaskSpec {
+export function buildTaskSpec(draft: Draft, resolved: Resolved, diagnostics: Diagnostics): work.TaskSpec {
+  draft.taskId = resolved.id;
+  return diagnostics.collect(draft.problems, () => readFields(draft, resolved, diagnostics));
+}
+
+function readFields(draft: Draft, { id, needs, directory, claimsFrom }: Resolved, diagnostics: Diagnostics): work.TaskSpec {
   const { line, fields } = draft;
   const name = `task \`${id}\``;
   const title = readTextField(fields.title, 'title', line, diagnostics).replace(/\s+/g, ' ').trim();

@@ -9,7 +9,7 @@ import type { Readable } from 'node:stream';
 import { writeAtomic } from '../../../../runtime/embedded/atomic-file.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
-import { decodeText } from '../read-tasks.ts';
+import { decodeText } from '../decode-text.ts';
 import type { DraftFormat } from './instructions.ts';
 
 const BYTES_MAX = 4 * 1024 * 1024; // about a million tokens

@@ -62,7 +62,10 @@ async function createWatchFleet(
   // The request for each ticket's run. The daily budget and the concurrency limit are cleared, because they are given to the
   // fleet instead.
   const request = { ...configured, cwd: repository, costMax: Math.round(maxCostUsd * 1e6), costDayMax: null, agentsMax: null };
-  const { clients, name, origin, warnings, ...sources } = await openWatchSources(runs, file, surface.env, isClustered);
+  const onNote = (note: string): void => log({ kind: 'warning', detail: `${basename(repository)}: ${note}` });
+  const { readAs, columns, statuses } = configured;
+  const taskFile = { readAs, columns, statuses, onNote };
+  const { clients, name, origin, warnings, ...sources } = await openWatchSources(runs, file, surface.env, isClustered, taskFile);
   // Prepare a placeholder ticket, so that a problem that would fail every ticket is reported at startup.
   const { spec } = unwrap(await runs.prepare({ ...request, tasks: [{ title: 'A ticket' }] }));
   if (clients.length > 0 && spec.sandbox !== 'full' && request.sandbox)

@@ -1,6 +1,6 @@
 /** `skein task`: adds a task or a file of tasks to a live run, or cancels a task. */
 import { chosenRun } from '../../../../operations/run-names.ts';
-import { parseReadAs } from '../../config/config.ts';
+import { parseReadingOptions } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
@@ -17,11 +17,11 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   const [action, word = ''] = flags.words;
   const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
   if (file !== null) {
-    const readAs = unwrap(parseReadAs(flags));
+    const reading = unwrap(parseReadingOptions(flags));
     const { tasks, skipped, notes } = unwrap(
       await runs.addTasks(run, file === '-' ? file : resolve(surface.cwd, file), {
         wait,
-        readAs,
+        ...reading,
       }),
     );
     return {
