@@ -180,7 +180,14 @@ export class Diagnostics {
 
   /** Converts a line of the combined sequence to a file and its line. */
   locate(line: number): Pick<TaskProblem, 'file' | 'line'> {
-    const source = this.sources.findLast(({ offset }) => offset < line);
+    // A binary search, because a service locates every task of a large folder at each poll.
+    let [low, high] = [0, this.sources.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.sources[middle]!.offset < line) low = middle + 1;
+      else high = middle;
+    }
+    const source = this.sources[low - 1];
     return source === undefined ? { line } : { file: source.name, line: line - source.offset };
   }
 

@@ -1,3 +1,4 @@
+import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { stringify } from 'yaml';
 import { readCsv } from '../task-csv.ts';
@@ -221,4 +222,22 @@ describe('phases in JSON and YAML', () => {
   ])('are refused as %j', (value, expected) => {
     expect(() => read(JSON.stringify(value), {}, 'prd.json')).toThrow(expected);
   });
+});
+
+it('a service gets the same tasks as a run, and a problem wherever a run is refused', () => {
+  const id = fc.constantFrom('a', 'b', 'A', 'c', 'x y', undefined);
+  const entry = fc.record({ id, title: fc.constantFrom('One', 'Two', ''), needs: id, parent: id, status: fc.constantFrom('open', 'done', 'on hold') });
+  fc.assert(
+    fc.property(fc.array(entry, { minLength: 1, maxLength: 4 }), (entries) => {
+      const parse = (isPerTask: boolean) => parseTasks(JSON.stringify(entries), 't.json', readCsv, [], { isPerTask, hasStableIds: true });
+      const [run, service] = [parse(false), parse(true)];
+      if (!service.ok) throw new Error(service.problems[0]!.what);
+      const { tasks, unlisted } = service.listing!;
+      const problems = [...unlisted, ...tasks.flatMap((task) => task.problems)];
+      expect(new Set(tasks.map(({ spec }) => spec.id)).size).toBe(tasks.length);
+      if (run.ok) expect([tasks.map(({ spec }) => spec), problems]).toEqual([run.tasks, []]);
+      else if (entries.every(({ status }) => status === 'open')) expect(problems).not.toEqual([]);
+    }),
+    { seed: 1, numRuns: 500 },
+  );
 });
