@@ -58,8 +58,8 @@ describe('a bad ticket blocks only its dependants', () => {
       `unknown status \`${name}\`; write \`To Do\``,
     ]),
   ])('in a folder, as %j', async (text, problem) => {
-    const files = { 't/a.md': text!, 't/b.md': file('b', 'dependencies: [a]\n'), 't/c.md': file('c') };
-    expect(await watch('t').poll(files)).toEqual({ a: has(problem!), b: ['a'], c: [] });
+    const files = { 't/a.md': text, 't/b.md': file('b', 'dependencies: [a]\n'), 't/c.md': file('c') };
+    expect(await watch('t').poll(files)).toEqual({ a: has(problem), b: ['a'], c: [] });
   });
 
   it.each([

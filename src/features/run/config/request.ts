@@ -221,14 +221,13 @@ export function parseReadingOptions(flags: Overrides): Outcome<Pick<RunRequest, 
   if (invalid !== undefined) return usage(`--read-as: "${invalid}" is not a reading`, `use one of ${READINGS.join(', ')}`);
   const value: { readAs?: TaskReading[]; columns?: Record<string, string>; statuses?: Record<string, string> } = {};
   if (named.length > 0) value.readAs = READINGS.filter((reading) => named.includes(reading));
-  for (const [flag, key, example] of [
+  for (const [flag, key, sample] of [
     ['column', 'columns', 'Resumo=title'],
     ['read-status', 'statuses', 'Signoff=done'],
   ] as const)
     for (const pair of flags.all(flag)) {
       const [, name, meaning] = /^(.+)=\s*([^=\s][^=]*)$/s.exec(pair.trim()) ?? [];
-      if (name === undefined)
-        return usage(`--${flag}: "${pair}" is not NAME=MEANING`, `write, for example, --${flag} ${example}`);
+      if (name === undefined) return usage(`--${flag}: "${pair}" is not NAME=MEANING`, `write, for example, --${flag} ${sample}`);
       value[key] = { ...value[key], [name.trim()]: meaning!.toLowerCase() };
     }
   return { ok: true, value };

@@ -25,10 +25,11 @@ export {
   type TaskProblem,
   tasksFromMessages,
   type CsvReader,
-  type FolderFile,
   parseFolder,
 } from '../tasks/core/task-file.ts';
-export { type ReadOptions, RECORDS_MAX, TASKS_MAX } from '../tasks/core/draft.ts';
+export { type ReadOptions, RECORDS_MAX, type State, TASKS_MAX } from '../tasks/core/draft.ts';
+export type { Folder, FolderFile } from '../tasks/core/folder.ts';
+export type { ListedTask, TaskListing } from '../tasks/core/listing.ts';
 export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';
 export { failureText } from '../verdict/core/failure-text.ts';
 export { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../verdict/core/screening/hand-written.ts';

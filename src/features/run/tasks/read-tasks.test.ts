@@ -200,9 +200,12 @@ describe('a folder', () => {
       value: {
         list: [{ id: 'SHOP-1', needs: ['SHOP-2'] }, { id: 'SHOP-2' }],
         notes: expect.arrayContaining(
-          ['drafts/ are left out', 'web/Archive/ are left out', 'web/loop is a link', 'e.md: waits for `SHOP-4`'].map((text) =>
-            expect.stringContaining(text),
-          ),
+          [
+            'drafts/: its tasks are left out',
+            'web/Archive/: its tasks are left out',
+            'web/loop: a link',
+            'e.md: waits for `SHOP-4`',
+          ].map((text) => expect.stringContaining(text)),
         ),
       },
     });
@@ -210,7 +213,7 @@ describe('a folder', () => {
 
   it('names what is beside `tasks`', async () => {
     expect(await folder({ 'tasks/a.md': task('1'), 'docs/b.md': task('2'), 'c.md': task('3') })).toMatchObject({
-      value: { list: [{ id: 'SHOP-1' }], notes: ['only tasks/ and completed/ are read, not c.md, docs'] },
+      value: { list: [{ id: 'SHOP-1' }], notes: ['c.md, docs: not read; only tasks/ and completed/ are'] },
     });
   });
 

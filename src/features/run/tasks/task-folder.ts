@@ -1,7 +1,7 @@
 /** Finds and reads the Markdown files of a folder of tasks, and of its subfolders. */
 import { type Dirent, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { clip, type State, type TaskProblem, TASKS_MAX } from './core/draft.ts';
+import { type State, type TaskProblem, TASKS_MAX } from './core/draft.ts';
 import type { Folder, FolderFile } from './core/folder.ts';
 import { decodeText } from './decode-text.ts';
 
@@ -31,7 +31,7 @@ export function readFolder(path: string): Folder | TaskProblem {
   const tasks = isFolder('tasks') ? 'tasks' : '.';
   const completed = tasks === 'tasks' ? 'completed' : basename(path) === 'tasks' ? '../completed' : null;
   const found: Found[] = [];
-  const notes: string[] = [];
+  const notes: [string, string][] = [];
   const visited = new Set<string>();
   const visit = (folder: string, state: State | null): void => {
     if (found.length > FILES_MAX || visited.size > FILES_MAX) return;
@@ -42,13 +42,13 @@ export function readFolder(path: string): Folder | TaskProblem {
       const name = join(folder, entry.name);
       if (entry.isDirectory()) {
         const own = state ?? FOLDER_STATES.find(([pattern]) => pattern.test(entry.name))?.[1] ?? null;
-        if (own !== state) notes.push(`the tasks in ${clip(name)}/ are left out, because of the name of that folder`);
+        if (own !== state) notes.push([`${name}/`, 'its tasks are left out, because of the name of the folder']);
         try {
           visit(name, own);
         } catch (error) {
           found.push({ name, state: own, problem: cannotOpen(error) });
         }
-      } else if (entry.isSymbolicLink() && isFolder(name)) notes.push(`${clip(name)} is a link to a folder, and is not read`);
+      } else if (entry.isSymbolicLink() && isFolder(name)) notes.push([name, 'a link to a folder is not read']);
       else if (MARKDOWN.test(name)) found.push({ name, state });
     }
   };
@@ -58,8 +58,7 @@ export function readFolder(path: string): Folder | TaskProblem {
     const others = visibleEntries(path).filter(
       ({ name }) => name !== tasks && name !== completed && (MARKDOWN.test(name) || isFolder(name)),
     );
-    if (others.length > 0)
-      notes.push(`only tasks/ and completed/ are read, not ${clip(others.map(({ name }) => name).join(', '))}`);
+    if (others.length > 0) notes.push([others.map(({ name }) => name).join(', '), 'not read; only tasks/ and completed/ are']);
   }
   if (found.length > FILES_MAX) return tooLarge(`${FILES_MAX} Markdown files`);
   if (visited.size > FILES_MAX) return tooLarge(`${FILES_MAX} subfolders`);

@@ -29,18 +29,22 @@ export function missingColumn(header: readonly string[], { columns = {} }: ReadO
 }
 
 export function namesProblem({ columns = {}, statuses = {} }: ReadOptions): TaskProblem | null {
-  const field = Object.values(columns).find((name) => !FIELDS.has(name));
+  const field = Object.values(columns)
+    .map(String)
+    .find((name) => !FIELDS.has(name));
   if (field !== undefined)
     return {
       line: 0,
-      what: `--column: \`${clip(String(field))}\` is not a field`,
+      what: `--column: \`${clip(field)}\` is not a field`,
       todo: `write COLUMN=FIELD, with one of ${[...FIELDS.keys()].join(', ')}`,
     };
-  const state = Object.values(statuses).find((name) => typeof name !== 'string' || stateNamed(name) === null);
+  const state = Object.values(statuses)
+    .map(String)
+    .find((name) => stateNamed(name) === null);
   if (state === undefined) return null;
   return {
     line: 0,
-    what: `--read-status: \`${clip(String(state))}\` is not a state`,
+    what: `--read-status: \`${clip(state)}\` is not a state`,
     todo: 'write STATUS=STATE, with one of open, done, cancelled, postponed',
   };
 }

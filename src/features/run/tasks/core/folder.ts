@@ -17,8 +17,8 @@ export interface FolderFile {
 
 export interface Folder {
   readonly files: readonly FolderFile[];
-  /** What was not read. */
-  readonly notes: readonly string[];
+  /** The files and subfolders that are left out, and why. */
+  readonly notes: readonly (readonly [names: string, reason: string])[];
 }
 
 const NO_TITLE = 'no front matter with a `title`';

@@ -101,7 +101,7 @@ export function parseFolder({ files, notes }: Folder, otherIds: readonly string[
     return parseFailure(0, `--read-as ${form} does not apply to a folder, whose files are one task each`, 'name one file');
   if (Object.keys(options.columns ?? {}).length > 0) return parseFailure(0, ONLY_TABLES, 'leave it out');
   const diagnostics = new Diagnostics(options.isPerTask);
-  for (const note of notes) diagnostics.note(0, note);
+  for (const [names, reason] of notes) diagnostics.note(0, `${clip(names)}: ${reason}`);
   const normalized = files.map((file) => ({ ...file, text: normalizeText(file.text) }));
   return draftsToTasks(() => readFolderFiles(normalized, options, diagnostics), otherIds, options, diagnostics);
 }

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { stringify } from 'yaml';
-import { readCsv } from '../task-csv.ts';
-import type { ReadOptions } from './draft.ts';
-import { parseTasks } from './task-file.ts';
+import { readCsv } from './task-csv.ts';
+import type { ReadOptions } from './core/draft.ts';
+import { parseTasks } from './core/task-file.ts';
 
 function read(text: string, options: ReadOptions = {}, name = 'tasks.md') {
   const parsed = parseTasks(text, name, readCsv, [], options);
@@ -226,10 +226,17 @@ describe('phases in JSON and YAML', () => {
 
 it('a service gets the same tasks as a run, and a problem wherever a run is refused', () => {
   const id = fc.constantFrom('a', 'b', 'A', 'c', 'x y', undefined);
-  const entry = fc.record({ id, title: fc.constantFrom('One', 'Two', ''), needs: id, parent: id, status: fc.constantFrom('open', 'done', 'on hold') });
+  const entry = fc.record({
+    id,
+    title: fc.constantFrom('One', 'Two', ''),
+    needs: id,
+    parent: id,
+    status: fc.constantFrom('open', 'done', 'on hold'),
+  });
   fc.assert(
     fc.property(fc.array(entry, { minLength: 1, maxLength: 4 }), (entries) => {
-      const parse = (isPerTask: boolean) => parseTasks(JSON.stringify(entries), 't.json', readCsv, [], { isPerTask, hasStableIds: true });
+      const parse = (isPerTask: boolean) =>
+        parseTasks(JSON.stringify(entries), 't.json', readCsv, [], { isPerTask, hasStableIds: true });
       const [run, service] = [parse(false), parse(true)];
       if (!service.ok) throw new Error(service.problems[0]!.what);
       const { tasks, unlisted } = service.listing!;
