@@ -1,6 +1,7 @@
 /** Reads a task file or folder for a service, which needs a result for each task and cannot refuse the whole list. */
-import type { ReadOptions, TaskProblem } from './core/draft.ts';
+import type { ReadOptions } from './core/draft.ts';
 import type { ListedTask, TaskListing } from './core/listing.ts';
+import type { TaskProblem } from './core/task-file.ts';
 import { formatProblem, parseSource } from './read-tasks.ts';
 
 /** How to interpret a task list. */

@@ -1,8 +1,9 @@
 /** Finds and reads the Markdown files of a folder of tasks, and of its subfolders. */
 import { type Dirent, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { type State, type TaskProblem, TASKS_MAX } from './core/draft.ts';
+import { type State, TASKS_MAX } from './core/draft.ts';
 import type { Folder, FolderFile } from './core/folder.ts';
+import type { TaskProblem } from './core/task-file.ts';
 import { decodeText } from './decode-text.ts';
 
 const FILES_MAX = 2 * TASKS_MAX;
