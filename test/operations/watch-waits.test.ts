@@ -63,7 +63,8 @@ it('a round that an earlier release sent in an unfinished turn is paid for once'
   const id = local.open('owner', 'Add a word');
   const first = await definition.open({ home: at('home') });
   await expect.poll(() => summary(id)).toBe('the agent waits for a reply');
-  await expect.poll(async () => (await first.status()).agents.find(({ name }) => name === 'reminder').completed).toBe(1);
+  const reminders = async () => (await first.status()).agents.find(({ name }) => name === 'reminder');
+  await expect.poll(reminders).toMatchObject({ waiting: 0, running: 0, suspended: 0 });
   await first.drain();
 
   // The turn of release 0.3.0: it reads the ticket, sends the round, and is stopped while it writes the status.
