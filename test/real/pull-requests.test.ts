@@ -1,6 +1,7 @@
 /** `skein pr RUN TASK` on a real Gitea. */
 import { expect, it, vi } from 'vitest';
 import { commit, project } from '../features/run/moving-main.ts';
+import { typedHere } from '../features/run/process.ts';
 import { git } from '../features/run/repositories.ts';
 import { hasGitea, startGitea } from './gitea.ts';
 
@@ -48,6 +49,49 @@ it.skipIf(!hasGitea)(
         'one\na\nmain',
         ['merge', 'reply'],
       ]);
+    } finally {
+      vi.unstubAllEnvs();
+    }
+  },
+);
+
+it.skipIf(!hasGitea)(
+  'with Gitea, a list skips the tasks of open and squashed pull requests, in any clone',
+  { timeout: 300_000 },
+  async () => {
+    await using gitea = await startGitea();
+    const { admin } = gitea;
+    const hosted = await gitea.repository(admin, 'shop', { isEmpty: true, isPrivate: true });
+    const list = '- [ ] Task a (id: a)\n  DO a\n- [ ] Task b (id: b)\n  DO b\n';
+    const { top, outside, script, typed } = project('pr-again', { 'tasks.md': list, 'skein.yaml': 'forge: gitea\n' });
+    const [remote, clone] = [hosted.remoteUrlAs(admin), `${outside}/clone`];
+    git(top, 'remote', 'add', 'origin', hosted.remoteUrl);
+    git(top, 'push', '-q', remote, 'main');
+    git(outside, 'clone', '-q', remote, clone);
+    for (const id of ['a', 'b']) script(id, `echo ${id} > ${id}`);
+    await typed('run', 'tasks.md', '--agent', `sh ${outside}/agent.sh`, '--no-sandbox', '--check', 'true');
+    const plan = async (cwd) => JSON.parse((await typedHere(cwd, ['plan', 'tasks.md', '--agent', 'true'])).stdout);
+    const skipped = async (cwd) => (await plan(cwd)).skipped?.map(({ id, reason }) => `${id} ${reason}`);
+    try {
+      vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
+      git(clone, 'remote', 'set-url', 'origin', hosted.remoteUrl);
+      await typed('pr', '1', 'a', 'b');
+      for (const cwd of [top, clone]) expect(await skipped(cwd)).toEqual(['a pull-request-open', 'b pull-request-open']);
+
+      vi.stubEnv('SKEIN_FORGE_TOKEN', 'wrong');
+      expect(await skipped(top)).toEqual(['a pull-request-unknown', 'b pull-request-unknown']);
+      expect((await plan(clone)).notes.join()).toContain('open pull requests could not be searched');
+
+      vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
+      await vi.waitFor(() => admin.api('POST', `${hosted.path}/pulls/1/merge`, { Do: 'squash', MergeMessageField: 'Reworded' }), {
+        timeout: 60_000,
+        interval: 200,
+      });
+      await admin.api('PATCH', `${hosted.path}/pulls/2`, { state: 'closed' });
+      expect(await skipped(top)).toEqual(['a pull-request-merged']);
+      git(top, 'pull', '-q', '--ff-only', remote, 'main');
+      git(outside, 'clone', '-q', remote, `${outside}/fresh`);
+      for (const cwd of [top, `${outside}/fresh`]) expect(await skipped(cwd)).toEqual(['a landed']);
     } finally {
       vi.unstubAllEnvs();
     }

@@ -130,5 +130,7 @@ export { DRAFT_PREFIX, draftWithAgent } from './tasks/drafting/draft-with-agent.
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 export { readTasks } from './tasks/read-tasks.ts';
+export type { TaskOrigin } from './tasks/core/draft.ts';
+export { withoutPosition } from './tasks/core/identity.ts';
 export { tokenFiles } from './workspace/io/environment/credentials.ts';
 export { storeVersion } from './history/reputation/archive.ts';

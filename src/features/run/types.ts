@@ -224,6 +224,13 @@ export interface RunRequest {
    * before it.
    */
   readonly tasks?: readonly (NewTask & { readonly attributes?: TaskAttributes })[];
+  /**
+   * True runs every task, like `--rerun`. Default: a task of `tasksFile`, or one in `tasks` that has an `id`, is skipped if it is
+   * already on the base branch or in a pull request. `spec.skipped` of the result lists those.
+   */
+  readonly rerun?: boolean;
+  /** The hosting service of the remote. If set, its open pull requests are searched for the tasks. The token comes from the environment. */
+  readonly forge?: NonNullable<PublishOptions['forge']>;
   /** The commit to start from, and the branch that the work is meant for. Default: HEAD and the branch that is checked out. */
   readonly base?: { readonly commit: string; readonly branch: string };
   /** The agents that work on the tasks. */

@@ -452,7 +452,7 @@ export class CodingTask {
     const text = taskText(this.#request, state);
     const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
     const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
-    const prepared = orFail(await this.#runs.prepare({ ...(await this.#runRequest()), ...start, tasks, costMax }));
+    const prepared = orFail(await this.#runs.prepare({ ...(await this.#runRequest()), ...start, tasks, costMax, rerun: true }));
     await this.#save(state, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(

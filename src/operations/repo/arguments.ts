@@ -43,9 +43,18 @@ const givenTask = is.shape({ ...TASK, attributes: is.object });
 const branch = is.rule('a branch name', (value) => typeof value === 'string' && /^[^\s\p{Cc}-][^\s\p{Cc}]{0,199}$/u.test(value));
 const base = is.optional(is.shape({ commit: is.required(text), branch: is.required(branch) }));
 const runRequest: OptionRule = (value, name) => {
-  const given = (value ?? {}) as { readonly tasks?: unknown; readonly base?: unknown };
+  const given = (value ?? {}) as {
+    readonly tasks?: unknown;
+    readonly base?: unknown;
+    readonly rerun?: unknown;
+    readonly forge?: unknown;
+  };
   return (
-    is.object(value, name) ?? is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ?? base(given.base, `${name}.base`)
+    is.object(value, name) ??
+    is.optional(is.listOf(givenTask))(given.tasks, `${name}.tasks`) ??
+    base(given.base, `${name}.base`) ??
+    is.optional(is.boolean)(given.rerun, `${name}.rerun`) ??
+    resolveOptions({ forge: given.forge }, name)
   );
 };
 const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));

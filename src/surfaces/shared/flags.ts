@@ -180,6 +180,7 @@ export const EVIDENCE: Flags = {
 export const RUN: Flags = {
   message: { type: 'string', short: 'm', multiple: true, value: 'TEXT', help: 'Add a task' },
   ...READ_AS,
+  rerun: { type: 'boolean', help: 'Also run the tasks of the list that are already on the branch or in a pull request' },
   directory: {
     type: 'string',
     value: 'DIR',

@@ -275,6 +275,27 @@ const CheckInForce = Type.Object({ name: Text, command: Text, kind: Text, source
 const Versions = Type.Object({ skein: Text, node: Text, platform: Text }, closed);
 const Sandbox = Type.Enum(['full', 'network only', 'none']);
 /** The agent programs that are installed on the PATH, but that the run does not use. */
+const Skipped = described(
+  'Tasks of the list that do not run, because an earlier run has done them.',
+  Type.Optional(
+    Type.Array(
+      Type.Object(
+        {
+          id: Text,
+          title: Text,
+          reason: described(
+            '`landed` if it is on the base branch, and otherwise the state of its pull request.',
+            Type.Enum(['landed', 'pull-request-open', 'pull-request-merged', 'pull-request-unknown']),
+          ),
+          commit: described('The commit that has its change.', Text),
+          branch: described('The branch with that commit, unless the task has landed.', Type.Optional(Text)),
+          pullRequest: described("The pull request's URL, if this clone opened it.", Type.Optional(Text)),
+        },
+        closed,
+      ),
+    ),
+  ),
+);
 const Found = Type.Array(Type.Object({ name: Text, command: Text }, closed));
 
 /**
@@ -362,6 +383,7 @@ export const RunSummary = Type.Object(
     ),
     landed: described('Number of tasks that landed.', Count),
     tasks: Type.Array(Task),
+    skipped: Skipped,
     swarm: described(
       'Whether concurrent agents would speed up the tasks that Skein found; null if it found none.',
       orNull(
@@ -541,6 +563,7 @@ export const PlanDocument = Type.Object(
         closed,
       ),
     ),
+    skipped: Skipped,
     commands: described(
       'Every command that the run would execute.',
       Type.Array(Type.Object({ what: Text, name: Text, command: Text, source: Text }, closed)),

@@ -94,6 +94,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     halts,
     landed: run.landed,
     tasks: view.tasks.map((task) => taskDocument(spec.run, task)),
+    ...optionalList('skipped', spec.skipped),
     swarm: swarmDocument(context.swarm ?? null),
     probes: view.probes.map(probeDocument),
     ...optionalList('remembered', view.memory?.remembered),
@@ -175,7 +176,11 @@ export function exitStatus(view: RunView, context: Pick<SummaryContext, 'failOnO
     const left = [...open, ...bad.map((verdict) => verdict.check)];
     if (left.length > 0) return { code: 1, why: `not done or failing (--fail-on open): ${left.join(', ')}` };
   }
-  if (tasks.some((task) => task.spec.given)) return { code: 0, why: 'all tasks landed' };
+  const skipped = run.spec.skipped?.length ?? 0;
+  if (tasks.some((task) => task.spec.given))
+    return { code: 0, why: skipped === 0 ? 'all tasks landed' : `all remaining tasks landed; ${skipped} skipped` };
+  if (tasks.length === 0 && skipped > 0)
+    return { code: 0, why: 'nothing to do: every task was skipped, because it has already landed or is in a pull request' };
   if (tasks.length > 0) {
     const landed = tasks.filter((task) => task.state === 'landed').length;
     const found = `${tasks.length} ${tasks.length === 1 ? 'task was' : 'tasks were'} found`;
@@ -273,6 +278,7 @@ export function planDocument(prepared: Prepared, repository: string, versions: R
       ...optionalList('capabilities', required.get(task.id)),
       ...(task.route === undefined ? {} : { route: task.route }),
     })),
+    ...optionalList('skipped', spec.skipped),
     commands: prepared.commands.map(({ what, name, command, source }) => ({ what, name, command, source })),
     agents: spec.agents.map(plannedAgent),
     ...(spec.reviewer === undefined ? {} : { reviewer: plannedAgent(spec.reviewer) }),

@@ -65,10 +65,34 @@ export const TaskSpec = Type.Object(
     directory: Type.Optional(Directory),
     /** For a task without `directory`, the subdirectory in which the user submitted it. This is only a hint to the agent. */
     startedIn: Type.Optional(Directory),
+    /** Hashes by which later runs of the same list recognise the task. It becomes the commit's `Skein-Identity` trailer. */
+    identity: Type.Optional(Type.String({ pattern: '^(?:-|[0-9a-f]{12}) [0-9a-f]{12} [0-9a-f]{12}$' })),
   },
   closed,
 );
 export type TaskSpec = Static<typeof TaskSpec>;
+
+/** A task of the list that does not run, because an earlier run has done it. */
+export const SkippedTask = Type.Object(
+  {
+    id: Name,
+    title: Type.String({ minLength: 1, maxLength: 500 }),
+    /** `landed` if it is on the base branch. Otherwise the state of its pull request, which is `unknown` if it cannot be read. */
+    reason: Type.Union([
+      Type.Literal('landed'),
+      Type.Literal('pull-request-open'),
+      Type.Literal('pull-request-merged'),
+      Type.Literal('pull-request-unknown'),
+    ]),
+    /** The commit that has its change. */
+    commit: Sha,
+    /** Unless it has landed: the branch that has that commit, and the pull request's URL if this clone opened it. */
+    branch: Type.Optional(Type.String()),
+    pullRequest: Type.Optional(Type.String()),
+  },
+  closed,
+);
+export type SkippedTask = Static<typeof SkippedTask>;
 
 /** The values of the goal-related fields for a task that no goal found. */
 export const WITHOUT_GOAL: Pick<TaskSpec, 'goal' | 'rivals' | 'judge' | 'mends' | 'input'> = {
@@ -342,6 +366,7 @@ export const RunSpec = Type.Object(
     baseTree: Sha,
     branch: Type.String({ pattern: '^refs/heads/skein/[1-9][0-9]{0,8}$' }),
     tasks: Type.Array(TaskSpec, { maxItems: 10_000 }),
+    skipped: Type.Optional(Type.Array(SkippedTask)),
     agents: Type.Array(AgentSpec, { maxItems: 64 }),
     checks: Type.Array(CheckSpec, { maxItems: 256 }),
     /** Ordered by expected benefit, highest first. */

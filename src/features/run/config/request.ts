@@ -180,6 +180,8 @@ export function buildRunRequest(
       messages: flags.all('message'),
       ...(readAs.value.length === 0 ? {} : { readAs: readAs.value }),
       ...(directory === null ? {} : { directory }),
+      ...(flags.on('rerun') ? { rerun: true } : {}),
+      ...(file.forge === undefined ? {} : { forge: file.forge }),
       agents,
       // The agents that are defined but not selected. They only improve error messages.
       agentsDefined: [...defined.keys()].filter((name) => !selectedAgents.includes(name) && name !== senior),

@@ -7,6 +7,7 @@ import { completionText } from '../../../core/protocol/completion.ts';
 import type { RunView } from '../types.ts';
 import { evidenceMarkdown, NOT_MEASURED } from '../verdict/core/evidence-text.ts';
 import { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/markdown-text.ts';
+import { defuseTrailers, IDENTITY_TRAILER } from './core/commit-message.ts';
 
 const VIOLATIONS_SHOWN = 3; // per attempt
 const FILES_SHOWN = 5;
@@ -14,6 +15,7 @@ const TITLE_CHARS_MAX = 100;
 /** Limits per section. GitHub rejects a body of more than 65,536 characters, and people may add to it. */
 const LIST_CHARS_MAX = 5000;
 const QUOTED_CHARS_MAX = 12_000;
+const IDENTITIES_MAX = 100;
 const STATUSES: Readonly<Record<string, string>> = { green: 'passed', red: 'failed', 'timed-out': 'timed out' };
 
 type Task = work.TaskRecord;
@@ -77,7 +79,17 @@ export function pullRequestText(
   ];
   const titles = originals.map(({ spec }) => oneLine(spec.title));
   const title = titles.length === 1 ? titles[0]! : `${titles.length} tasks: ${titles.join('; ')}`;
-  return { title: shortened(title, TITLE_CHARS_MAX), body: `${body.join('\n')}\n` };
+  return {
+    title: defuseTrailers(shortened(title, TITLE_CHARS_MAX)).trim(),
+    body: `${defuseTrailers(body.join('\n'))}\n${identityComment(originals)}`,
+  };
+}
+
+/** Lists the tasks' identities in a hidden comment, because a squash merge may take its message from the description. */
+function identityComment(tasks: readonly Task[]): string {
+  const lines = tasks.flatMap(({ spec }) => (spec.identity === undefined ? [] : `${IDENTITY_TRAILER}: ${spec.identity}`));
+  const rest = lines.length > IDENTITIES_MAX ? [`${lines.length - IDENTITIES_MAX} more are in the commit messages`] : [];
+  return lines.length === 0 ? '' : ['', '<!--', ...lines.slice(0, IDENTITIES_MAX), ...rest, '-->', ''].join('\n');
 }
 
 function landedAttempt({ attempts }: Task): work.AttemptRecord | undefined {

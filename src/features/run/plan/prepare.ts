@@ -32,7 +32,7 @@ import { planGoalPrograms, wantedGoals } from '../goals/engine/plan-goals.ts';
 import { planEvidence } from './plan-evidence.ts';
 import { firstRoutes, markCritical, planRouting, withSenior } from './plan-routing.ts';
 import { refuse } from '../../../platform/problem.ts';
-import { readTasks } from '../tasks/read-tasks.ts';
+import { readRemainingTasks } from './remaining-tasks.ts';
 import { buildAgentCard, definitionHash } from '../history/reputation/card.ts';
 import { loadPlanningHistory } from '../history/run-memory.ts';
 import { resolveRunDirectories, checkTaskDirectories } from '../tasks/task-directories.ts';
@@ -75,8 +75,10 @@ export async function prepare(
   const path = userPath(process.env);
   const evidence = await planEvidence(request, path);
   if (!evidence.ok) return evidence;
-  const tasks = await readTasks(request, [], directory);
+  const tasks = await readRemainingTasks(io, opened, request, directory);
   if (!tasks.ok) return tasks;
+  const { skipped } = tasks.value;
+  const hasTasks = tasks.value.list.length + skipped.length > 0;
   const agents = resolveAgents(withSenior(request), request, path);
   if (!agents.ok) return agents;
   const reproducers = resolveAgents(evidence.value.reserved, request, path);
@@ -144,7 +146,7 @@ export async function prepare(
     );
   const sandboxProblem = await agentSandboxProblem([...userAgents, ...reviewers.value], sandbox.mode);
   if (sandboxProblem !== null) return { ok: false, problem: sandboxProblem };
-  const wanted = wantedGoals(request, tasks.value.list.length > 0);
+  const wanted = wantedGoals(request, hasTasks);
   if (!wanted.ok) return wanted;
   const goalPlan = await planGoalPrograms(wanted.value, {
     opened,
@@ -169,7 +171,7 @@ export async function prepare(
       checks.map(({ name }) => `check: ${name}`),
       'name one of these checks after repairs:',
     );
-  const isOpenEnded = tasks.value.list.length === 0 || goals.probes.length > 0;
+  const isOpenEnded = !hasTasks || goals.probes.length > 0;
   const limits: work.Limits = {
     agentsMax: request.agentsMax ?? Math.max(1, Math.min(availableParallelism(), Math.floor(freemem() / AGENT_MEMORY_BYTES))),
     // Concurrent runs on this machine share the default agent limit.
@@ -197,6 +199,7 @@ export async function prepare(
     base: opened.head,
     baseTree: opened.headTree,
     tasks: ordered,
+    ...(skipped.length === 0 ? {} : { skipped: [...skipped] }),
     agents: [...userAgents, ...goals.agents],
     checks,
     probes: [...goals.probes],

@@ -27,7 +27,8 @@ const FOLDER_BYTES_MAX = 32 * 1024 * 1024;
  * new tasks may depend. `directory` is the run's working directory, relative to the top of the repository.
  */
 export async function readTasks(
-  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'> & Pick<ReadOptions, 'hasStableIds'>,
+  request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'tasks'> &
+    Pick<ReadOptions, 'hasStableIds' | 'onOrigin'>,
   otherIds: readonly string[] = [],
   directory = '',
 ): Promise<Outcome<Tasks>> {
@@ -41,7 +42,7 @@ export async function readTasks(
       : isAbsolute(request.tasksFile)
         ? request.tasksFile
         : relative(request.cwd, path) || '.';
-    const options = { readAs: request.readAs, directory, hasStableIds: request.hasStableIds };
+    const options = { readAs: request.readAs, directory, hasStableIds: request.hasStableIds, onOrigin: request.onOrigin };
     let source: Buffer | FolderFile[] | TaskProblem;
     try {
       if (!isPiped && (await stat(path)).isDirectory()) source = readFolder(path);

@@ -29,7 +29,7 @@ const NEWEST = 'The default is the newest run.';
 const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
 
 /** The flags of `skein run` that `skein watch` does not accept. */
-const NOT_FOR_TICKETS = ['message', 'read-as', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
+const NOT_FOR_TICKETS = ['message', 'rerun', 'read-as', 'directory', 'goal', 'mutants', 'max-minutes', 'on', 'fail-on'];
 
 export const RUNNING: Commands = {
   run: {

@@ -29,7 +29,7 @@ export function planText(prepared: Prepared, settings: Settings, style: Style): 
     const searches = spec.probes.map((probe) => clean(probe.says));
     const words =
       searches.length === 0 ? 'run the checks and report failures' : `run the checks, then look for ${searches.join('; ')}`;
-    lines.push(...wrap(style, `no tasks: a run would ${words}`, 2));
+    lines.push(...wrap(style, `${spec.skipped === undefined ? 'no tasks' : 'every task is skipped'}: a run would ${words}`, 2));
   }
   const rows = plan.tasks
     .toSorted((a, b) => a.order - b.order)

@@ -9,6 +9,8 @@ import type { Completion } from '../../verdict/core/completion.ts';
 const SUBJECT_MAX = 72; // the length that git's tools show without truncation
 const BODY_MAX = 4000;
 
+export const IDENTITY_TRAILER = 'Skein-Identity';
+
 const PLACEHOLDERS = ['title', 'text', 'id', 'run', 'agent'] as const;
 
 export interface CommitFacts {
@@ -34,7 +36,27 @@ export interface CommitVerdict extends Completion {
   readonly accepted: readonly work.ReviewReason[];
 }
 
-export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdict?: CommitVerdict): string {
+export function commitMessage(facts: CommitFacts, verdict?: CommitVerdict): string {
+  const { run, task, attempt, merge } = facts;
+  const trailers = [
+    `Skein-Run: ${run.run}`,
+    `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
+    `Skein-Agent: ${oneLine(attempt.agent)}`,
+    ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
+    ...(merge === undefined ? [] : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
+    ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
+  ];
+  const identity = task.identity === undefined ? '' : `${IDENTITY_TRAILER}: ${task.identity}\n`;
+  return `${commitBody(facts)}\n\n${trailers.join('\n')}\n${identity}`;
+}
+
+/** Returns the part of the message above the trailers. */
+export function commitBody({
+  run,
+  task,
+  attempt,
+  merge,
+}: Omit<CommitFacts, 'attempt'> & { readonly attempt: { readonly agent: string } }): string {
   const title = oneLine(task.title);
   const text = merge !== undefined || task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
   const values: Readonly<Record<string, string>> = {
@@ -50,15 +72,7 @@ export function commitMessage({ run, task, attempt, merge }: CommitFacts, verdic
       : run.commitMessage.replaceAll(/\{(\w+)\}/g, (whole, name: string) =>
           Object.hasOwn(values, name) ? values[name]! : whole,
         );
-  const trailers = [
-    `Skein-Run: ${run.run}`,
-    `Skein-Task: ${oneLine(task.id)} ${attempt.fence}`,
-    `Skein-Agent: ${oneLine(attempt.agent)}`,
-    ...(attempt.editedBy === undefined ? [] : [`Skein-Edited-By: ${oneLine(attempt.editedBy)}`]),
-    ...(merge === undefined ? [] : [`Skein-Merge: ${merge.commit}${attempt.automatic === true ? ' (no agent ran)' : ''}`]),
-    ...(verdict === undefined ? [] : verdictTrailers(verdict, attempt.approval?.by)),
-  ];
-  return `${sanitizeBody(body.trim() === '' ? title : body.trim())}\n\n${trailers.join('\n')}\n`;
+  return sanitizeBody(body.trim() === '' ? title : body.trim());
 }
 
 /**
@@ -79,6 +93,14 @@ export function verdictText(verdicts: readonly work.VerdictSummary[], later = 0)
 export function templateProblem(template: string): string | null {
   const unknown = [...template.matchAll(/\{(\w+)\}/g)].find(([, name]) => !PLACEHOLDERS.some((known) => known === name));
   return unknown === undefined ? null : `${unknown[0]} is not one of ${PLACEHOLDERS.map((name) => `{${name}}`).join(', ')}`;
+}
+
+/**
+ * Keeps text from users and agents from forging a trailer. A line that starts with `Skein-`, directly or indented as in a squash,
+ * gets one more space. An identity counts at any indentation, and a hosting service may rewrap lines, so its key is altered.
+ */
+export function defuseTrailers(text: string): string {
+  return text.replace(/(skein)-(identity:)/gi, '$1 $2').replace(/^((?: {4})?skein-)/gim, ' $1');
 }
 
 function verdictTrailers(
@@ -108,12 +130,11 @@ function shortened(text: string, max: number): string {
 }
 
 function oneLine(text: string): string {
-  return printable(text, false).replace(/ +/g, ' ').trim();
+  return defuseTrailers(printable(text, false)).replace(/ +/g, ' ').trim();
 }
 
-/** Removes control characters, and indents lines that start with `Skein-` so that a task's text cannot forge a trailer. */
 function sanitizeBody(text: string): string {
-  return printable(text.replaceAll('\r\n', '\n'), true).replace(/^(skein-)/gim, ' $1');
+  return defuseTrailers(printable(text.replaceAll('\r\n', '\n'), true));
 }
 
 /** Replaces control characters with spaces. Line feeds are kept if `keepLineFeeds` is true. */

@@ -74,9 +74,9 @@ export class ChangeHistory {
     for (const { id, commit } of changes) this.#byCommit.set(commit, new Map([[id, true]]));
   }
 
-  /** Adds a commit and returns its effects. Commits must be added oldest first. */
-  async add(commit: LoggedCommit): Promise<Effects> {
-    const effects: Effects = new Map(this.#byCommit.get(commit.commit));
+  /** Adds a commit and returns its effects, including those that the caller has found (`known`). Commits must be added oldest first. */
+  async add(commit: LoggedCommit, known: ReadonlyMap<string, boolean> = new Map()): Promise<Effects> {
+    const effects: Effects = new Map([...(this.#byCommit.get(commit.commit) ?? []), ...known]);
     for (const key of parseLandingKeys(commit.message)) {
       const change = this.#findChange(key, commit);
       if (change !== undefined) effects.set(change.id, true);

@@ -36,6 +36,16 @@ export type Attribute = (typeof ATTRIBUTES)[number];
 export type Key = Attribute | 'title' | 'text' | 'given';
 export type Fields = Partial<Record<Key, unknown>>;
 
+/** What a list says about a task, apart from the fields of its `TaskSpec`. */
+export interface TaskOrigin {
+  /** Whether the list gives the id. Otherwise it is derived from the title. */
+  readonly hasOwnId: boolean;
+  /** The file within a folder, and the headings, parent tasks and label above the task, outermost first. */
+  readonly section: readonly string[];
+  /** The task's own text, without the headings and prose above it. */
+  readonly text: string;
+}
+
 export interface ReadOptions {
   readonly readAs?: readonly TaskReading[] | undefined;
   /** The working directory of tasks that name none, relative to the top of the repository. */
@@ -44,6 +54,8 @@ export interface ReadOptions {
    * If set, a derived id ends with a hash of the title, so that it does not change when other tasks are added, moved or removed.
    */
   readonly hasStableIds?: boolean | undefined;
+  /** Called with the id and the origin of each task of the file. */
+  readonly onOrigin?: ((id: string, origin: TaskOrigin) => void) | undefined;
 }
 
 /**

@@ -6,7 +6,8 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { lineage, resolveNeeds } from './dependencies.ts';
 import { readTaskDirectory } from './directory.ts';
-import { type Diagnostics, type Draft, EXAMPLE, TASKS_MAX } from './draft.ts';
+import { type Diagnostics, type Draft, EXAMPLE, type ReadOptions, TASKS_MAX } from './draft.ts';
+import { taskOrigin } from './identity.ts';
 import { assignIds, titleSlug } from './ids.ts';
 import { buildTaskSpec } from './task-spec.ts';
 
@@ -23,7 +24,7 @@ export function finalizeDrafts(
   diagnostics: Diagnostics,
   reserved: readonly string[] = outside,
   directory = '',
-  hasStableIds = false,
+  { hasStableIds = false, onOrigin }: Pick<ReadOptions, 'hasStableIds' | 'onOrigin'> = {},
 ): work.TaskSpec[] {
   const open = drafts.filter((draft) => draft.state === 'open');
   if (open.length > TASKS_MAX) {
@@ -48,17 +49,24 @@ export function finalizeDrafts(
   const final = (id: string): string => stable.get(id) ?? id;
   return [...resolved].map(([draft, needs]) => {
     const place = { directory: taskDirectory(draft), claimsFrom: taskDirectory(claimOwners.get(draft)!) };
-    return buildTaskSpec(draft, { id: final(ids.get(draft)!), needs: needs.map(final), ...place }, diagnostics);
+    const id = ids.get(draft)!;
+    onOrigin?.(final(id), taskOrigin(draft, isOwnId(draft, id), diagnostics.locate(draft.line).file));
+    return buildTaskSpec(draft, { id: final(id), needs: needs.map(final), ...place }, diagnostics);
   });
+}
+
+function isOwnId({ fields }: Draft, id: string): boolean {
+  return fields.id === id || fields.id === Number(id);
 }
 
 /**
  * Maps each id that was derived from a title to a stable id, which depends only on the titles of the task and its ancestors. It
- * therefore stays the same when other tasks are added, moved or removed.
+ * therefore stays the same when tasks with other titles are added, moved or removed. Stored tickets have these ids, so the formula
+ * must not change.
  */
 function stableIds(ids: ReadonlyMap<Draft, string>): Map<string, string> {
   const repeats = new Map<string, number>();
-  const derived = [...ids].filter(([{ fields }, id]) => fields.id !== id && fields.id !== Number(id));
+  const derived = [...ids].filter(([draft, id]) => !isOwnId(draft, id));
   return new Map(
     derived
       .toSorted(([a], [b]) => a.line - b.line)

@@ -172,7 +172,7 @@ function draftsToTasks(
     const drafts = readDrafts();
     if (readAs.includes('ordered')) orderInSequence(drafts);
     if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
-    return toParsedTasks(finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options.hasStableIds), diagnostics, 'line');
+    return toParsedTasks(finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options), diagnostics, 'line');
   } catch (error) {
     if (!(error instanceof RangeError)) throw error;
     return parseFailure(0, `the file is nested too deeply: ${clip(error.message)}`, 'flatten it');

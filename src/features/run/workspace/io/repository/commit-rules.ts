@@ -4,7 +4,7 @@
  * ref.
  */
 import { type HookName, type HookOutcome, findCommitHooks, runAsUser, runHooks } from './commit-hooks.ts';
-import { type CommitText, commitId, readCommit, writeCommit } from './commits.ts';
+import { type CommitText, commitId, readCommit, trailers, writeCommit } from './commits.ts';
 import { DURABLE, type GitIo, type Repository, repositoryAt } from './git.ts';
 import { parseLandingKeys } from './landing.ts';
 import type { LandPlan, LandRefusal } from './land-on-user-branch.ts';
@@ -100,10 +100,11 @@ function signingRefusal(stderr: Buffer): LandRefusal {
   };
 }
 
-/** Restores the `Skein-Run` and `Skein-Task` trailers that identify a landed task, if a hook removed them. */
+/** Restores the `Skein-Run`, `Skein-Task` and `Skein-Identity` trailers that identify a landed task, if a hook removed them. */
 function withSkeinTrailers(message: string, original: string): string {
-  if (parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
-  return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task): .*\n/gm)?.join('') ?? ''}`;
+  const hasIdentity = trailers(message, 'Skein-Identity').join() === trailers(original, 'Skein-Identity').join();
+  if (hasIdentity && parseLandingKeys(message).at(-1) === parseLandingKeys(original).at(-1)) return message;
+  return `${message.trimEnd()}\n\n${original.match(/^Skein-(?:Run|Task|Identity): .*\n/gm)?.join('') ?? ''}`;
 }
 
 /**
