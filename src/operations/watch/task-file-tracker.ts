@@ -7,8 +7,9 @@ import { dirname } from 'node:path';
 import type { work } from '../../core/contracts/index.ts';
 import { sha256Hex } from '../../core/kernel/index.ts';
 import { ForgeError, type Ticket, type Tracker } from '../../features/forges/index.ts';
-import { readTasks } from '../../features/run/index.ts';
+import { readTasks, type TaskOrigin } from '../../features/run/index.ts';
 import type { TaskTicket } from './observation.ts';
+import { TaskTicketIds } from './task-ticket-ids.ts';
 
 /**
  * The author name of these tickets. It is trusted, because only someone with write access can change the file. The space in the
@@ -21,12 +22,15 @@ const NO_TASKS = /the file (?:is empty|contains no task|has no task)|no Markdown
 /** `doneFile` has the ids of the merged tasks, one per line. */
 export function taskFileTracker(path: string, doneFile: string): Tracker {
   let latest: Promise<ReadonlyMap<string, Ticket>> | null = null;
+  const ticketIds = new TaskTicketIds(`${doneFile}.ids.json`);
   const load = async (): Promise<ReadonlyMap<string, Ticket>> => {
-    const read = await readTasks({ cwd: dirname(path), tasksFile: path, messages: [], hasStableIds: true });
+    const origins = new Map<string, TaskOrigin>();
+    const onOrigin = origins.set.bind(origins);
+    const read = await readTasks({ cwd: dirname(path), tasksFile: path, messages: [], hasStableIds: true, onOrigin });
     if (!read.ok && !(read.problem.details.length === 1 && NO_TASKS.test(read.problem.details[0]!)))
       throw new ForgeError('unavailable', [read.problem.what, ...read.problem.details].join(': '));
     const done = new Set((await readFile(doneFile, 'utf8').catch(orEmpty)).split('\n'));
-    const open = read.ok ? read.value.list.filter(({ id }) => !done.has(id)) : [];
+    const open = read.ok ? (await ticketIds.assign(read.value.list, origins, done)).filter(({ id }) => !done.has(id)) : [];
     const ids = new Set(open.map(({ id }) => id));
     return new Map(open.map((task) => [task.id, taskToTicket(task, path, ids)]));
   };

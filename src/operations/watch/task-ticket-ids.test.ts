@@ -1,0 +1,66 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+import { taskFileTracker } from './task-file-tracker.ts';
+
+let home = '';
+beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-ticket-ids-'))));
+afterEach(() => rmSync(home, { recursive: true }));
+
+const open = () => taskFileTracker(join(home, 'TODO.md'), join(home, 'merged'));
+
+/** Writes the sections, and returns the ids of the tickets as a newly started service sees them. */
+async function ids(sections) {
+  const text = Object.entries(sections).map(
+    ([name, titles]) => `## ${name}\n\n${titles.map((title) => `- [ ] ${title}\n`).join('')}`,
+  );
+  writeFileSync(join(home, 'TODO.md'), text.join('\n'));
+  return [...(await open().versions()).keys()];
+}
+
+const TESTS = ['Write tests'];
+
+it('keeps the ids that 0.3.0 gave, and its merged tickets', async () => {
+  writeFileSync(join(home, 'merged'), '\nwrite-tests-13ef1f\n');
+  expect(await ids({ Importer: TESTS, Exporter: TESTS })).toEqual(['write-tests-dc44ff']);
+  expect(await ids({ Exporter: TESTS })).toEqual(['write-tests-dc44ff']);
+});
+
+it('keeps equal titles apart when they are reordered, deleted, edited and restored', async () => {
+  const [importer, exporter] = await ids({ Importer: TESTS, Exporter: TESTS });
+  expect(await ids({ Exporter: TESTS, Importer: TESTS })).toEqual([exporter, importer]);
+  expect(await ids({ Exporter: ['Write tests\n  For CSV too.'] })).toEqual([exporter]);
+  const [added, ...others] = await ids({ Reports: TESTS, Importer: TESTS, Exporter: TESTS });
+  expect(others).toEqual([importer, exporter]);
+  expect(others).not.toContain(added);
+});
+
+it('blocks a ticket by the id that its prerequisite kept', async () => {
+  const [, exporter] = await ids({ Importer: TESTS, Exporter: TESTS });
+  await ids({ Exporter: [...TESTS, 'Release (id: release, needs: write-tests)'] });
+  expect((await open().read('release')).blockers).toEqual([exporter]);
+});
+
+it('starts a new task whose title was merged in another section', async () => {
+  const [merged] = await ids({ Importer: TESTS });
+  await open().complete(merged);
+  const started = await ids({ Exporter: TESTS });
+  expect(started).toHaveLength(1);
+  expect(started).not.toContain(merged);
+});
+
+it.each([
+  ['several tasks', ['Write tests', 'Write docs'], 'Reader'],
+  ['a task with a text', ['Write tests\n  For CSV.'], 'Reader'],
+  ['one task, if it only gains words', TESTS, 'CSV importer'],
+])('keeps the ids below a renamed heading with %s', async (_, titles, heading) => {
+  const before = await ids({ Importer: titles });
+  await ids({});
+  expect(await ids({ [heading]: titles })).toEqual(before);
+});
+
+it('reports damaged ids instead of guessing', async () => {
+  writeFileSync(join(home, 'merged.ids.json'), '{');
+  await expect(ids({ Importer: TESTS })).rejects.toThrow(/merged\.ids\.json cannot be read/);
+});
