@@ -70,7 +70,7 @@ it.skipIf(!hasGitea)(
     git(outside, 'clone', '-q', remote, clone);
     for (const id of ['a', 'b']) script(id, `echo ${id} > ${id}`);
     await typed('run', 'tasks.md', '--agent', `sh ${outside}/agent.sh`, '--no-sandbox', '--check', 'true');
-    const plan = async (cwd) => JSON.parse((await typedHere(cwd, ['plan', 'tasks.md', '--agent', 'true'])).stdout);
+    const plan = async (cwd) => JSON.parse((await typedHere(cwd, ['plan', 'tasks.md', '--agent', 'sh:true'])).stdout);
     const skipped = async (cwd) => (await plan(cwd)).skipped?.map(({ id, reason }) => `${id} ${reason}`);
     try {
       vi.stubEnv('SKEIN_FORGE_TOKEN', admin.token);
