@@ -57,7 +57,9 @@ const runRequest: OptionRule = (value, name) => {
     resolveOptions({ forge: given.forge }, name)
   );
 };
-const addOptions = is.optional(is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text) }));
+const addOptions = is.optional(
+  is.shape({ by: text, wait: is.boolean, readAs: is.listOf(text), columns: is.object, statuses: is.object }),
+);
 const agentChoice: OptionRule = (value, name) => {
   const { name: agent, spec, args, capabilities = [], description = '' } = (value ?? {}) as Record<string, unknown>;
   const texts = is.listOf(text);

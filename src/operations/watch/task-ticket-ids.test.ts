@@ -8,7 +8,7 @@ let home = '';
 beforeEach(() => void (home = mkdtempSync(join(tmpdir(), 'skein-ticket-ids-'))));
 afterEach(() => rmSync(home, { recursive: true }));
 
-const open = () => taskFileTracker(join(home, 'TODO.md'), join(home, 'merged'));
+const open = () => taskFileTracker(join(home, 'TODO.md'), join(home, 'merged'), { settle: async () => {} });
 
 /** Writes the sections, and returns the ids of the tickets as a newly started service sees them. */
 async function ids(sections) {
@@ -23,6 +23,7 @@ const TESTS = ['Write tests'];
 
 it('keeps the ids that 0.3.0 gave, and its merged tickets', async () => {
   writeFileSync(join(home, 'merged'), '\nwrite-tests-13ef1f\n');
+  await ids({}); // an empty file counts as unreadable
   expect(await ids({ Importer: TESTS, Exporter: TESTS })).toEqual(['write-tests-dc44ff']);
   expect(await ids({ Exporter: TESTS })).toEqual(['write-tests-dc44ff']);
 });

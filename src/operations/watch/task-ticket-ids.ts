@@ -2,21 +2,15 @@
  * Keeps the ticket ids of the tasks in a task file that have no id of their own. An id derived from the file alone would pass to
  * another task of the same title when tasks are deleted or reordered, so each id is stored with the task that got it.
  *
- * The reader derives ids from titles (`hasStableIds`). A task gets that id unless another has it, and on the first reading every
- * task does, which keeps the tickets that 0.3.0 stored.
+ * The reader derives ids from titles (`hasStableIds`). A task gets that id unless another has it, and until the list has been read
+ * whole, even if it is that of a merged ticket. That keeps the tickets that 0.3.0 stored.
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import { ForgeError } from '../../features/forges/index.ts';
-import { type TaskOrigin, withoutPosition } from '../../features/run/index.ts';
-import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
-
-interface Task {
-  readonly id: string;
-  readonly title: string;
-  readonly needs: readonly string[];
-}
+import { type ListedTasks, withoutPosition } from '../../features/run/index.ts';
+import { writeAtomic } from '../../runtime/embedded/index.ts';
 
 interface Entry {
   readonly id: string;
@@ -28,76 +22,59 @@ interface Entry {
   readonly isListed: boolean;
 }
 
+interface Stored {
+  readonly format: number;
+  /** Whether the list has ever been read without an unreadable part. */
+  readonly isComplete: boolean;
+  readonly entries: readonly Entry[];
+}
+
 const FORMAT = 1;
 
-export class TaskTicketIds {
-  readonly #path: string;
-  #queue: Promise<unknown> = Promise.resolve();
-
-  /** `path` is the file in which the ids are stored. */
-  constructor(path: string) {
-    this.#path = path;
+/**
+ * Returns the list with ticket ids in each task's `id` and `needs`, and stores them in the file `path`. `merged` has the ids of
+ * the merged tickets. Calls must not overlap. Rejects with `ForgeError` if the file is damaged.
+ */
+export async function withTicketIds(list: ListedTasks, path: string, merged: ReadonlySet<string>): Promise<ListedTasks> {
+  const stored = await readStored(path);
+  // An editor may empty the file while it saves it.
+  if (list.tasks.length === 0 && stored.isComplete) return list;
+  const listed = list.tasks.flatMap(({ spec: { id, title }, origin: { hasOwnId, section, text } }): Entry[] =>
+    hasOwnId ? [] : [{ id, section, title: withoutPosition(title), text: text && sha256Hex(text).slice(0, 16), isListed: true }],
+  );
+  const ids = matchEntries(listed, stored.entries);
+  const taken = new Set([...stored.entries.map(({ id }) => id), ...(stored.isComplete ? merged : [])]);
+  for (const { id: derived, section } of listed.filter(({ id }) => !ids.has(id))) {
+    let id = derived;
+    for (let n = 1; taken.has(id); n++) id = `${derived.slice(0, -6)}${sha256Hex(JSON.stringify([section, n])).slice(0, 6)}`;
+    taken.add(id);
+    ids.set(derived, id);
   }
-
-  /**
-   * Returns the tasks with their ticket ids in `id` and `needs`. `origins` is keyed by the ids that the reader derived, and
-   * `merged` has the ids of the merged tickets. Rejects with `ForgeError` if the stored ids are damaged.
-   */
-  assign<T extends Task>(
-    tasks: readonly T[],
-    origins: ReadonlyMap<string, TaskOrigin>,
-    merged: ReadonlySet<string>,
-  ): Promise<T[]> {
-    const assigned = this.#queue.then(() => this.#assign(tasks, origins, merged));
-    this.#queue = assigned.catch(() => {}); // the caller gets the error
-    return assigned;
+  const current = new Set(ids.values());
+  const entries = [
+    ...listed.map((entry) => ({ ...entry, id: ids.get(entry.id)! })),
+    ...stored.entries.flatMap((entry) => (current.has(entry.id) ? [] : { ...entry, isListed: false })),
+  ];
+  const text = JSON.stringify({ format: FORMAT, isComplete: stored.isComplete || list.misread.length === 0, entries });
+  if (text !== JSON.stringify(stored)) {
+    await mkdir(dirname(path), { recursive: true });
+    await writeAtomic(path, text, { flush: true });
   }
+  const final = (id: string): string => ids.get(id) ?? id;
+  const tasks = list.tasks.map(({ spec, ...task }) => ({ ...task, spec: { ...spec, id: final(spec.id), needs: spec.needs.map(final) } }));
+  return { ...list, tasks };
+}
 
-  async #assign<T extends Task>(
-    tasks: readonly T[],
-    origins: ReadonlyMap<string, TaskOrigin>,
-    merged: ReadonlySet<string>,
-  ): Promise<T[]> {
-    // An editor may empty the file while it saves it.
-    if (tasks.length === 0) return [];
-    const stored = await this.#read();
-    const listed = tasks.flatMap(({ id, title }): Entry[] => {
-      const { hasOwnId = true, section = [], text = '' } = origins.get(id) ?? {};
-      if (hasOwnId) return [];
-      return [{ id, section, title: withoutPosition(title), text: text && sha256Hex(text).slice(0, 16), isListed: true }];
-    });
-    const ids = matchEntries(listed, stored ?? []);
-    const taken = new Set(stored === null ? [] : [...stored.map(({ id }) => id), ...merged]);
-    for (const { id: derived, section } of listed.filter(({ id }) => !ids.has(id))) {
-      let id = derived;
-      for (let n = 1; taken.has(id); n++) id = `${derived.slice(0, -6)}${sha256Hex(JSON.stringify([section, n])).slice(0, 6)}`;
-      taken.add(id);
-      ids.set(derived, id);
-    }
-    const current = new Set(ids.values());
-    const entries = [
-      ...listed.map((entry) => ({ ...entry, id: ids.get(entry.id)! })),
-      ...(stored ?? []).flatMap((entry) => (current.has(entry.id) ? [] : { ...entry, isListed: false })),
-    ];
-    if (JSON.stringify(entries) !== JSON.stringify(stored)) {
-      await mkdir(dirname(this.#path), { recursive: true });
-      await writeAtomic(this.#path, JSON.stringify({ format: FORMAT, entries }), { flush: true });
-    }
-    const final = (id: string): string => ids.get(id) ?? id;
-    return tasks.map((task) => ({ ...task, id: final(task.id), needs: task.needs.map(final) }));
-  }
-
-  async #read(): Promise<readonly Entry[] | null> {
-    try {
-      const { format, entries } = JSON.parse(await readFile(this.#path, 'utf8')) as { format: unknown; entries: Entry[] };
-      if (format !== FORMAT) throw new Error(`its format is not ${FORMAT}`);
-      if (!entries.every(({ id, section }) => typeof id === 'string' && Array.isArray(section))) throw new Error('it is damaged');
-      return entries;
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return null;
-      const remedy = 'restore it, or delete it to derive the ids from the titles again';
-      throw new ForgeError('unavailable', `the ticket ids in ${this.#path} cannot be read (${errorMessage(error)}); ${remedy}`);
-    }
+async function readStored(path: string): Promise<Stored> {
+  try {
+    const stored = JSON.parse(await readFile(path, 'utf8')) as Stored;
+    if (stored.format !== FORMAT) throw new Error(`its format is not ${FORMAT}`);
+    if (!stored.entries.every(({ id, section }) => typeof id === 'string' && Array.isArray(section))) throw new Error('it is damaged');
+    return stored;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { format: FORMAT, isComplete: false, entries: [] };
+    const remedy = 'restore it, or delete it to derive the ids from the titles again';
+    throw new ForgeError('unavailable', `the ticket ids in ${path} cannot be read (${errorMessage(error)}); ${remedy}`);
   }
 }
 
