@@ -61,7 +61,10 @@ export async function withTicketIds(list: ListedTasks, path: string, merged: Rea
     await writeAtomic(path, text, { flush: true });
   }
   const final = (id: string): string => ids.get(id) ?? id;
-  const tasks = list.tasks.map(({ spec, ...task }) => ({ ...task, spec: { ...spec, id: final(spec.id), needs: spec.needs.map(final) } }));
+  const tasks = list.tasks.map(({ spec, ...task }) => ({
+    ...task,
+    spec: { ...spec, id: final(spec.id), needs: spec.needs.map(final) },
+  }));
   return { ...list, tasks };
 }
 
@@ -69,7 +72,8 @@ async function readStored(path: string): Promise<Stored> {
   try {
     const stored = JSON.parse(await readFile(path, 'utf8')) as Stored;
     if (stored.format !== FORMAT) throw new Error(`its format is not ${FORMAT}`);
-    if (!stored.entries.every(({ id, section }) => typeof id === 'string' && Array.isArray(section))) throw new Error('it is damaged');
+    if (!stored.entries.every(({ id, section }) => typeof id === 'string' && Array.isArray(section)))
+      throw new Error('it is damaged');
     return stored;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return { format: FORMAT, isComplete: false, entries: [] };

@@ -40,7 +40,12 @@ export async function listTasks(
   }
   const { tasks, inactive, misread, unlisted } = read.value.listing!;
   return {
-    tasks: tasks.map(({ spec, file, problems }) => ({ spec, file, origin: origins.get(spec.id)!, problem: problems.map(format).join('\n') || null })),
+    tasks: tasks.map(({ spec, file, problems }) => ({
+      spec,
+      file,
+      origin: origins.get(spec.id)!,
+      problem: problems.map(format).join('\n') || null,
+    })),
     inactive,
     misread: misread.map((one) => ({ file: one.file ?? '', cause: one.what, problem: format(one) })),
     notes: [...unlisted.map(format), ...read.value.notes.map((note) => `${shown}: ${note}`)],

@@ -49,7 +49,7 @@ export function addTo(fingerprint: Fingerprint, file: string, amount: number): v
 
 /** Whether `whole` changes every file of `part` in the same way. */
 export function includes(whole: Fingerprint, part: Fingerprint): boolean {
-  return part.size <= whole.size && part.entries().every(([file, sum]) => whole.get(file) === sum);
+  return part.size <= whole.size && [...part].every(([file, sum]) => whole.get(file) === sum);
 }
 
 /** A key for the whole change, or with a `sign` of -1 for the change that undoes it. */

@@ -51,7 +51,7 @@ export async function findLandedTasks(
     for (const task of matches.moved) moved.set(task, commit);
   }
   const related = branches.filter(({ fork }) => fork !== undefined);
-  const starts = [...named.keys().take(1), ...new Set(related.map(({ fork }) => fork!))];
+  const starts = [...[...named.keys()].slice(0, 1), ...new Set(related.map(({ fork }) => fork!))];
   if (starts.length === 0) return { landed, reverted, edited, moved, predatesRevert: () => false, notes: [] };
 
   const oldest = (await log.run(['merge-base', '--octopus', base, ...starts])).out.trim();
