@@ -87,7 +87,7 @@ export class TaskMatcher {
     const named = (this.#by.stem.get(idStem(id)) ?? []).filter((one) => one.name === NO_NAME || one.id === id);
     const same = named.filter(({ task }) => {
       const isComplete = this.#template?.includes('{title}') === true && (task.text === '' || this.#template.includes('{text}'));
-      const runs = isComplete ? [{ run }, { run, commitMessage: this.#template! }] : [{ run }];
+      const runs = isComplete ? [{ run }, { run, commitMessage: this.#template }] : [{ run }];
       return runs.some((one) => endsWithLines(lines, commitBody({ run: one, task: { ...task, id }, attempt: { agent } })));
     });
     if (same.length > 0) return { same: same.length === 1 ? ids(same) : [], edited: [], moved: [] };

@@ -63,6 +63,7 @@ export {
   LAND_STEPS,
   type LandOptions,
   type LandStep,
+  parseLanding,
 } from './repository/landing.ts';
 export { looseObject } from './repository/loose-object.ts';
 export {
