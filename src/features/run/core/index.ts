@@ -12,7 +12,14 @@ export {
   type NewCodeFindings,
 } from '../verdict/core/screening/screen.ts';
 export { unfinishedSince } from './resume-stages.ts';
-export { commitBody, commitMessage, defuseTrailers, IDENTITY_TRAILER, templateProblem, verdictText } from '../delivery/core/commit-message.ts';
+export {
+  commitBody,
+  commitMessage,
+  defuseTrailers,
+  IDENTITY_TRAILER,
+  templateProblem,
+  verdictText,
+} from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { clip } from './record-size.ts';
 export { withStandings } from '../history/core/standings.ts';
