@@ -164,7 +164,7 @@ describe('a reverted task', () => {
 });
 
 describe('a commit without an identity', () => {
-  const withoutIdentity = ({ identity: _, ...task }) => task;
+  const withoutIdentity = (task) => ({ ...task, identity: undefined });
 
   it.each(['a merge', "git's squash", 'a squash that lists the messages', 'a squash with only a title'])(
     'is recognised by its whole message after %s',
