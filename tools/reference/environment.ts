@@ -61,10 +61,14 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Forges and trackers',
-    introduction: 'Read by [`skein watch`](../guides/watch.md#tokens), and by `skein pr` if `skein.yaml` names a `forge`.',
+    introduction: 'Read by [`skein watch`](watch.md#tokens), and by `skein pr` if `skein.yaml` names a `forge`.',
     variables: [
       ['SKEIN_FORGE_TOKEN', "The forge's token", '`GITHUB_TOKEN`, `GH_TOKEN` or `GITEA_TOKEN`'],
       ['SKEIN_FORGE_TOKEN_FILE', 'A file with that token, which is read for each request. It takes precedence'],
+      [
+        'SKEIN_GITHUB_APP_ID SKEIN_GITHUB_APP_KEY_FILE',
+        "A GitHub App's App ID or Client ID, and the file with its private key. They take precedence over a token",
+      ],
       [
         'SKEIN_FORGE_URL',
         "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, and to allow plain http",
