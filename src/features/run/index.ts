@@ -131,5 +131,6 @@ export { checkOutput, readSpec } from './tasks/drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
 export { type ListedTasks, listTasks, type ReadingOptions } from './tasks/list-tasks.ts';
 export { readTasks } from './tasks/read-tasks.ts';
+export { withoutPosition } from './tasks/core/identity.ts';
 export { tokenFiles } from './workspace/io/environment/credentials.ts';
 export { storeVersion } from './history/reputation/archive.ts';

@@ -449,7 +449,7 @@ export class CodingTask {
     const request = { ...(await this.#runRequest()), ...start, tasks, costMax };
     // People's commits may have broken a check. That must not keep the agent from repairing it; `update` judges the result.
     const allowed = state.startsUnchecked === true ? { allow: [...(request.allow ?? []), 'unusable-check' as const] } : {};
-    const prepared = orFail(await this.#runs.prepare({ ...request, ...allowed }));
+    const prepared = orFail(await this.#runs.prepare({ ...request, ...allowed, rerun: true }));
     await this.#save(state, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(

@@ -11,6 +11,7 @@ import type { Tracker } from '../../features/forges/index.ts';
 import { type ListedTasks, listTasks, type ReadingOptions } from '../../features/run/index.ts';
 import { writeAtomic } from '../../runtime/embedded/index.ts';
 import type { TaskTicket } from './observation.ts';
+import { withTicketIds } from './task-ticket-ids.ts';
 
 /**
  * The author name of these tickets. It is trusted, because only someone with write access can change the file. The space in the
@@ -67,7 +68,7 @@ export function taskFileTracker(path: string, doneFile: string, options: TaskFil
   const accept = async (list: ListedTasks): Promise<KnownTickets> => {
     const stored = known ?? (await readStored(ticketsFile));
     knowsAll = (knowsAll && stored !== null) || list.misread.length === 0;
-    const tickets = reconcile(stored ?? new Map(), list);
+    const tickets = reconcile(stored ?? new Map(), await withTicketIds(list, `${doneFile}.ids.json`, done));
     await mkdir(dirname(ticketsFile), { recursive: true });
     if (knowsAll || tickets.size > 0) await writeAtomic(ticketsFile, JSON.stringify([...tickets.values()]));
     const notes = new Set([

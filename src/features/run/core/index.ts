@@ -12,7 +12,14 @@ export {
   type NewCodeFindings,
 } from '../verdict/core/screening/screen.ts';
 export { unfinishedSince } from './resume-stages.ts';
-export { commitMessage, templateProblem, verdictText } from '../delivery/core/commit-message.ts';
+export {
+  commitBody,
+  commitMessage,
+  defuseTrailers,
+  IDENTITY_TRAILER,
+  templateProblem,
+  verdictText,
+} from '../delivery/core/commit-message.ts';
 export { isOutage, attemptVerdict } from '../history/core/attempt-verdict.ts';
 export { clip } from './record-size.ts';
 export { withStandings } from '../history/core/standings.ts';
@@ -27,7 +34,8 @@ export {
   type CsvReader,
   parseFolder,
 } from '../tasks/core/task-file.ts';
-export { type ReadOptions, RECORDS_MAX, type State, TASKS_MAX } from '../tasks/core/draft.ts';
+export { type ReadOptions, RECORDS_MAX, type State, type TaskOrigin, TASKS_MAX, TEXT_MAX } from '../tasks/core/draft.ts';
+export { collapse, NO_NAME, parseIdentity, type TaskIdentity, withIdentities, withoutPosition } from '../tasks/core/identity.ts';
 export type { Folder, FolderFile } from '../tasks/core/folder.ts';
 export type { ListedTask, TaskListing } from '../tasks/core/listing.ts';
 export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';

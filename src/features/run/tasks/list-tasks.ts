@@ -1,5 +1,5 @@
 /** Reads a task file or folder for a service, which needs a result for each task and cannot refuse the whole list. */
-import type { ReadOptions } from './core/draft.ts';
+import type { ReadOptions, TaskOrigin } from './core/draft.ts';
 import type { ListedTask, TaskListing } from './core/listing.ts';
 import type { TaskProblem } from './core/task-file.ts';
 import { formatProblem, parseSource } from './read-tasks.ts';
@@ -8,7 +8,7 @@ import { formatProblem, parseSource } from './read-tasks.ts';
 export type ReadingOptions = Pick<ReadOptions, 'readAs' | 'columns' | 'statuses'>;
 
 export interface ListedTasks {
-  readonly tasks: readonly (Omit<ListedTask, 'problems'> & { readonly problem: string | null })[];
+  readonly tasks: readonly (Omit<ListedTask, 'problems'> & { readonly problem: string | null; readonly origin: TaskOrigin })[];
   readonly inactive: TaskListing['inactive'];
   /**
    * The parts that could not be read. `file` is a file or subfolder of a folder, or '' for the list itself. `cause` stays the
@@ -30,7 +30,9 @@ export async function listTasks(
   options: ReadingOptions,
 ): Promise<ListedTasks> {
   const format = (problem: TaskProblem): string => formatProblem(problem, shown);
-  const read = await parseSource(path, shown, doneIds, { ...options, hasStableIds: true, isPerTask: true });
+  const origins = new Map<string, TaskOrigin>();
+  const onOrigin = origins.set.bind(origins);
+  const read = await parseSource(path, shown, doneIds, { ...options, hasStableIds: true, isPerTask: true, onOrigin });
   if (!read.ok) return unreadable([read.problem.what]);
   if (!read.value.ok) {
     const { problems } = read.value;
@@ -39,7 +41,12 @@ export async function listTasks(
   }
   const { tasks, inactive, misread, unlisted } = read.value.listing!;
   return {
-    tasks: tasks.map(({ spec, file, problems }) => ({ spec, file, problem: problems.map(format).join('\n') || null })),
+    tasks: tasks.map(({ spec, file, problems }) => ({
+      spec,
+      file,
+      origin: origins.get(spec.id)!,
+      problem: problems.map(format).join('\n') || null,
+    })),
     inactive,
     misread: misread.map((one) => ({ file: one.file ?? '', cause: one.what, problem: format(one) })),
     notes: [...unlisted.map(format), ...read.value.notes.map((note) => `${shown}: ${note}`)],

@@ -125,7 +125,7 @@ function draftsToTasks(
     const drafts = readDrafts();
     if (readAs.includes('ordered')) orderInSequence(drafts);
     if (readAs.includes('unordered')) for (const draft of drafts) draft.after = [];
-    const finalize = (): work.TaskSpec[] => finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options.hasStableIds);
+    const finalize = (): work.TaskSpec[] => finalizeDrafts(drafts, otherIds, diagnostics, [], directory, options);
     if (!diagnostics.isPerTask) return toParsedTasks(finalize(), diagnostics, 'line');
     const listing = listDrafts(drafts, finalize, diagnostics);
     const parsed = toParsedTasks([], diagnostics, 'line');
