@@ -69,7 +69,8 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     for (;;) {
       const next = await ctx.step('deliver', () => task.deliver(), LONG_RETRY);
       if ('state' in next) return next;
-      const renewsAt = await ctx.step('work', () => task.work(), { ...LONG_RETRY, reserve: next });
+      const isFree = 'isFree' in next;
+      const renewsAt = await ctx.step('work', () => task.work(isFree), isFree ? LONG_RETRY : { ...LONG_RETRY, reserve: next });
       if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
     }
   };

@@ -6,7 +6,7 @@
  */
 import type { RunView } from '../../features/run/index.ts';
 import type { CodingVerdict } from './contract.ts';
-import { PUSHED_MERGE } from './push.ts';
+import { PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
 import type { Remote, Tip } from './remote.ts';
 import { type TaskState, totalCost, withNewRun } from './task-state.ts';
 import { emptyVerdict, isInterrupted } from './verdict.ts';
@@ -26,6 +26,8 @@ export interface Discard {
   readonly isRedone: boolean;
   /** Whether the branch no longer has the commits that the last verdict describes. */
   readonly isRewrite: boolean;
+  /** True if a person has to decide whether the work is done again. */
+  readonly isUndecided?: boolean;
 }
 
 /** The newest commit that the task has seen on the remote branch, or null. */
@@ -46,7 +48,7 @@ export async function findDiscard(
   const { runId, verdict } = state;
   const rewrite = await findRewrite(remote, state, view, at);
   if (rewrite !== null) return rewrite;
-  if (rejectedBy !== undefined && runId !== null && verdict?.state !== 'landed')
+  if (rejectedBy !== undefined && (runId === null ? verdict?.state === 'not-done' : verdict?.state !== 'landed'))
     return { reason: `${rejectedBy} rejected the change`, note: REJECTED, isRedone: false, isRewrite: false };
   if (pushed !== null && runId === null && verdict?.commit === null && pushed !== lastSeen(state, branch))
     return { reason: `the branch ${branch} has commits again`, note: '', isRedone: false, isRewrite: false };
@@ -67,9 +69,15 @@ async function findRewrite(
 ): Promise<Discard | null> {
   const seen = lastSeen(state, branch);
   const pushing = state.seen?.branch === branch ? state.seen.pushing : undefined;
-  // The outcome of an interrupted push is unknown. It counts as done unless the remote is unchanged and git did not record it.
-  const latest = pushing !== undefined && (pushed !== seen || (await remote.tracked(branch)) === pushing) ? pushing : seen;
+  // An interrupted push counts as done unless the remote is unchanged and git did not record it.
+  const isRecorded = pushing !== undefined && (await remote.tracked(branch)) === pushing;
+  const latest = pushing !== undefined && (isRecorded || pushed !== seen) ? pushing : seen;
   if (latest === null || (pushed !== null && (await remote.contains(pushed, latest)))) return null;
+  if (latest === pushing && !isRecorded && pushed !== null && (seen === null || (await remote.contains(pushed, seen)))) {
+    // Either the push never arrived, or a person has replaced it since.
+    const reason = `a push to ${branch} was interrupted, and the branch has changed since`;
+    return { reason, note: '', isRedone: false, isRewrite: true, isUndecided: true };
+  }
   if (pushed === null) {
     const reason = `the branch ${branch} was deleted`;
     return { reason, note: 'The earlier work on this task was deleted on purpose.', isRedone: false, isRewrite: true };
@@ -103,7 +111,7 @@ async function findPointlessMerge(
   return { reason: `people have continued the branch ${branch}`, note: '', isRedone: false, isRewrite: false };
 }
 
-/** Returns a `Discard` if pushing the run's branch would bring back commits that were removed from the base. */
+/** Returns a `Discard` if pushing the run's branch would bring in commits of a base that the current base lacks. */
 async function findRemovedBase(
   remote: Remote,
   state: TaskState,
@@ -111,10 +119,10 @@ async function findRemovedBase(
   { base, pushed }: { readonly base: Tip; readonly pushed: string | null },
 ): Promise<Discard | null> {
   for (const { branch, commit } of state.bases ?? []) {
-    if (branch !== base.branch || (await remote.contains(base.commit, commit))) continue;
+    if (await remote.contains(base.commit, commit)) continue;
     if (!(await remote.contains(view.run.tip, commit)) || (pushed !== null && (await remote.contains(pushed, commit)))) continue;
     return {
-      reason: `the base ${branch} was rewritten`,
+      reason: branch === base.branch ? `the base ${branch} was rewritten` : `the base is now ${base.branch}`,
       note: '',
       isRedone: await hasUnpushedWork(remote, state, view, pushed),
       isRewrite: false,
@@ -129,9 +137,10 @@ async function findRemovedBase(
  */
 export function afterDiscard(
   state: TaskState,
-  { reason, note, isRedone, isRewrite }: Discard,
+  discard: Discard,
   { branch, pushed, hasWork }: { readonly branch: string; readonly pushed: string | null; readonly hasWork: boolean },
 ): TaskState {
+  const { note, isRedone, isRewrite } = discard;
   const { pushed: own, summary: before, ...fresh } = withNewRun(state, null);
   const commit = hasWork ? pushed : null;
   const isOwn = own?.branch === branch && own.commit === commit;
@@ -153,7 +162,7 @@ export function afterDiscard(
     ...emptyVerdict(totalCost(next)),
     ...(commit === null ? {} : { ...summary, isUnchecked }),
     ...(next.hasPushes && { hasPushes: true }),
-    ...remainingState(state.verdict, commit, reason, isRewrite),
+    ...remainingState(state.verdict, commit, discard),
     commit,
   };
   return { ...next, verdict };
@@ -166,14 +175,32 @@ export async function withBase(remote: Remote, state: TaskState, base: Tip): Pro
   return { ...state, bases: [...bases, base] };
 }
 
+/** Derives `bases` for a task whose state has none, such as one that an earlier release stored. */
+export async function withEarlierBases(
+  remote: Remote,
+  state: TaskState,
+  view: RunView | null,
+  pushed: string,
+  base: Tip,
+): Promise<TaskState> {
+  const commits = [
+    view === null || state.isContinued === true ? null : view.run.spec.base,
+    ...(view?.tasks ?? []).map(({ merge }) => (merge?.id.startsWith(UPDATE_MERGE) === true ? merge.commit : null)),
+    await remote.mergeBase(pushed, base.commit),
+  ];
+  let next: TaskState = { ...state, bases: [] };
+  for (const commit of commits) if (commit !== null) next = await withBase(remote, next, { ...base, commit });
+  return next;
+}
+
 /** After a rewrite, a question or a request that was not fulfilled still needs a person. */
 function remainingState(
   before: CodingVerdict | null,
   commit: string | null,
-  reason: string,
-  isRewrite: boolean,
+  { reason, isRewrite, isUndecided }: Discard,
 ): Pick<CodingVerdict, 'state' | 'message'> {
   if (commit === null) return { state: 'not-done', message: `${reason}, and no work on the task remains` };
+  if (isUndecided === true) return { state: 'not-done', message: `${reason}, so the latest change was discarded` };
   if (!isRewrite || before === null || before.state === 'landed') return { state: 'landed', message: '' };
   if (before.state === 'needs-input') return { state: 'needs-input', message: before.message };
   return { state: 'not-done', message: `${reason}, so the unfinished change was discarded` };
@@ -182,7 +209,8 @@ function remainingState(
 /** Whether an agent was working, or had finished, on something that `head` does not contain. Merges do not count. */
 async function hasUnpushedWork(remote: Remote, state: TaskState, view: RunView | null, head: string | null): Promise<boolean> {
   if (state.verdict !== null && state.verdict.state !== 'landed') return false;
-  if (view === null) return state.verdict === null && (state.mergesInto === undefined || state.recent.length > 0);
+  const isMerging = state.merging !== undefined || (state.mergesInto !== undefined && state.recent.length === 0);
+  if (view === null) return state.verdict === null && !isMerging;
   for (const { merge, state: taskState, commit, attempts, messages = [] } of view.tasks) {
     const isPlaceholder = state.mergesInto !== undefined && attempts.length === 0 && messages.length === 0;
     if (merge !== undefined || isPlaceholder) continue;

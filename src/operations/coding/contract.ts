@@ -13,7 +13,7 @@ export type Attachment = { readonly name: string; readonly text: string } | { re
 export interface CodingRequest {
   /** The task's key. The first call with a key starts a run, and later calls continue that run, one at a time. */
   readonly task: string;
-  /** What to do, in one line of plain text. Required whenever the task starts, or has to start again. */
+  /** What to do, in one line of plain text. Required when the task starts. */
   readonly title?: string;
   /** Further instructions. */
   readonly text?: string;
@@ -29,8 +29,8 @@ export interface CodingRequest {
   /** Discards the work that was not pushed to `branch`: a held change, or an attempt that did not finish. */
   readonly discard?: { readonly by: string };
   /**
-   * Fetches the base branch and merges it into the task's landed work, also if the agent waits for a reply. Commits that people
-   * pushed are then checked against the base too.
+   * Fetches the base branch and merges it into the task's landed work. Commits that people pushed are then checked against the
+   * base too.
    */
   readonly update?: true;
   /** The branch that this task starts from and is updated from. Default: the agent's `base`. */
@@ -48,6 +48,8 @@ export interface CodingRequest {
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
+  /** @internal The caller keeps track of the agent's questions, so merges need not wait for a reply. */
+  readonly keepsQuestions?: true;
   /** @internal Identifies the call for the agent's `onProgress`. */
   readonly progressKey?: readonly string[];
   /**
@@ -135,6 +137,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       maxCostUsd: Type.Optional(Type.Number({ minimum: 0 })),
       attachments: Type.Optional(Type.Array(File)),
       progressKey: Texts,
+      keepsQuestions: Flag,
       branch: Type.Optional(Name),
       forget: Flag,
       deleteBranch: Flag,

@@ -67,6 +67,10 @@ export interface TaskState {
    * the commit of that work.
    */
   readonly mergesInto?: string | undefined;
+  /** The commit of the landed work while the current run only merges into it. If the run is lost, no agent has to start again. */
+  readonly merging?: string | undefined;
+  /** The id of the fleet message during which the branch was last found rewritten. */
+  readonly rewrittenIn?: string;
   /** Whether the run has stopped because of a usage limit, or because too little was left in a budget's window. */
   readonly awaitsBudget?: boolean;
   /**
@@ -132,7 +136,7 @@ export function collectRemarks({ tasks }: RunView): Remark[] {
 
 /** Returns the state with which a task starts a new run. The previous run's cost (`running`) is counted first. */
 export function withNewRun(state: TaskState, runId: string | null): TaskState {
-  const { counted, earlier, recent, conversation, pushed, hasPushes, call, seen, bases, notes, verdict } =
+  const { counted, earlier, recent, conversation, pushed, hasPushes, call, seen, bases, notes, rewrittenIn, verdict } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
   const summary = state.summary ?? (verdict?.commit == null ? undefined : summaryOf(verdict));
   return {
@@ -146,6 +150,7 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
     ...(seen && { seen }),
     ...(bases && { bases }),
     ...(notes && { notes }),
+    ...(rewrittenIn && { rewrittenIn }),
     ...(summary && { summary }),
   };
 }
@@ -158,7 +163,7 @@ export function summaryOf({ description, completion, confirmed = false }: Summar
  * Builds the task text for a new run, including the conversation so far. If it is too long, the oldest messages are left out and
  * the text says so.
  */
-export function taskText({ text = '' }: CodingRequest, { earlier: remarks, isContinued, notes = [] }: TaskState): string {
+export function taskText(text: string, { earlier: remarks, isContinued, notes = [] }: TaskState): string {
   const parts = remarks.flatMap((one) => (one.text === '' ? [] : `${one.by} wrote:\n${one.text}`));
   for (let omitted = 0; ; omitted++) {
     const sections = [

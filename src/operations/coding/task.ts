@@ -27,7 +27,7 @@ import type { Outcome } from '../../platform/index.ts';
 import { callHost } from '../../runtime/embedded/index.ts';
 import { type Runs, usingMemory } from '../repo/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
-import { afterDiscard, findDiscard, lastSeen, withBase } from './branch-history.ts';
+import { afterDiscard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
 import type { CodingRequest, CodingVerdict } from './contract.ts';
 import { fleetMemory } from './memory.ts';
 import type { ProgressReporter } from './progress.ts';
@@ -62,8 +62,8 @@ interface CurrentRun {
 }
 
 type Note = Readonly<Record<string, Json>>;
-/** Starts a session of the run under these cost limits. Resolves with null if there turns out to be nothing to do. */
-type Session = (limits: { readonly costMax: number; readonly costDayMax: number | null }) => Promise<LiveRun | null>;
+/** What the `work` step has to reserve. */
+export type Due = { readonly usd: number } | { readonly isFree: true };
 
 export class CodingTask {
   readonly #openWorkplace: () => Promise<Workplace>;
@@ -96,7 +96,7 @@ export class CodingTask {
    * Returns the verdict if no work is due, after pushing the result if the request names a branch. Otherwise returns the amount
    * to reserve for `work`. Starts no agent.
    */
-  deliver(): Promise<CodingVerdict | { readonly usd: number }> {
+  deliver(): Promise<CodingVerdict | Due> {
     return this.#step(async () => {
       const chars = this.#request.reply?.text.length ?? 0;
       if (chars > work.REPLY_CHARS_MAX)
@@ -104,10 +104,12 @@ export class CodingTask {
       this.#progress.report({ is: 'working' });
       let { currentRun, pushed } = await this.#followRemote();
       if (currentRun !== null && (await this.#approve(currentRun))) ({ currentRun, pushed } = await this.#followRemote());
-      if ((await this.#nextSession(currentRun, pushed)) === null)
+      const session = await this.#nextSession(currentRun, pushed);
+      if (session === null)
         return currentRun === null ? this.#withBranch(this.#state.verdict!) : this.#pushAndStoreVerdict(currentRun, pushed);
       const { attachments } = this.#request;
       if (attachments !== undefined) await this.#workplace.attach(this.#state.conversation, attachments, this.#signal);
+      if (session.isMerge === true) return { isFree: true };
       const { costMax } = await this.#runRequest();
       this.#progress.expectAdmission();
       return { usd: Math.max(0, costMax - totalCost(this.#state)) / 1e6 };
@@ -116,23 +118,25 @@ export class CodingTask {
 
   /**
    * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If the session met a usage
-   * limit, or a budget's current window had too little left, returns the time at which it can continue.
+   * limit, or a budget's current window had too little left, returns the time at which it can continue. With `isFree`, the step
+   * has reserved nothing: git merges and the checks run, and an agent that this needs is left to the next step.
    */
-  work(): Promise<number | null> {
+  work(isFree: boolean): Promise<number | null> {
     return this.#step(async () => {
       this.#progress.report({ is: 'working' });
       const [reserved, before] = [await this.#meter.reservation(), totalCost(this.#state)];
       const { currentRun, pushed } = await this.#followRemote();
       const session = await this.#nextSession(currentRun, pushed);
-      if (session === null) return null;
+      if (session === null || (isFree && session.isMerge !== true)) return null;
       const { costMax, costDayMax = null } = await this.#runRequest();
-      const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
+      const granted = isFree ? 0 : reserved === null ? Infinity : Math.round(reserved.usd * 1e6);
+      const taskMax = Math.min(costMax, before + granted);
       // The run's cost limit is the task's limit minus what its other runs have cost. If a new run starts, that is all runs so
       // far.
       const state = currentRun === null ? withNewRun(this.#state, '') : this.#state;
       const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
       this.#signal.throwIfAborted();
-      const live = await session({ costMax: Math.max(0, taskMax - costOfOtherRuns), costDayMax });
+      const live = await session.start({ costMax: Math.max(0, taskMax - costOfOtherRuns), costDayMax });
       if (live === null) return null;
       const view = await this.#followSession(live);
       const { reason, detail } = view.run;
@@ -145,6 +149,10 @@ export class CodingTask {
         return limit.until;
       }
       if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
+      if (isFree) {
+        if (reason === 'budget' && hasWorkLeft(view)) await this.#save({ ...this.#state, awaitsBudget: true });
+        return null;
+      }
       // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
       // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
       const mayProgress = totalCost(this.#state) > before || (reason === 'budget' && reserved?.isWhole === false);
@@ -294,6 +302,10 @@ export class CodingTask {
         throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
       return { currentRun, pushed };
     }
+    if (this.#state.bases === undefined && pushed !== null)
+      await this.#save(
+        await withEarlierBases(remote, this.#state, currentRun?.view ?? null, pushed, await remote.base(this.#signal)),
+      );
     const discard = await findDiscard(
       remote,
       this.#state,
@@ -313,7 +325,8 @@ export class CodingTask {
       await this.#save({ ...state, seen: { branch, commit: pushed } });
       return { currentRun, pushed };
     }
-    await this.#save(afterDiscard(state, discard, { branch, pushed, hasWork: pushed !== null && forkPoint !== pushed }), [
+    const after = afterDiscard(state, discard, { branch, pushed, hasWork: pushed !== null && forkPoint !== pushed });
+    await this.#save({ ...after, ...(discard.isRewrite && { rewrittenIn: this.#ctx.message.id }) }, [
       { note: `the run is discarded, because ${discard.reason}${discard.isRedone ? '; its latest work is done again' : ''}` },
     ]);
     return { currentRun: await this.#findCurrentRun(), pushed };
@@ -335,37 +348,39 @@ export class CodingTask {
    */
   async #nextSession(currentRun: CurrentRun | null, pushed: string | null): Promise<Session | null> {
     if (currentRun === null) return this.#restart(pushed);
-    const { reply, update } = this.#request;
+    const { reply } = this.#request;
     const { awaitsBudget, merges } = this.#state;
     const { id } = this.#ctx.message;
     const hasUnsentReply = this.#hasUnsentReply();
     const { run, view } = currentRun;
-    const send: Session = async (limits) => {
-      const options = { ...limits, id, by: reply!.by, edits: false };
-      const replied = await this.#runs.reply(run, view.tasks[0]!.spec.id, reply!.text, options);
-      return (await this.#unwrapOrRetry(run, replied)).resumed;
+    const send: Session = {
+      start: async (limits) => {
+        await this.#save({ ...this.#state, merging: undefined });
+        const options = { ...limits, id, by: reply!.by, edits: false };
+        const replied = await this.#runs.reply(run, view.tasks[0]!.spec.id, reply!.text, options);
+        return (await this.#unwrapOrRetry(run, replied)).resumed;
+      },
     };
     const unchanged = { agentsMax: null, attemptsMax: null, wallTimeMs: null };
-    const resume: Session = async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits }));
+    const resume: Session = { start: async (limits) => orRetry(await this.#runs.resume(run, { ...unchanged, ...limits })) };
     const isStopped =
       isInterrupted(view) || (awaitsBudget === true && hasWorkLeft(view)) || usageLimitWait(view, Date.now()) !== null;
-    const isDone = this.#awaitsItsMerge(view);
-    if (isStopped && !isDone) return hasUnsentReply ? send : resume;
+    const awaitsMerge = this.#awaitsItsMerge(view);
+    if (isStopped && !awaitsMerge) return hasUnsentReply ? send : resume;
     const { remote } = this.#workplace;
     const { tip, landed } = view.run;
-    const lacksPushes = pushed !== null && !(await remote.contains(tip, pushed));
-    if (lacksPushes && !merges.includes(PUSHED_MERGE + pushed))
-      return (limits) => this.#merge(run, pushed, { ...limits, id: PUSHED_MERGE + pushed, isDone });
-    if (update === true && !merges.includes(UPDATE_MERGE + id)) {
+    const isDone = awaitsMerge || (this.#request.keepsQuestions === true && (landed > 0 || this.#state.isContinued === true));
+    if (pushed !== null && !merges.includes(PUSHED_MERGE + pushed) && !(await remote.contains(tip, pushed)))
+      return { isMerge: true, start: (limits) => this.#merge(run, pushed, { ...limits, id: PUSHED_MERGE + pushed, isDone }) };
+    if (this.#wantsUpdate() && !merges.includes(UPDATE_MERGE + id)) {
       const base = await this.#base();
-      // People's commits need a merge even if the base has not moved: to be checked against it, or to get past a question.
-      const isForced = lacksPushes || isUnchecked(this.#state, view);
-      const options = { id: UPDATE_MERGE + id, isDone: landed > 0 || this.#state.isContinued === true, isForced };
-      if (isForced || !(await remote.contains(tip, base.commit)))
-        return async (limits) => {
-          await this.#save(await withBase(remote, this.#state, base));
-          return this.#merge(run, base.commit, { ...limits, ...options });
-        };
+      // People's commits are checked against the base even if it has not moved.
+      const isForced = isUnchecked(this.#state, view);
+      const start: Session['start'] = async (limits) => {
+        await this.#save(await withBase(remote, this.#state, base));
+        return this.#merge(run, base.commit, { ...limits, id: UPDATE_MERGE + id, isDone, isForced });
+      };
+      if (isForced || !(await remote.contains(tip, base.commit))) return { isMerge: true, start };
     }
     return hasUnsentReply ? send : null;
   }
@@ -374,6 +389,11 @@ export class CodingTask {
   #awaitsItsMerge({ tasks: [first] }: RunView): boolean {
     const isUntouched = first!.attempts.length === 0 && first!.merge === undefined && first!.messages === undefined;
     return this.#state.mergesInto !== undefined && isUntouched;
+  }
+
+  /** An update lapses if the branch is rewritten during the call, because it was requested for the earlier branch and base. */
+  #wantsUpdate(): boolean {
+    return this.#request.update === true && this.#state.rewrittenIn !== this.#ctx.message.id;
   }
 
   #hasUnsentReply(): boolean {
@@ -386,8 +406,9 @@ export class CodingTask {
    * answers the call.
    */
   async #restart(pushed: string | null): Promise<Session | null> {
-    const { task, title, update, approve, branch } = this.#request;
-    const { verdict, recent } = this.#state;
+    const { approve, branch, keepsQuestions } = this.#request;
+    const { task, title } = this.#callRecord().terms;
+    const { verdict, recent, merging } = this.#state;
     const { remote } = this.#workplace;
     const commit = verdict?.commit ?? null;
     // The work that landed earlier is not on the remote branch, so it has to be done again.
@@ -400,22 +421,23 @@ export class CodingTask {
       const isOutdated = async (): Promise<boolean> =>
         (verdict.isUnchecked ?? verdict.hasPushes) === true || !(await remote.contains(commit!, (await this.#base()).commit));
       // Nobody else has pushed, and no requested update is due.
-      const isCurrent = (pushed ?? commit) === commit && !(update === true && commit !== null && (await isOutdated()));
-      const mayMerge = verdict.state === 'landed' || (verdict.state === 'needs-input' && update === true && commit !== null);
+      const isCurrent = (pushed ?? commit) === commit && !(this.#wantsUpdate() && commit !== null && (await isOutdated()));
+      const mayMerge =
+        verdict.state === 'landed' || (verdict.state === 'needs-input' && keepsQuestions === true && commit !== null);
       if (isCurrent || !mayMerge) return null;
     }
     if (title === undefined) throw new NonRetryableError(`task ${task} has no run here, and starting one needs a title`);
     // If the landed work only needs other commits merged into it, the new run starts from its commit (`mergesInto`). Without a
     // verdict, the lost run may itself have been such a merge run, whose `mergesInto` still holds if no conversation took place
     // in it.
-    const landed = verdict === null ? (recent.length === 0 ? this.#state.mergesInto : undefined) : commit!;
+    const landed = verdict === null ? (merging ?? (recent.length === 0 ? this.#state.mergesInto : undefined)) : commit!;
     const mergesInto = needsRun || pushed === null ? undefined : landed;
     const notes =
       this.#state.noted.length > 0 || this.#state.running > 0
         ? [{ note: 'the task starts again, because its run is not on this machine' }]
         : [];
     const state = { ...withNewRun(this.#state, randomUUID()), mergesInto };
-    return (limits) => this.#start(title, state, notes, pushed, limits.costMax);
+    return { isMerge: mergesInto !== undefined, start: (limits) => this.#start(title, state, notes, pushed, limits.costMax) };
   }
 
   /**
@@ -429,7 +451,8 @@ export class CodingTask {
     pushed: string | null,
     costMax: number,
   ): Promise<LiveRun> {
-    const { task, attributes = {}, reply } = this.#request;
+    const { reply } = this.#request;
+    const { task, attributes = {}, text: instructions = '' } = this.#callRecord().terms;
     const { conversation, runId, mergesInto } = fresh;
     const { remote, places } = this.#workplace;
     const base = await this.#base();
@@ -443,13 +466,14 @@ export class CodingTask {
       isContinued: from !== null,
       startsUnchecked: isForeign || (from !== null && (fresh.pushed!.isUnchecked ?? fresh.hasPushes === true)),
     };
-    const text = taskText(this.#request, state);
-    const tasks = [{ ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes }];
-    const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
-    const request = { ...(await this.#runRequest()), ...start, tasks, costMax };
+    const text = taskText(instructions, state);
     // People's commits may have broken a check. That must not keep the agent from repairing it; `update` judges the result.
-    const allowed = state.startsUnchecked === true ? { allow: [...(request.allow ?? []), 'unusable-check' as const] } : {};
-    const prepared = orFail(await this.#runs.prepare({ ...request, ...allowed, rerun: true }));
+    const allowed = state.startsUnchecked === true ? { allow: [...(attributes.allow ?? []), 'unusable-check'] } : {};
+    const tasks = [
+      { ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes: { ...attributes, ...allowed } },
+    ];
+    const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
+    const prepared = orFail(await this.#runs.prepare({ ...(await this.#runRequest()), ...start, tasks, costMax, rerun: true }));
     await this.#save(state, notes);
     this.#signal.throwIfAborted();
     const live = orRetry(
@@ -463,7 +487,13 @@ export class CodingTask {
   }
 
   async #merge(run: string, commit: string, options: MergeOptions & { readonly id: string }): Promise<LiveRun | null> {
-    if (options.id.startsWith(PUSHED_MERGE)) await this.#save({ ...this.#state, hasPushes: true });
+    const { verdict, merging } = this.#state;
+    const isSettled = verdict?.state === 'landed' || (verdict?.state === 'needs-input' && options.isDone === true);
+    await this.#save({
+      ...this.#state,
+      merging: isSettled ? (verdict.commit ?? undefined) : merging,
+      ...(options.id.startsWith(PUSHED_MERGE) && { hasPushes: true }),
+    });
     const { resumed } = await this.#unwrapOrRetry(
       run,
       await this.#runs.merge(run, commit, { ...options, by: this.#workplace.name }),
@@ -546,7 +576,7 @@ export class CodingTask {
     const isOnlyMerged =
       isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
     const outcome = {
-      ...buildVerdict(view),
+      ...buildVerdict(view, (await this.#runRequest()).costMax),
       ...(isOnlyMerged && summary),
       ...(this.#awaitsItsMerge(view) && { state: 'landed' as const, message: '' }),
     };
@@ -586,6 +616,7 @@ export class CodingTask {
     const { root, sound } = orFail(await this.#runs.verify(run));
     const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
     const kept = {
+      merging: undefined,
       summary: commit === null ? undefined : summaryOf(outcome),
       mergesInto: this.#awaitsItsMerge(view) ? this.#state.mergesInto : undefined,
     };

@@ -31,7 +31,8 @@ export function isInterrupted(view: RunView): boolean {
   return (phase !== 'stopped' && phase !== 'finished') || (INTERRUPTIONS.has(reason) && hasWorkLeft(view));
 }
 
-export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
+/** `costMax` is the limit of the whole task. The run has only that of its last session. */
+export function buildVerdict(view: RunView, costMax: number): Omit<CodingVerdict, 'commit' | 'costUsd' | 'version'> {
   const { run, tasks } = view;
   const task = tasks.findLast(({ state }) => state !== 'landed') ?? tasks.at(-1)!;
   const { state, attempts, messages = [], needsReview = [] } = task;
@@ -46,7 +47,8 @@ export function buildVerdict(view: RunView): Omit<CodingVerdict, 'commit' | 'cos
     completion: last === undefined ? '' : completionText(last.verdicts, last.verifiedBy ?? [], last.newTests, last.evidence),
     confirmed: last?.evidence?.label === 'confirmed',
     ...(evidence === undefined ? {} : { evidence }),
-    description: pullRequestText(view).body,
+    description: pullRequestText({ ...view, run: { ...run, spec: { ...run.spec, limits: { ...run.spec.limits, costMax } } } })
+      .body,
   };
   // An attempt's `said` is its agent's final message.
   const lastMessage = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';

@@ -50,7 +50,12 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
   if (pull.mergeQueue === 'queued') return awaitsInQueue("the forge's merge queue");
   if (pull.mergeQueue === 'required' && state.enqueuedHead === pull.head)
     return awaits("a person, because it was removed from the forge's merge queue", `To add it again, ${RETRY}.`);
-  const isOutdated = branch.isBehind || pull.head !== verdict.commit || (verdict.isUnchecked ?? verdict.hasPushes) === true;
+  // An earlier release did not record the bases of the branch. An update does.
+  const isOutdated =
+    branch.isBehind ||
+    verdict.bases === undefined ||
+    pull.head !== verdict.commit ||
+    (verdict.isUnchecked ?? verdict.hasPushes) === true;
   const update = `${pull.head} ${verdict.commit} ${branch.baseHead}`;
   if (isOutdated && state.handled.update === update)
     return awaits(`an update from ${seen.base}, which did not succeed`, `Update the branch, or ${RETRY}.`);

@@ -35,8 +35,12 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   if (command?.is === 'post') return command;
   if (!isActive) return { is: 'stop' };
   const isDeclined = pull?.state === 'closed' || reopenedByStranger !== null;
+  // An update from a base that the pull request no longer has would bring in that base's commits.
+  const isMisdirected = round?.isUpdate === true && round.base !== undefined && round.base !== state.seen?.base;
   if (round !== null)
-    return isDeclined ? { is: 'cancel-round' } : wait({ state: 'working' }, { keepsPlace: round.isUpdate === true });
+    return isDeclined || isMisdirected
+      ? { is: 'cancel-round' }
+      : wait({ state: 'working' }, { keepsPlace: round.isUpdate === true });
   const withheld = unreadWithheld(state, observation);
   const report = reportWithheld(state, withheld);
   if (report !== null) return report;
@@ -81,7 +85,12 @@ function catchUp({ handled }: TicketState, { runVersion, pull, branch }: Observa
   // Just after a push, the forge may still show the earlier commit, so ask git.
   if (branch === undefined) return { is: 'inspect' };
   if (branch.head === branchHead) return null;
-  return { is: 'round', cause: 'a push by someone else; the agent starts only for a conflict or a failing check', handles: {} };
+  return {
+    is: 'round',
+    cause: 'a push by someone else; the agent starts only for a conflict or a failing check',
+    isSync: true,
+    handles: {},
+  };
 }
 
 /** Posts the agent's answer wherever it was asked. A question is left to the status, which posts it as a request. */

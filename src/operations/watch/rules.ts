@@ -42,6 +42,8 @@ export interface RoundAction extends Pick<CodingRequest, 'reply' | 'approve' | '
   readonly post?: Post;
   /** Whether the round counts towards `Rules.rounds`. */
   readonly isFeedback?: boolean;
+  /** Whether it only takes in what people have pushed. */
+  readonly isSync?: boolean;
 }
 
 /** Shows a status and ends the turn. A ticket leaves Skein's merge queue unless it `keepsPlace`. */

@@ -58,6 +58,11 @@ export interface Round {
   readonly progress?: Progress | { readonly is: 'queued' };
   /** True if it only brings the branch up to date. */
   readonly isUpdate?: boolean;
+  /** True if it only takes in what people have pushed. */
+  readonly isSync?: boolean;
+  /** When it started, and the base that the pull request had then. */
+  readonly startedAt?: number;
+  readonly base?: string;
   /** When its message for the agent was written. Absent if it has none. */
   readonly askedAt?: number;
   readonly listeners?: readonly Listener[];
@@ -75,6 +80,8 @@ export interface TicketState {
   readonly verdict: CodingVerdict | null;
   /** The agent's last message, if it changed nothing in reply to a message from `askedAt`. An update of the branch keeps it. */
   readonly reply?: { readonly text: string; readonly askedAt: number } | null;
+  /** Whether the agent's question is posted and not yet answered. */
+  readonly isAsking?: boolean;
   /** Those who wait for the agent's answer, and that answer once there is one. `key` makes posting it idempotent. */
   readonly listeners?: readonly Listener[];
   readonly answer?: { readonly key: string; readonly text: string; readonly commit: string | null } | null;
@@ -104,6 +111,8 @@ export interface TicketState {
   readonly isInterrupted: boolean;
   /** How often the forge has refused to merge the current commit. */
   readonly mergeRefusals: number;
+  /** When the merge is next tried. */
+  readonly mergeRetryAt?: number;
   /** A key for the status that was last written to the ticket, so that it is not written again. */
   readonly shown: string;
   /** The status that was last written, as the console's task board shows it. */
@@ -156,9 +165,9 @@ export function lastReply({ reply, verdict }: TicketState): NonNullable<TicketSt
 export function withVerdict(state: TicketState, round: Round, verdict: CodingVerdict): TicketState {
   const [before, earlierReply] = [state.verdict, lastReply(state)];
   const isNewCommit = verdict.commit !== before?.commit;
-  const askedAt = round.askedAt ?? earlierReply?.askedAt ?? 0;
+  const askedAt = round.askedAt ?? (verdict.message === earlierReply?.text ? earlierReply.askedAt : (round.startedAt ?? 0));
   // A round that gave the agent no message leaves its last reply standing, unless someone has continued the run itself.
-  const keepsReply = round.askedAt === undefined && (round.isUpdate === true || !isNewCommit);
+  const keepsReply = round.askedAt === undefined && (round.isUpdate === true || round.isSync === true || !isNewCommit);
   const reply = verdict.state === 'needs-input' ? { text: verdict.message, askedAt } : keepsReply ? earlierReply : null;
   const listeners = [...(state.listeners ?? []), ...(round.listeners ?? [])];
   const isAnswered = listeners.length > 0 && (verdict.state === 'landed' || verdict.state === 'needs-input');
@@ -171,7 +180,9 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
     verdict,
     reply,
     listeners,
-    answer: isAnswered ? { key: round.message, text, commit: verdict.state === 'landed' ? verdict.commit : null } : null,
+    answer: isAnswered
+      ? { key: round.message, text, commit: verdict.state === 'landed' && isNewCommit ? verdict.commit : null }
+      : null,
     mergeRefusals: isNewCommit ? 0 : state.mergeRefusals,
   };
 }

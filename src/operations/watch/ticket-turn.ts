@@ -24,7 +24,7 @@ import { TicketWriter } from './ticket-writer.ts';
 const KEEP_STOPPED_MS = 86_400_000;
 /** A tracker may show a ticket as open for a moment after it was closed. */
 const SETTLE_MS = 60_000;
-/** The pauses before each new try of a merge that did not succeed. */
+/** The pauses before each new try of a refused merge. The last repeats, because a forge does not show every cause's end. */
 const MERGE_PAUSES_MS = [2_000, 8_000, 30_000, 120_000, 480_000];
 /** A forge refuses a merge for a moment after a push. From this refusal on, it counts as lasting. */
 const LASTING_REFUSALS = 3;
@@ -172,13 +172,16 @@ export class TicketTurn {
       ...(update && { update }),
       ...(seen && { base: seen.base }),
       ...(budgetUsd === undefined ? {} : { maxCostUsd: budgetUsd }),
+      keepsQuestions: true,
       attachments: [...files, ...images],
     });
+    const kind = { isUpdate: update === true, isSync: action.isSync === true, ...(seen && { base: seen.base }) };
     const askedAt = reply === undefined ? {} : { askedAt: remarks.at(-1)?.at ?? this.#ctx.now };
     const { place = this.#state.pull === null ? 'ticket' : 'pull', thread }: Partial<Place> = listeners.at(-1) ?? {};
     this.#update({
-      round: { ...sent, ...askedAt, handles, cause, listeners, isUpdate: update === true },
+      round: { ...sent, ...askedAt, handles, cause, listeners, ...kind, startedAt: this.#ctx.now },
       work: sent.message,
+      ...(discard && { listeners: [] }),
       place: { place, ...(thread === undefined ? {} : { thread }) },
       feedbackRounds: feedbackRounds + (action.isFeedback === true ? 1 : 0),
     });
@@ -193,12 +196,15 @@ export class TicketTurn {
       if (outcome.is === 'enqueued') this.#update({ enqueuedHead: head });
       return this.#scheduleTurn(MERGE_PAUSES_MS[0]!);
     }
-    const pause = MERGE_PAUSES_MS[this.#state.mergeRefusals];
-    if (pause !== undefined) this.#scheduleTurn(pause);
-    this.#update({ mergeRefusals: this.#state.mergeRefusals + 1 });
+    const { mergeRefusals, mergeRetryAt = 0 } = this.#state;
+    const pause = MERGE_PAUSES_MS[mergeRefusals] ?? MERGE_PAUSES_MS.at(-1)!;
+    // Keep a single timer, however many turns try to merge.
+    const isTimed = mergeRetryAt > this.#ctx.now && mergeRetryAt <= this.#ctx.now + pause;
+    if (!isTimed) this.#scheduleTurn(pause);
+    this.#update({ mergeRefusals: mergeRefusals + 1, mergeRetryAt: isTimed ? mergeRetryAt : this.#ctx.now + pause });
     const isLasting = this.#state.mergeRefusals >= LASTING_REFUSALS;
     if (isLasting) await this.#leaveQueue();
-    const remedy = isLasting ? { remedy: `Skein tries again when the pull request changes, or if you ${RETRY}.` } : {};
+    const remedy = isLasting ? { remedy: `Skein tries again every few minutes. To try now, ${RETRY}.` } : {};
     await this.#show({ state: 'in-review', obstacle: '', refusal: outcome.reason, ...remedy });
   }
 

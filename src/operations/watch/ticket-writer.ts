@@ -44,7 +44,13 @@ export class TicketWriter {
     const { summary } = text;
     const [run, pullRequest] = [state.verdict?.run || null, state.pull?.url ?? null];
     this.#ctx.emit(StatusChanged, { ticket: this.#id, state: status.state, summary, detail, run, work: state.work, pullRequest });
-    return { ...state, shown: key, card: { ...heading, state: status.state, summary, at: this.#ctx.now } };
+    const isStillAsking = status.state === 'working' && state.round?.askedAt === undefined && state.isAsking === true;
+    return {
+      ...state,
+      isAsking: status.state === 'needs-input' || isStillAsking,
+      shown: key,
+      card: { ...heading, state: status.state, summary, at: this.#ctx.now },
+    };
   }
 
   /** Posts a comment. One for the pull request goes to the ticket if the forge does not take it. Returns the refusal, if any. */

@@ -54,7 +54,13 @@ export function altersChecks(task: work.TaskRecord): boolean {
 
 /** Returns the review reasons of a queued change that neither `allow:` nor an approval covers. */
 export function pendingReviewReasons(run: work.RunRecord, task: work.TaskRecord): readonly work.ReviewReason[] {
-  return pendingReasons(run, task.spec, queuedAttempt(task, task.landing!), task.landing!.found);
+  // A merge is compared with the incoming commit, so it does not share the task's allowance for a check that was unusable.
+  const { spec, merge } = task;
+  const judged =
+    merge === undefined || spec.allow === undefined
+      ? spec
+      : { ...spec, allow: spec.allow.filter((kind) => kind !== 'unusable-check') };
+  return pendingReasons(run, judged, queuedAttempt(task, task.landing!), task.landing!.found);
 }
 
 /** Returns all review reasons of a queued change. Once the change may land, all of them have been accepted. */
