@@ -1,6 +1,6 @@
 /**
  * `codingAgent`: an agent of a fleet that carries out coding tasks. Each ordering key is one task, which the handler gives to a
- * run. `Workplace` is the agent's git repository on this machine, and `CodingTask` implements the handler's steps. Here a
+ * run. `Workplace` is the agent's git repository on this machine, and `task.ts` implements the handler's steps. Here a
  * "verdict" is the result of a call: the state of the task afterwards.
  */
 import { resolve } from 'node:path';
@@ -60,17 +60,22 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
   // - `deliver` returns that result, which has a `state`, or else the amount to reserve for `work`.
   // - `work` runs one session of the run. If it has to wait for a budget or a usage limit, it returns the time to continue.
   const handle = async (request: CodingRequest, ctx: AgentContext<null, never>): Promise<CodingVerdict> => {
-    const { CodingTask } = await import('./task.ts');
-    const task = new CodingTask(workplace, request, ctx, new ProgressReporter(options.onProgress, request, ctx.message.id));
+    const { TaskCall } = await import('./task-call.ts');
+    const steps = await import('./task.ts');
+    const call = new TaskCall(workplace, request, ctx, new ProgressReporter(options.onProgress, request, ctx.message.id));
     // An internal request that reports the cost of a run which was abandoned on another node.
-    if (request.lostRun !== undefined) return ctx.step('count a lost run', () => task.countLostRun(), LONG_RETRY);
-    ctx.onAbort('count the cost', () => task.settle(), LONG_RETRY);
-    if (request.forget === true) return ctx.step('forget', () => task.forget(), LONG_RETRY);
+    if (request.lostRun !== undefined) return ctx.step('count a lost run', () => steps.countLostRunStep(call), LONG_RETRY);
+    ctx.onAbort('count the cost', () => steps.settleStep(call), LONG_RETRY);
+    if (request.forget === true) return ctx.step('forget', () => steps.forgetStep(call), LONG_RETRY);
     for (;;) {
-      const next = await ctx.step('deliver', () => task.deliver(), LONG_RETRY);
+      const next = await ctx.step('deliver', () => steps.deliverStep(call), LONG_RETRY);
       if ('state' in next) return next;
       const isFree = 'isFree' in next;
-      const renewsAt = await ctx.step('work', () => task.work(isFree), isFree ? LONG_RETRY : { ...LONG_RETRY, reserve: next });
+      const renewsAt = await ctx.step(
+        'work',
+        () => steps.workStep(call, isFree),
+        isFree ? LONG_RETRY : { ...LONG_RETRY, reserve: next },
+      );
       if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
     }
   };

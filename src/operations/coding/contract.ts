@@ -48,8 +48,11 @@ export interface CodingRequest {
   readonly forget?: true;
   /** With `forget`: also deletes `branch` on the remote, unless it has commits that the task has not seen. */
   readonly deleteBranch?: true;
-  /** @internal The caller keeps track of the agent's questions, so merges need not wait for a reply. */
-  readonly keepsQuestions?: true;
+  /**
+   * @internal The caller keeps track of the agent's questions, so merges need not wait for a reply. It also decides afresh about
+   * an `update` if the branch was rewritten meanwhile.
+   */
+  readonly isSupervised?: true;
   /** @internal Identifies the call for the agent's `onProgress`. */
   readonly progressKey?: readonly string[];
   /**
@@ -137,7 +140,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       maxCostUsd: Type.Optional(Type.Number({ minimum: 0 })),
       attachments: Type.Optional(Type.Array(File)),
       progressKey: Texts,
-      keepsQuestions: Flag,
+      isSupervised: Flag,
       branch: Type.Optional(Name),
       forget: Flag,
       deleteBranch: Flag,

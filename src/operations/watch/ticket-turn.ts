@@ -172,7 +172,7 @@ export class TicketTurn {
       ...(update && { update }),
       ...(seen && { base: seen.base }),
       ...(budgetUsd === undefined ? {} : { maxCostUsd: budgetUsd }),
-      keepsQuestions: true,
+      isSupervised: true,
       attachments: [...files, ...images],
     });
     const kind = { isUpdate: update === true, isSync: action.isSync === true, ...(seen && { base: seen.base }) };

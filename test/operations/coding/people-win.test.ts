@@ -16,7 +16,7 @@ async function started(yaml = '', options = {}) {
   const { origin, clone } = world;
   return {
     ...world,
-    call: (more = {}) => app.call(coder.contract, { ...TASK, ...more }),
+    call: (more = {}) => app.call(coder.contract, { ...TASK, isSupervised: true, ...more }),
     facts: (approved, bases = [], base = 'main') =>
       coder.branchFacts({ branch: 'work', base, approved, bases }, new AbortController().signal),
     head: (branch = 'work') => git(origin, 'rev-parse', branch),
@@ -111,8 +111,7 @@ it("checks a person's commit against the base, also past an answer of the agent"
   expect(await call(say('Why'))).toMatchObject({ state: 'needs-input', message: 'It is needed.' });
   const copy = push('work', 'value', 'more');
   push('main', 'other', 'a person');
-  expect(await call()).toMatchObject({ state: 'needs-input', branchHead: copy });
-  await call({ update: true });
+  expect(await call()).toMatchObject({ state: 'landed', commit: copy });
   expect(await call({ update: true })).toMatchObject({ state: 'landed', commit: head(), isUnchecked: false, costUsd: 0.5 });
   expect([git(origin, 'show', 'work:other'), git(origin, 'show', 'work:value'), starts().length]).toEqual([
     'a person',
@@ -155,6 +154,8 @@ it('keeps an approval across an update from the base, and across nothing else', 
   rewrite('work', `reset -q --hard ${approved}`, 'rebase -q --onto origin/release HEAD~');
   expect(await facts([], bases, 'release')).toMatchObject({ carriedFrom: [] });
   push('release', 'fix', 'a person');
+  // An update that was requested before the rewrite was known would bring the commits of main back.
+  await call({ update: true });
   await call({ update: true, base: 'release' });
   expect(git(origin, 'ls-tree', '--name-only', 'work').split('\n')).toEqual(['fix', 'notes', 'skein.yaml', 'value']);
 });

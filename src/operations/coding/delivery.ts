@@ -1,0 +1,122 @@
+/**
+ * Keeps a coding task in step with its remote branch, and builds the call's result, its "verdict".
+ * `pushed` is the newest commit of the request's `branch` on the remote, or null.
+ */
+import { NonRetryableError } from '../../features/flow/index.ts';
+import { afterDiscard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
+import type { CodingVerdict } from './contract.ts';
+import { isUnchecked, pushWork } from './push.ts';
+import { awaitsItsMerge } from './sessions.ts';
+import { diffForReview, readChange } from './stored-change.ts';
+import type { CurrentRun, TaskCall } from './task-call.ts';
+import { summaryOf, type TaskState, totalCost } from './task-state.ts';
+import { formatDollars, buildVerdict } from './verdict.ts';
+import { orFail } from './workplace.ts';
+
+/**
+ * Returns the task's run and the newest commit of its branch. First discards the run if it has commits that people have removed
+ * from the remote, or if the call asks for that.
+ */
+export async function followRemote(call: TaskCall): Promise<{ currentRun: CurrentRun | null; pushed: string | null }> {
+  const { branch } = call.request;
+  const { remote } = call.workplace;
+  const [currentRun, pushed] = [await call.findCurrentRun(), await call.remoteTip()];
+  if (branch === undefined) {
+    if (call.request.discard !== undefined) throw new NonRetryableError('"discard" needs a "branch", which has the work to keep');
+    return { currentRun, pushed };
+  }
+  if (call.state.bases === undefined && pushed !== null)
+    await call.save(await withEarlierBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
+  const discard = await findDiscard(
+    remote,
+    call.state,
+    currentRun?.view ?? null,
+    { branch, pushed },
+    {
+      rejectedBy: call.request.discard?.by,
+      fetchBase: () => call.base(),
+    },
+  );
+  if (discard === null && pushed === lastSeen(call.state, branch)) return { currentRun, pushed };
+  // People may have brought the branch up to date themselves.
+  const base = pushed === null ? null : await call.base();
+  const forkPoint = base === null ? null : await remote.mergeBase(pushed!, base.commit);
+  const state = forkPoint === null ? call.state : await withBase(remote, call.state, { ...base!, commit: forkPoint });
+  if (discard === null) {
+    await call.save({ ...state, seen: { branch, commit: pushed } });
+    return { currentRun, pushed };
+  }
+  const after = afterDiscard(state, discard, { branch, pushed, hasWork: pushed !== null && forkPoint !== pushed });
+  await call.save({ ...after, ...(discard.isRewrite && { rewrittenIn: call.ctx.message.id }) }, [
+    { note: `the run is discarded, because ${discard.reason}${discard.isRedone ? '; its latest work is done again' : ''}` },
+  ]);
+  return { currentRun: await call.findCurrentRun(), pushed };
+}
+
+/** Adds what is known of the remote branch to a verdict. */
+export function withBranch(call: TaskCall, verdict: CodingVerdict): CodingVerdict {
+  const [{ branch }, { bases = [] }] = [call.request, call.state];
+  return branch === undefined ? verdict : { ...verdict, branchHead: lastSeen(call.state, branch), bases };
+}
+
+/** Pushes the landed work if the call names a branch, then stores and returns the verdict. */
+export async function pushAndStoreVerdict(
+  call: TaskCall,
+  { run, view, version }: CurrentRun,
+  pushed: string | null,
+): Promise<CodingVerdict> {
+  const { branch } = call.request;
+  const { tip, landed } = view.run;
+  const { summary, isContinued } = call.state;
+  // A run that has only merged says nothing about the work, which an earlier run did.
+  const isOnlyMerged = isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
+  const outcome = {
+    ...buildVerdict(view, (await call.runRequest()).costMax),
+    ...(isOnlyMerged && summary),
+    ...(awaitsItsMerge(call, view) && { state: 'landed' as const, message: '' }),
+  };
+  let commit = landed > 0 || isContinued === true ? tip : null;
+  if (branch !== undefined && commit !== null && pushed !== null && !(await call.workplace.remote.contains(tip, pushed))) {
+    // Others have pushed commits that the run has not merged yet, so push nothing and report the commit that was last pushed.
+    // The verdict says why the merge has not landed.
+    commit = call.state.pushed?.commit ?? null;
+    if (outcome.state === 'landed') throw new NonRetryableError(`run ${run} could not merge ${pushed} from ${branch}`);
+  } else if (branch !== undefined && commit !== null) {
+    const save = (state: TaskState): Promise<void> => call.save(state);
+    commit = await pushWork({
+      workplace: call.workplace,
+      state: call.state,
+      save,
+      view,
+      branch,
+      pushed,
+      signal: call.signal,
+    });
+  }
+  const [cost, before] = [totalCost(call.state), call.state.verdict];
+  const restarted = cost > view.run.spent ? `\nWith the runs before this one, the task has cost ${formatDollars(cost)}.\n` : '';
+  const isUnchanged = before?.version === version && before.commit === commit;
+  const change = isUnchanged ? call.state.change : await readChange(call.runs.repository, view);
+  const verdict = withBranch(call, {
+    ...outcome,
+    ...(call.state.hasPushes === true && { hasPushes: true, isUnchecked: isUnchecked(call.state, view) }),
+    ...(outcome.state === 'held' && change !== undefined && { heldDiff: diffForReview(change) }),
+    description: outcome.description + restarted,
+    commit,
+    costUsd: cost / 1e6,
+    version,
+  });
+  if (isUnchanged) return verdict;
+  // A new verdict is noted in the fleet's ledger, with the Merkle root of the run's ledger.
+  const { root, sound } = orFail(await call.runs.verify(run));
+  const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
+  const kept = {
+    merging: undefined,
+    summary: commit === null ? undefined : summaryOf(outcome),
+    mergesInto: awaitsItsMerge(call, view) ? call.state.mergesInto : undefined,
+  };
+  await call.save({ ...call.state, ...kept, call: call.callRecord(), verdict, change }, [
+    { note, run, verdict: verdict.state, commit, cost, root },
+  ]);
+  return verdict;
+}
