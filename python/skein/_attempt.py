@@ -19,6 +19,7 @@ from ._errors import (
     StepTimeoutError,
     message_failed,
 )
+from ._results import decode_result, encode_result
 from ._values import Line, present
 
 PUBLISHING = frozenset({"write", "status", "attributes"})
@@ -164,7 +165,7 @@ class Attempt:
             self._send("step-error", request=run.request, run=run.number, **details)
             return
         try:
-            self._send("step-done", request=run.request, run=run.number, value=value)
+            self._send("step-done", request=run.request, run=run.number, value=encode_result(value))
         except (TypeError, ValueError, RecursionError) as problem:
             if run.cancelled.is_set():
                 self._send("step-done", request=run.request, run=run.number)
@@ -200,7 +201,7 @@ class Attempt:
 def reply_value(kind: str, reply: Line) -> Any:
     """The value of a reply to a request of this kind, or raises its error."""
     if "error" not in reply:
-        return reply["value"]
+        return decode_result(reply["value"]) if kind == "step" else reply["value"]
     request, details = reply["request"], reply["error"]
     message, code = details["message"], details["code"]
     if kind == "step":

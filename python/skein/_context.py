@@ -47,8 +47,9 @@ class Context(Attempt):
         reserve: Cost | None = None,
         ledger: bool = False,
     ) -> T:
-        """Calls `function(idempotency_key)` unless its result is already stored, and returns the result as JSON gives it back.
+        """Calls `function(idempotency_key)` unless its result is already stored, and returns the result as it is stored.
 
+        The result is JSON, or has dataclasses and Pydantic models, which keep their classes.
         With `timeout_ms` the function runs in another thread, which should stop once `ctx.cancelled` is set.
         Raises `StepError` if the function raises and the step has no attempts left.
         """

@@ -46,11 +46,14 @@ it('the step with a model has the key, and no other has', () => {
   expect(flag('model-price')).toMatch(/^[\d.]+\/[\d.]+$/);
   expect(Object.keys(run!.env!)).toEqual(['SKEIN_MODEL_BASE_URL', 'OPENAI_COMPATIBLE_API_KEY']);
   expect([install!.env, workflow.jobs.skein!.env]).toEqual([undefined, undefined]);
-  const { peerDependencies } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8')) as {
+  const { peerDependencies, devDependencies } = JSON.parse(
+    readFileSync(new URL('../../package.json', import.meta.url), 'utf8'),
+  ) as {
     peerDependencies: Record<string, string>;
+    devDependencies: Record<string, string>;
   };
-  for (const [name, range] of Object.entries(peerDependencies).filter(([each]) => /^(ai$|@ai-sdk\/)/.test(each))) {
-    const major = /\d+/.exec(range)![0];
+  for (const name of Object.keys(peerDependencies).filter((each) => /^(ai$|@ai-sdk\/)/.test(each))) {
+    const major = /\d+/.exec(devDependencies[name]!)![0];
     expect(install!.run).toContain(`${name}@${major}`);
   }
 });

@@ -23,6 +23,7 @@ import type { HaltRow } from '../../platform/halt/types.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { Prepared, RunRow } from '../../features/run/types.ts';
 import { EXTRAS } from './optional-packages.ts';
+import { untestedVersion } from './package-versions.ts';
 import { MISSING_LEDGER_TEXT, findLedgerStores } from '../ledger/verify-all.ts';
 
 export interface Finding {
@@ -147,6 +148,13 @@ function checkOptionalPackages(cwd: string): Finding {
   const installed = EXTRAS.filter(isAvailable);
   const absent = EXTRAS.filter((one) => !installed.includes(one));
   const install = absent.map(({ gives, packages }) => `${gives} (npm install ${packages.join(' ')})`).join(', ');
+  const untested = installed.flatMap(({ packages }) => packages.flatMap((name) => untestedVersion(name, cwd) ?? []));
+  if (untested.length > 0)
+    return warning(
+      'packages',
+      `Skein is not tested with ${untested.map(({ name, found }) => `${name} ${found}`).join(', ')}`,
+      `if you use what needs them: npm install ${untested.map(({ name, tested }) => `${name}@^${tested}`).join(' ')}`,
+    );
   return passed(
     'packages',
     absent.length === 0 ? 'all optional packages are installed' : `optional packages are not installed for: ${install}`,

@@ -2,4 +2,4 @@
 import type * as Sdk from 'ai';
 import { installedSdk } from '../installed-sdk.ts';
 
-export const sdk: () => typeof Sdk = installedSdk('ai', 'skein/ai-sdk');
+export const sdk: () => typeof Sdk = installedSdk('ai', '7', 'skein/ai-sdk');

@@ -2,4 +2,4 @@
 import type * as Sdk from '@openai/agents';
 import { installedSdk } from '../installed-sdk.ts';
 
-export const sdk: () => typeof Sdk = installedSdk('@openai/agents', 'skein/openai-agents');
+export const sdk: () => typeof Sdk = installedSdk('@openai/agents', '0.20', 'skein/openai-agents');

@@ -1,9 +1,12 @@
+import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { worker } from '../../../../src/features/fleet/external/index.ts';
 import { agent, NonRetryableError } from '../../../../src/features/flow/index.ts';
 import { Ask, eventually, hasPython, isRunning, Job, open, PYTHON_PACKAGE, scratch } from './fleets.ts';
+
+const hasPydantic = spawnSync('python3', ['-c', 'from pydantic import field_validator']).status === 0;
 
 async function start(kind, limits = {}, options = {}) {
   const log = join(scratch(), 'log');
@@ -25,6 +28,18 @@ async function start(kind, limits = {}, options = {}) {
 }
 
 describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000 }, () => {
+  it('gets the dataclass of a step back in a replay, and refuses one that it could not find', async () => {
+    const { run } = await start('typed');
+    expect([await run('dataclass'), await run('lookalike')]).toEqual([true, true]);
+    await expect(run('local')).rejects.toThrow(/Hidden: define it at the top level/);
+  });
+
+  it.skipIf(!hasPydantic)('gets a Pydantic model back, and refuses one that would lose a value', async () => {
+    const { run } = await start('typed');
+    expect(await run('model')).toBe(true);
+    await expect(run('secret')).rejects.toThrow('Login is not the same');
+  });
+
   describe.each(['sync', 'async'])('with %s handlers', (kind) => {
     it('retries a step under one key, pays for each try, and catches the same error in a replay', async () => {
       const { run, logged, status } = await start(kind);

@@ -249,13 +249,18 @@ export function findPackage(name: string, project: string): { readonly path: str
 
 /** Whether a package is installed. Unlike `findPackage`, this also detects ESM-only packages. */
 export function isInstalled(name: string, project: string): boolean {
-  return resolutionBases(project).some((base) => {
+  return installedVersion(name, project) !== null;
+}
+
+export function installedVersion(name: string, project: string): string | null {
+  for (const base of resolutionBases(project)) {
     try {
-      return versionAt(name, base) !== '';
+      return versionAt(name, base);
     } catch {
-      return false;
+      // Try the next location.
     }
-  });
+  }
+  return null;
 }
 
 const resolutionBases = (project: string): readonly string[] => [import.meta.url, join(project, 'package.json')];
