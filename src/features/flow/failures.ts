@@ -86,6 +86,22 @@ export function isStorageFailure(thrown: unknown): boolean {
   return storageFailures.has(thrown as object);
 }
 
+/** Data that is stored with an error, as JSON text. */
+const details = new WeakMap<object, string>();
+
+/** Has `detail` stored with the error of a step. `takeDetail` reads it from the error that the handler receives. */
+export function withDetail<E extends object>(error: E, detail: string): E {
+  details.set(error, detail);
+  return error;
+}
+
+/** Removes the detail from an error and returns it, so that it is not stored again if the handler throws the error. */
+export function takeDetail(error: unknown): string | undefined {
+  const detail = details.get(error as object);
+  details.delete(error as object);
+  return detail;
+}
+
 /** Converts what a step or a handler threw into its stored form. `causes` limits how many nested `cause` errors are kept. */
 export function storedError(thrown: unknown, causes: number = CAUSES_MAX): StoredError {
   const stored: { -readonly [K in keyof StoredError]: StoredError[K] } = {
@@ -94,6 +110,7 @@ export function storedError(thrown: unknown, causes: number = CAUSES_MAX): Store
   };
   const fields: Record<string, Json> = (stored.fields = {});
   if (isFinal(thrown)) stored.isFinal = true;
+  if (details.has(thrown as object)) stored.detail = takeDetail(thrown)!;
   try {
     if (!(thrown instanceof Error || types.isNativeError(thrown))) return stored;
     for (const [name, value] of [['name', thrown.name] as const, ...Object.entries(thrown).slice(0, FIELDS_MAX)]) {
@@ -138,6 +155,7 @@ export function errorFrom(stored: StoredError): Error {
   for (const [name, value] of Object.entries(copied))
     if (name !== 'name' || value !== error.name) setField(error as unknown as Record<string, unknown>, name, value);
   if (stack !== undefined) error.stack = stack;
+  if (stored.detail !== undefined) details.set(error, stored.detail);
   if (className !== undefined) originalClassNames.set(error, className);
   return wasFinal === true ? asFinal(error) : error;
 }

@@ -78,6 +78,12 @@ export function noteStepInput(input: (() => unknown) | undefined, model?: ModelN
   scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
 }
 
+/** Makes the message a dead letter at the running step, with an error that neither the step nor the handler can catch. */
+export function failRunningStep(error: Error): void {
+  const scope = stepScopes.getStore();
+  scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
+}
+
 export class StepRunner {
   /** The results that steps have asked to be recorded in the ledger. */
   readonly results: { readonly step: string; readonly value: Json }[] = [];
@@ -135,6 +141,10 @@ export class StepRunner {
     if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
     return false;
+  }
+
+  fail(error: Error, operation: Operation): void {
+    this.#options.execution.fail(error, operation);
   }
 
   /** Sends a note for the step's timeline. The step does not wait for it, and ignores its failure. */

@@ -9,6 +9,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import {
   checkArgument,
   checkOptions,
+  getField,
   is,
   type Json,
   errorMessage,
@@ -19,15 +20,19 @@ import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { parseToolValue } from '../flow/model-messages.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { noteStepInput } from '../flow/step-runner.ts';
+import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { encodeValue } from '../flow/values.ts';
+import { failedCall, restoreFailure } from './call-failures.ts';
+import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { PromptLog } from './prompt-log.ts';
-import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';
+import { isModelRetryable, isToolRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 
 const CHARS_PER_TOKEN = 4;
 const REASON_CHARS_MAX = 400;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
+/** The field of a tool's stored result that holds its changes to the context. The output is then in `output`. */
+const CHANGES_FIELD = '$skein:context';
 const NAME_CHARS_MAX = 100; // a step's name combines a tool name and a call id, each cut to this length
 
 /** How model and tool calls run. */
@@ -57,6 +62,10 @@ export interface ModelAttempt {
   readonly signal: AbortSignal;
   /** Appends a piece of the answer's text, or a UI message chunk. */
   write(chunk: string | object): Promise<void>;
+  /** Notes that the response has begun, with this many characters that are not written. A failed attempt is then charged. */
+  received(chars?: number): void;
+  /** Notes the usage that the provider has reported. If the attempt then fails, it is charged this instead of an estimate. */
+  report(usage: ModelUsage): void;
 }
 
 export interface ModelCall<T> {
@@ -76,6 +85,8 @@ export interface ToolCall {
   readonly input: unknown;
   /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
   readonly isDynamic?: boolean;
+  /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */
+  readonly context?: unknown;
 }
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
@@ -134,24 +145,41 @@ export class DurableCalls {
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
   readonly #prompts: PromptLog;
+  readonly #trackers = new WeakMap<object, ContextTracker>();
+  readonly #sdk: () => object;
+  /** Ends the run at its next call. It was thrown from a tool, where the SDK would only pass it to the model. */
+  #failure: Error | undefined;
 
-  constructor(owner: string, ctx: DurableContext, options: DurableOptions) {
+  /** `sdk` returns the exports of the SDK, among which a stored error finds its class again. */
+  constructor(owner: string, ctx: DurableContext, options: DurableOptions, sdk: () => object = () => ({})) {
     checkArgument(owner, 'ctx', ctx, aContext);
     checkOptions<DurableOptions>(owner, options, DURABLE_RULES);
     this.#ctx = ctx;
     this.#options = options;
+    this.#sdk = sdk;
     this.#prompts = new PromptLog(ctx);
     this.streams = options.stream !== false;
   }
 
   /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
   async model<T>(call: ModelCall<T>): Promise<T> {
+    if (this.#failure !== undefined) throw this.#failure;
     const price = this.#findPrice(call.model);
     const promptRecord = this.#prompts.next(call.model, call.messages);
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
       noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
       let chars = 0;
+      let hasBegun = false;
+      let reported: ModelUsage = {};
+      const received = (more = 0): void => {
+        hasBegun = true;
+        chars += more;
+      };
+      const report = (usage: ModelUsage): void => {
+        hasBegun = true;
+        reported = usage;
+      };
       const write = (chunk: string | object): Promise<void> => {
         chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
         return this.#write(chunk);
@@ -160,19 +188,24 @@ export class DurableCalls {
         this.#ctx.spend({ ...aiUsage(usage, price), model: call.model, provider: call.provider });
       try {
         await write({ type: 'start-step' });
-        const { output, usage } = await call.run({ signal: combineSignals(signal, call.signal), write });
-        const isReported = (usage.inputTokens ?? 0) + (usage.outputTokens ?? 0) + (usage.totalTokens ?? 0) > 0;
+        const { output, usage } = await call.run({ signal: combineSignals(signal, call.signal), write, received, report });
+        const isReported = hasTokens(usage);
         if (!isReported)
           warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
         spend(isReported ? usage : estimateUsage(call.prompt, JSON.stringify(output).length));
         return output;
       } catch (error) {
-        // A provider bills an answer that was cut off but reports usage only at its end, so charge an estimate.
-        if (chars > 0) spend(estimateUsage(call.prompt, chars));
-        throw call.signal?.aborted !== true && isModelRetryable(error) ? error : notRetried(error);
+        // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
+        if (hasTokens(reported)) spend(reported);
+        else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
+        throw failedCall(error, call.signal?.aborted !== true && isModelRetryable(error));
       }
     };
-    return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+    try {
+      return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+    } catch (error) {
+      throw restoreFailure(error, this.#sdk()).thrown;
+    }
   }
 
   /**
@@ -209,22 +242,13 @@ export class DurableCalls {
     run: (signal: AbortSignal | undefined) => unknown,
   ): Promise<unknown> {
     const { id: toolCallId, name } = call;
+    if (this.#failure !== undefined) throw this.#failure;
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
-    const attempt = async (step: Step): Promise<unknown> => {
-      noteStepInput(() => parseToolValue(toJson(call.input)));
-      try {
-        return toStorable(await toolSteps.run(step, run, combineSignals(step.signal, callerSignal)));
-      } catch (error) {
-        throw callerSignal?.aborted !== true && isToolRetryable(error) ? error : notRetried(error);
-      }
-    };
     const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
     let output: unknown;
     try {
-      output = await (options === false
-        ? run(callerSignal)
-        : this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options }));
+      output = await (options === false ? run(callerSignal) : this.#toolStep(stepName, options, call, callerSignal, run));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
@@ -235,6 +259,79 @@ export class DurableCalls {
       : `The output has more than ${SHOWN_OUTPUT_CHARS_MAX} characters, so only the model gets it.`;
     void this.#write({ type: 'tool-output-available', toolCallId, output: shown });
     return output;
+  }
+
+  /** Runs a tool as a step, which stores its output or error together with its changes to the context. */
+  async #toolStep(
+    stepName: string,
+    options: StepOptions | undefined,
+    call: ToolCall,
+    callerSignal: AbortSignal | undefined,
+    run: (signal: AbortSignal | undefined) => unknown,
+  ): Promise<unknown> {
+    const tracker = this.#trackerFor(call.context);
+    const attempt = async (step: Step): Promise<unknown> => {
+      noteStepInput(() => parseToolValue(toJson(call.input)));
+      let hasEnded = false;
+      const end = <T>(mayRepeat: boolean, store: (changes: ContextChanges | undefined) => T): T => {
+        try {
+          const changes = hasEnded ? undefined : tracker?.end(mayRepeat);
+          hasEnded = true;
+          return store(changes);
+        } catch (cause) {
+          hasEnded = true;
+          const problem = `the tool ${call.name} changed the run's context in a way that a replay cannot restore: ${errorMessage(cause)}`;
+          failRunningStep(new NonRetryableError(problem, { cause }));
+          throw cause;
+        }
+      };
+      // A tool that has timed out may never return.
+      const abandon = (): void => {
+        if (hasEnded) return;
+        hasEnded = true;
+        tracker?.abandon();
+      };
+      tracker?.begin();
+      step.signal.addEventListener('abort', abandon);
+      let output: unknown;
+      try {
+        output = toStorable(await toolSteps.run(step, run, combineSignals(step.signal, callerSignal)));
+      } catch (error) {
+        const isRetryable = callerSignal?.aborted !== true && isToolRetryable(error);
+        throw end(isRetryable, (changes) => failedCall(error, isRetryable, changes));
+      } finally {
+        step.signal.removeEventListener('abort', abandon);
+      }
+      const isAmbiguous = getField(output, CHANGES_FIELD) !== undefined;
+      return end(false, (changes) => (changes || isAmbiguous ? { [CHANGES_FIELD]: changes ?? null, output } : output));
+    };
+    let stored: unknown;
+    try {
+      stored = await this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options });
+    } catch (error) {
+      const { thrown, changes } = restoreFailure(error, this.#sdk());
+      this.#restore(call, changes);
+      throw thrown;
+    }
+    const changes = getField(stored, CHANGES_FIELD) as ContextChanges | null | undefined;
+    this.#restore(call, changes ?? undefined);
+    return changes === undefined ? stored : getField(stored, 'output');
+  }
+
+  #trackerFor(context: unknown): ContextTracker | undefined {
+    if (!isReference(context)) return undefined;
+    const tracker = this.#trackers.get(context) ?? new ContextTracker(context, this.#ctx.message.id);
+    this.#trackers.set(context, tracker);
+    return tracker;
+  }
+
+  #restore({ name, context }: ToolCall, changes: ContextChanges | undefined): void {
+    try {
+      if (changes !== undefined) this.#trackerFor(context)?.restore(changes);
+    } catch (cause) {
+      const problem = `the changes of the tool ${name} to the run's context cannot be restored: ${errorMessage(cause)}`;
+      throw (this.#failure = new NonRetryableError(problem, { cause }));
+    }
   }
 
   /**
@@ -275,6 +372,10 @@ function toStorable(output: unknown): unknown {
       return output;
     }
   }
+}
+
+function hasTokens({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage): boolean {
+  return inputTokens + outputTokens + totalTokens > 0;
 }
 
 function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {

@@ -1,7 +1,5 @@
 /** Which failures of a model or a tool are worth another attempt. */
-import { errorMessage } from '../../core/kernel/index.ts';
 import type { StepOptions } from '../flow/context.ts';
-import { NonRetryableError } from '../flow/open.ts';
 
 /** The default retry policy of a model or tool step. With jitter, the pauses add up to at least 61 s. */
 export const STEP_DEFAULTS: StepOptions = { maxAttempts: 8, backoff: { initialMs: 1000, maxMs: 60_000 }, timeoutMs: 600_000 };
@@ -9,14 +7,41 @@ export const STEP_DEFAULTS: StepOptions = { maxAttempts: 8, backoff: { initialMs
 const CAUSES_MAX = 5;
 const TRANSIENT_STATUSES = new Set([408, 429]);
 const NETWORK_CODE = /^(?:ECONN|ETIMEDOUT|EPIPE|EAI_AGAIN|ENETUNREACH|EHOSTUNREACH|UND_ERR_(?:SOCKET|\w+_TIMEOUT))/;
-const SETUP_ERROR = /^(?:AI_(?:Load|InvalidArgument|InvalidPrompt|NoSuch|Unsupported)|UserError|GatewayAuthentication)/;
+const CONFLICT = 409; // providers use it for a lock timeout, and both SDKs retry it
+const CONNECTION_ERROR = /^APIConnection(?:Timeout)?Error$/; // the classes of the `openai` client
+/** The codes with which providers report an outage inside a response, where there is no HTTP status. */
+const OUTAGE_CODES: ReadonlySet<unknown> = new Set([
+  'api_error',
+  'overloaded_error',
+  'rate_limit_error',
+  'rate_limit_exceeded',
+  'server_error',
+  'server_is_overloaded',
+]);
 
-/** A model call has no effect but its cost, so it is repeated unless the request itself is at fault. */
+/** The error for a response whose connection ended early. Unlike a response that ends at its token limit, it is retried. */
+export function brokenResponse(model: string): Error {
+  return Object.assign(new Error(`the response of ${model} ended before it was complete`), { isRetryable: true });
+}
+
+/** A model call costs money, so it is repeated only if the connection failed, or the provider or the SDK calls it retryable. */
 export function isModelRetryable(error: unknown): boolean {
   const chain = causeChain(error);
-  if (chain.some(({ name }) => SETUP_ERROR.test(String(name)))) return false;
+  if (chain.some(isConnectionError)) return true;
+  for (const { headers, isRetryable } of chain) {
+    const advice = headers instanceof Headers ? headers.get('x-should-retry') : null;
+    if (advice === 'true' || advice === 'false') return advice === 'true';
+    if (typeof isRetryable === 'boolean') return isRetryable;
+  }
   const status = httpStatus(chain);
-  return status === undefined || status < 400 || isOutage(status);
+  if (status !== undefined) return status === CONFLICT || isOutage(status);
+  return chain.some(({ code, type }) => OUTAGE_CODES.has(code) || OUTAGE_CODES.has(type) || isOutage(Number(code)));
+}
+
+/** Whether the provider accepted the request of a failed call, and therefore bills it. */
+export function wasAccepted(error: unknown): boolean {
+  const status = httpStatus(causeChain(error));
+  return status !== undefined && status >= 200 && status < 300;
 }
 
 /** A tool's error is usually an answer, such as "no such order", so only an outage is retried. */
@@ -27,14 +52,14 @@ export function isToolRetryable(error: unknown): boolean {
   return chain.some(({ code, isRetryable }) => isRetryable === true || NETWORK_CODE.test(String(code)));
 }
 
-export function notRetried(error: unknown): NonRetryableError {
-  return new NonRetryableError(errorMessage(error), { cause: error });
-}
-
 type Fields = Readonly<Record<string, unknown>>;
 
 function isOutage(status: number): boolean {
-  return status >= 500 || TRANSIENT_STATUSES.has(status);
+  return (status >= 500 && status < 600) || TRANSIENT_STATUSES.has(status);
+}
+
+function isConnectionError(error: Fields): boolean {
+  return NETWORK_CODE.test(String(error.code)) || CONNECTION_ERROR.test(String(error.constructor?.name));
 }
 
 function httpStatus(chain: readonly Fields[]): number | undefined {

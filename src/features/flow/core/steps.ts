@@ -45,6 +45,8 @@ export interface StoredError {
   readonly stack?: string;
   readonly cause?: StoredError;
   readonly retryAfterMs?: number;
+  /** JSON text that the step's function attached to the error. */
+  readonly detail?: string;
 }
 
 /** What a failed run reports in addition to its error message. */

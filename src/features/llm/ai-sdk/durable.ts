@@ -6,6 +6,7 @@ import type { LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'a
 import { checkArgument, is } from '../../../core/kernel/index.ts';
 import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall } from '../durable-calls.ts';
 import { durableModel } from './model.ts';
+import { sdk } from './sdk.ts';
 
 /** The settings of `generateText`, `streamText` or a `ToolLoopAgent`. */
 export interface ModelSettings {
@@ -51,7 +52,7 @@ export const someSettings: ReturnType<typeof is.rule> = is.rule(
  * const { text } = await new ToolLoopAgent(durable(ctx, { model, tools }, { price })).generate({ prompt });
  */
 export function durable<S extends ModelSettings>(ctx: DurableContext, settings: S, options: DurableOptions = {}): S {
-  const calls = new DurableCalls('durable', ctx, options);
+  const calls = new DurableCalls('durable', ctx, options, sdk);
   checkArgument('durable', 'settings', settings, someSettings);
   const wrapped = new WeakSet<object>();
   // The tool calls that the approval hook has allowed and that have not run yet.

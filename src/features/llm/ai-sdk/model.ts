@@ -6,6 +6,7 @@
 import type { LanguageModel, wrapLanguageModel } from 'ai';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+import { brokenResponse } from '../retries.ts';
 import { sdk } from './sdk.ts';
 
 type Model = ReturnType<typeof wrapLanguageModel>;
@@ -93,6 +94,8 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
         end = withoutType(part);
         break;
       case 'error':
+        if (sdk().InvalidResponseDataError.isInstance(part.error) && part.error.data === undefined)
+          throw brokenResponse(model.modelId);
         throw part.error instanceof Error ? part.error : new Error(describeStreamError(part.error), { cause: part.error });
       case 'tool-input-start':
       case 'tool-input-delta':
@@ -106,7 +109,7 @@ async function readStream(model: Model, params: Params, attempt: ModelAttempt): 
     }
   }
   const isCutOff = end === undefined || end.finishReason.unified === 'error';
-  if (isCutOff) throw new Error(`the response of ${model.modelId} ended before it was complete`);
+  if (isCutOff) throw brokenResponse(model.modelId);
   return { content, warnings, response, ...end! };
 }
 

@@ -52,7 +52,7 @@ export async function durableRun<A extends AnyAgent>(
   checkArgument('durableRun', 'agent', agent, anSdkAgent);
   checkOptions<DurableRunOptions>('durableRun', options, RUN_RULES);
   const { context, maxTurns, runner: config = {}, ...others } = options;
-  const calls = new DurableCalls('durableRun', ctx, others);
+  const calls = new DurableCalls('durableRun', ctx, others, sdk);
   const agents = new Map<AnyAgent, AnyAgent>();
   /** What the tool's own `needsApproval` returned, by call id. */
   const needsApproval = new Map<string, boolean>();
@@ -71,8 +71,10 @@ export async function durableRun<A extends AnyAgent>(
         return true;
       },
       invoke: async (run, args, details) =>
-        await calls.tool({ id: details?.toolCall?.callId ?? '', name: tool.name, input: args }, details?.signal, (signal) =>
-          tool.invoke(run, args, Object.assign(Object.create(details ?? null) as object, signal && { signal })),
+        await calls.tool(
+          { id: details?.toolCall?.callId ?? '', name: tool.name, input: args, context: run.context },
+          details?.signal,
+          (signal) => tool.invoke(run, args, Object.assign(Object.create(details ?? null) as object, signal && { signal })),
         ),
     };
     return { ...tool, ...overrides };

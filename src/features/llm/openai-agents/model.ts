@@ -4,6 +4,7 @@
  */
 import type { Model, ModelRequest, ModelResponse } from '@openai/agents';
 import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+import { brokenResponse } from '../retries.ts';
 import { sdk } from './sdk.ts';
 
 type Response = Pick<ModelResponse, 'output' | 'responseId'> & { readonly usage: object };
@@ -67,6 +68,6 @@ async function readStream(model: Model, request: ModelRequest, attempt: ModelAtt
     if (type === 'response.reasoning_summary_text.delta') await attempt.write({ type: 'reasoning-delta', delta });
   }
   attempt.signal.throwIfAborted();
-  if (response === undefined || isFinished === false) throw new Error(`the response of ${name} ended before it was complete`);
+  if (response === undefined || isFinished === false) throw brokenResponse(name);
   return response;
 }
