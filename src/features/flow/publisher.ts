@@ -38,6 +38,15 @@ export interface WriterSource {
   readonly run: { readonly isNewest: boolean };
 }
 
+/** Written in place of a chunk, it tells readers to discard the part of a step that has succeeded. */
+export class Withdrawal {
+  readonly part: number;
+
+  constructor(part: number) {
+    this.part = part;
+  }
+}
+
 export class Publisher {
   readonly #execution: Execution;
   /** Returns undefined in a run without a host, where nothing is stored. */
@@ -71,6 +80,7 @@ export class Publisher {
   }
 
   write(step: StepOutput | undefined, chunk: unknown): Promise<void> {
+    if (chunk instanceof Withdrawal) return this.#publish(step, () => ({ entry: `[${chunk.part}]` }));
     const text = serializeWithin(chunk, 'a chunk', CHUNK_CHARS_MAX);
     return this.#publish(step, (part) => ({ entry: `[${part},${text}]` }));
   }

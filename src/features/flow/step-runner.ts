@@ -84,6 +84,19 @@ export function failRunningStep(error: Error): void {
   scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
 }
 
+/** The step whose function is running, and its position in the step log. */
+export function runningStep(): { readonly step: Step; readonly at: number } | undefined {
+  const scope = stepScopes.getStore();
+  return scope?.output.isOpen === true ? { step: scope.step, at: scope.output.at } : undefined;
+}
+
+const refusingSteps = new WeakSet<Step>();
+
+/** Whether the step's function has tried an operation that cannot be used inside a step, even if it caught the error. */
+export function hasRefusedOperation(step: Step): boolean {
+  return refusingSteps.has(step);
+}
+
 export class StepRunner {
   /** The results that steps have asked to be recorded in the ledger. */
   readonly results: { readonly step: string; readonly value: Json }[] = [];
@@ -110,8 +123,9 @@ export class StepRunner {
    */
   rejectInsideStep(description: string): void {
     const { scope } = this;
-    if (scope !== null)
-      throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
+    if (scope === null) return;
+    refusingSteps.add(scope.step);
+    throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
   }
 
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */

@@ -53,7 +53,10 @@ export interface DurableOptions {
 }
 
 /** The part of a handler's context that the adapters use. */
-export type DurableContext = Pick<AgentContext, 'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime'>;
+export type DurableContext = Pick<
+  AgentContext,
+  'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime' | 'patched' | 'busy'
+>;
 
 type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
 
@@ -76,6 +79,8 @@ export interface ModelCall<T> {
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
+  /** The step inside which the call is made. The call is then only counted: it is not stored, retried or streamed. */
+  readonly step?: Step | undefined;
   run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage }>;
 }
 
@@ -87,6 +92,10 @@ export interface ToolCall {
   readonly isDynamic?: boolean;
   /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */
   readonly context?: unknown;
+  /** Whether the output may have to pass a guardrail, so that the adapter writes it with `showOutput`. */
+  readonly isWithheld?: boolean;
+  /** Whether the tool runs an agent whose own calls are steps. The tool is then not a step. */
+  readonly isAgent?: boolean;
 }
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
@@ -164,11 +173,12 @@ export class DurableCalls {
   /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
   async model<T>(call: ModelCall<T>): Promise<T> {
     if (this.#failure !== undefined) throw this.#failure;
-    const price = this.#findPrice(call.model);
-    const promptRecord = this.#prompts.next(call.model, call.messages);
+    const spend = this.meter(call.model, call.provider);
+    const promptRecord = call.step === undefined ? this.#prompts.next(call.model, call.messages) : undefined;
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
-      noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
+      if (promptRecord)
+        noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
       let chars = 0;
       let hasBegun = false;
       let reported: ModelUsage = {};
@@ -182,10 +192,8 @@ export class DurableCalls {
       };
       const write = (chunk: string | object): Promise<void> => {
         chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
-        return this.#write(chunk);
+        return call.step === undefined ? this.#write(chunk) : Promise.resolve();
       };
-      const spend = (usage: ModelUsage): void =>
-        this.#ctx.spend({ ...aiUsage(usage, price), model: call.model, provider: call.provider });
       try {
         await write({ type: 'start-step' });
         const { output, usage } = await call.run({ signal: combineSignals(signal, call.signal), write, received, report });
@@ -198,14 +206,27 @@ export class DurableCalls {
         // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
         if (hasTokens(reported)) spend(reported);
         else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
+        if (call.step !== undefined) throw error;
         throw failedCall(error, call.signal?.aborted !== true && isModelRetryable(error));
       }
     };
+    if (call.step !== undefined) return await attempt(call.step);
     try {
       return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
     } catch (error) {
       throw restoreFailure(error, this.#sdk()).thrown;
     }
+  }
+
+  /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
+  meter(model: string, provider?: string): (usage: ModelUsage) => void {
+    const price = this.#findPrice(model);
+    return (usage) => this.#ctx.spend({ ...aiUsage(usage, price), model, provider });
+  }
+
+  /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */
+  async step<T>(name: string, context: unknown, run: () => T): Promise<Awaited<T>> {
+    return (await this.#toolStep(name, undefined, { id: '', name, input: null, context }, undefined, () => run())) as Awaited<T>;
   }
 
   /**
@@ -248,17 +269,24 @@ export class DurableCalls {
     const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
     let output: unknown;
     try {
-      output = await (options === false ? run(callerSignal) : this.#toolStep(stepName, options, call, callerSignal, run));
+      output = await (options === false || call.isAgent === true
+        ? run(callerSignal)
+        : this.#toolStep(stepName, options, call, callerSignal, run));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
     }
+    if (call.isWithheld !== true) this.showOutput(toolCallId, output);
+    return output;
+  }
+
+  /** Writes the output of a tool call to the stream. */
+  showOutput(toolCallId: string, output: unknown): void {
     const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
     const shown = isShown
       ? (output ?? null)
       : `The output has more than ${SHOWN_OUTPUT_CHARS_MAX} characters, so only the model gets it.`;
     void this.#write({ type: 'tool-output-available', toolCallId, output: shown });
-    return output;
   }
 
   /** Runs a tool as a step, which stores its output or error together with its changes to the context. */

@@ -1,73 +1,203 @@
 /**
  * Wraps a model of the OpenAI Agents SDK so that each call is a durable step. The step streams from the provider, and stores the
- * response's items.
+ * response. Inside another step, the call is only counted.
  */
-import type { Model, ModelRequest, ModelResponse } from '@openai/agents';
-import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
+import { deflateRawSync, inflateRawSync } from 'node:zlib';
+import type { Model, ModelRequest, ModelResponse, StreamEvent } from '@openai/agents';
+import type { Step } from '../../flow/context.ts';
+import { runningStep } from '../../flow/step-runner.ts';
+import type { ModelUsage } from '../../flow/usage.ts';
+import type { ModelAttempt } from '../durable-calls.ts';
 import { brokenResponse } from '../retries.ts';
+import { plainRun } from './nested-runs.ts';
+import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
 
-type Response = Pick<ModelResponse, 'output' | 'responseId'> & { readonly usage: object };
+type Response = Omit<ModelResponse, 'usage'> & { readonly usage: object };
+
+interface StoredResponse extends Response {
+  /** The events of a streamed run, as compressed JSON. Uncompressed, they take hundreds of bytes for each token. */
+  readonly events?: string;
+  /** The part of the message's stream that has the response's text. */
+  readonly part?: number | undefined;
+}
 
 /** The fields of a Chat Completions chunk and of a Responses event that are read here. */
 interface RawEvent {
   readonly type?: string;
   readonly delta?: string;
   readonly choices?: readonly { readonly finish_reason?: string | null }[];
+  readonly response?: { readonly error?: { readonly code?: string } | null };
 }
 
-export function durableModel(calls: DurableCalls, model: Model, name: string): Model {
-  const { Usage } = sdk();
+export interface NamedModel {
+  readonly model: Model;
+  readonly name: string;
+}
+
+/** `before` is awaited before each call. */
+export function durableModel(scope: RunScope, named: NamedModel, before: () => Promise<unknown> | undefined): Model {
+  const call = async (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
+    const pending = before();
+    if (pending !== undefined) await pending;
+    const run = async (attempt: ModelAttempt): Promise<StoredResponse> => {
+      // Skein retries the step, so the `openai` client must not retry too.
+      const own = { ...detach(request, { runnerManagedRetry: true }), signal: attempt.signal };
+      const events: StreamEvent[] = [];
+      const response = await (isStreamed || scope.calls.streams
+        ? readStream(named, own, attempt, isStreamed ? (event) => events.push(event) : undefined)
+        : named.model.getResponse(own));
+      const packed = isStreamed ? { events: deflateRawSync(serialize(events, request)).toString('base64') } : {};
+      const usage = new (sdk().Usage)(response.usage);
+      return { ...(JSON.parse(serialize({ ...response, usage }, request)) as Response), ...packed, part: runningStep()!.at };
+    };
+    try {
+      const stored = await callModel(scope, named, request, undefined, run);
+      [scope.answerPart, scope.modelFailure] = [stored.part, undefined];
+      return stored;
+    } catch (error) {
+      scope.modelFailure = { error };
+      throw error;
+    }
+  };
   return {
-    supportsPromptModelSelection: model.supportsPromptModelSelection === true,
+    supportsPromptModelSelection: named.model.supportsPromptModelSelection === true,
+    // Stops `modelSettings.retry` from repeating a step that has used up its attempts.
+    getRetryAdvice: () => ({ suggested: false, replaySafety: 'unsafe', reason: 'Skein retries the call' }),
     async getResponse(request) {
-      const stored = await calls.model<Response>({
-        model: name,
-        prompt: [request.systemInstructions, request.input, request.tools],
-        messages: [
-          { role: 'system', content: request.systemInstructions ?? '' },
-          ...(typeof request.input === 'string' ? [{ role: 'user', content: request.input }] : request.input),
-        ],
-        signal: request.signal,
-        async run(attempt) {
-          const attemptRequest = { ...request, signal: attempt.signal };
-          const response: Response = await (calls.streams
-            ? readStream(model, attemptRequest, attempt, name)
-            : model.getResponse(attemptRequest));
-          const { inputTokens, outputTokens, totalTokens, inputTokensDetails, outputTokensDetails } = new Usage(response.usage);
-          const counts = { inputTokens, outputTokens, totalTokens };
-          const usage = { ...counts, inputTokensDetails, outputTokensDetails };
-          const output = JSON.parse(
-            JSON.stringify({ output: response.output, responseId: response.responseId, usage }),
-          ) as Response;
-          return { output, usage: { ...counts, cachedInputTokens: inputTokensDetails[0]?.cached_tokens } };
-        },
-      });
-      return { ...stored, usage: new Usage(stored.usage) };
+      const { events: _events, part: _part, usage, providerData, ...response } = await call(request, false);
+      const restored = providerData && { providerData: parse(JSON.stringify(providerData), request) as typeof providerData };
+      return { ...response, ...restored, usage: new (sdk().Usage)(usage) };
     },
-    getStreamedResponse() {
-      throw new Error("a durable run streams to its message's stream, not to its result");
+    async *getStreamedResponse(request) {
+      const { events, responseId: id = '', output, usage } = await call(request, true);
+      // A step has no events if it was stored before the handler asked for a streamed result.
+      if (events === undefined) yield { type: 'response_done', response: { id, output, usage } } as StreamEvent;
+      else yield* parse(inflateRawSync(Buffer.from(events, 'base64')).toString(), request) as StreamEvent[];
     },
   };
 }
 
-async function readStream(model: Model, request: ModelRequest, attempt: ModelAttempt, name: string): Promise<Response> {
+/** A model whose calls count against the budgets of the running step, and are otherwise unchanged. */
+export function countedModel(scope: RunScope, named: NamedModel, step: Step): Model {
+  const { model } = named;
+  const own = (request: ModelRequest, { signal }: ModelAttempt): ModelRequest => ({ ...detach(request), signal });
+  return {
+    supportsPromptModelSelection: model.supportsPromptModelSelection === true,
+    getRetryAdvice: (args) => model.getRetryAdvice?.(args),
+    getResponse: (request) => callModel(scope, named, request, step, (attempt) => model.getResponse(own(request, attempt))),
+    getStreamedResponse(request) {
+      let isCancelled = false;
+      return new ReadableStream<StreamEvent>({
+        async pull(events) {
+          const forward = (event: StreamEvent): unknown => isCancelled || events.enqueue(event);
+          await callModel(scope, named, request, step, (attempt) => readStream(named, own(request, attempt), attempt, forward));
+          if (!isCancelled) events.close();
+        },
+        cancel: () => void (isCancelled = true),
+      });
+    },
+  };
+}
+
+function callModel<T extends Response>(
+  { calls }: RunScope,
+  { name }: NamedModel,
+  request: ModelRequest,
+  step: Step | undefined,
+  run: (attempt: ModelAttempt) => Promise<T>,
+): Promise<T> {
+  return calls.model<T>({
+    model: name,
+    prompt: [request.systemInstructions, request.input, request.tools],
+    messages: [
+      { role: 'system', content: request.systemInstructions ?? '' },
+      ...(typeof request.input === 'string' ? [{ role: 'user', content: request.input }] : request.input),
+    ],
+    signal: request.signal,
+    step,
+    async run(attempt) {
+      try {
+        const output = await run(attempt);
+        return { output, usage: toModelUsage(output.usage) };
+      } catch (error) {
+        const usage = await findFailureUsage(error);
+        if (usage.totalTokens! > 0) attempt.report(usage);
+        throw request.signal?.reason instanceof sdk().ModelTimeoutError ? request.signal.reason : error;
+      }
+    },
+  });
+}
+
+async function readStream(
+  { model, name }: NamedModel,
+  request: ModelRequest,
+  attempt: ModelAttempt,
+  onEvent: ((event: StreamEvent) => unknown) | undefined,
+): Promise<Response> {
   let response: Response | undefined;
+  let outcome: RawEvent['response'];
   // Whether a Chat Completions chunk had a finish reason; undefined for other APIs. The SDK reports a response as done even if
   // the stream was cut off, so a missing finish reason is the only sign of that.
   let isFinished: boolean | undefined;
-  for await (const event of model.getStreamedResponse(request)) {
-    if (event.type === 'output_text_delta') await attempt.write(event.delta);
-    if (event.type === 'response_done') {
-      const { id, output, usage } = event.response;
-      response = { responseId: id, output, usage };
+  try {
+    for await (const event of model.getStreamedResponse(request)) {
+      onEvent?.(event);
+      attempt.received();
+      if (event.type === 'output_text_delta') await attempt.write(event.delta);
+      if (event.type === 'response_done') {
+        const { id, ...fields } = event.response;
+        response = { responseId: id, ...fields } as Response;
+      }
+      if (event.type !== 'model') continue;
+      const { type, delta, choices, response: snapshot } = (event.event ?? {}) as RawEvent;
+      outcome = snapshot ?? outcome;
+      if (choices !== undefined) isFinished ||= choices.some((choice) => typeof choice.finish_reason === 'string');
+      if (type === 'response.reasoning_summary_text.delta') await attempt.write({ type: 'reasoning-delta', delta });
+      if (type === 'response.function_call_arguments.delta') attempt.received(delta?.length);
     }
-    if (event.type !== 'model') continue;
-    const { type, delta, choices } = (event.event ?? {}) as RawEvent;
-    if (choices !== undefined) isFinished ||= choices.some((choice) => typeof choice.finish_reason === 'string');
-    if (type === 'response.reasoning_summary_text.delta') await attempt.write({ type: 'reasoning-delta', delta });
+  } catch (error) {
+    // The SDK's error for a failed response lacks the provider's code, which tells an outage from a bad request.
+    const code = outcome?.error?.code;
+    throw code !== undefined && error instanceof Error ? Object.assign(error, { code }) : error;
   }
   attempt.signal.throwIfAborted();
   if (response === undefined || isFinished === false) throw brokenResponse(name);
-  return response;
+  // Without streaming, `providerData` is the whole response of the Responses API.
+  return outcome === undefined ? response : { ...response, providerData: outcome };
+}
+
+export function toModelUsage(reported: object): ModelUsage {
+  const { inputTokens, outputTokens, totalTokens, inputTokensDetails } = new (sdk().Usage)(reported);
+  const sum = (key: string): number => inputTokensDetails.reduce((total, details) => total + (details[key] ?? 0), 0);
+  const inputTokenDetails = { cacheReadTokens: sum('cached_tokens'), cacheWriteTokens: sum('cache_write_tokens') };
+  return { inputTokens, outputTokens, totalTokens, inputTokenDetails };
+}
+
+/** A copy of the request whose failure is not reported to the SDK's run. The model then attaches its usage to the error. */
+function detach(request: ModelRequest, internal: object = {}): ModelRequest {
+  return { ...request, _internal: { ...(Reflect.get(request, '_internal') as object), ...internal } } as ModelRequest;
+}
+
+/** The usage that a model has attached to its error. The SDK reveals it only by adding it to a run that fails with that error. */
+async function findFailureUsage(error: unknown): Promise<ModelUsage> {
+  const { Agent, AgentsError, RunContext, Runner } = sdk();
+  const context = new RunContext<unknown>();
+  if (error instanceof AgentsError) {
+    const model = { getResponse: () => Promise.reject(error) } as unknown as Model;
+    await plainRun(new Runner({ tracingDisabled: true }), new Agent({ name: 'usage', model }), '', { context }).catch(() => {});
+    delete error.state;
+  }
+  return toModelUsage(context.usage);
+}
+
+/** A response repeats the instructions. They are not stored, so that `recordPrompts: false` keeps them out of the journal. */
+function serialize(value: unknown, { systemInstructions }: ModelRequest): string {
+  return JSON.stringify(value, (key, field: unknown) =>
+    key === 'instructions' && typeof field === 'string' && field === systemInstructions ? true : field,
+  );
+}
+
+function parse(text: string, { systemInstructions }: ModelRequest): unknown {
+  return JSON.parse(text, (key, field: unknown) => (key === 'instructions' && field === true ? systemInstructions : field));
 }

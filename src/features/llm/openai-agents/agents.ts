@@ -1,0 +1,99 @@
+/** Makes the wrappers that stand in for the application's agents during a run, and for the runner. */
+import type { Model, Runner, RunState } from '@openai/agents';
+import type { NamedModel } from './model.ts';
+import { type AnyAgent, inherit, type RunScope, unwrap } from './scope.ts';
+import { sdk } from './sdk.ts';
+
+export type WrapModel = (model: NamedModel) => Model;
+
+export interface Wrapping {
+  readonly model: WrapModel;
+  /** Makes further changes to a new wrapper. */
+  readonly agent?: (wrapper: AnyAgent, original: AnyAgent) => void;
+  /** Is called before the `onHandoff` function of an agent's handoff, and its result after that. */
+  readonly handoff?: (name: string) => () => void;
+}
+
+/** Returns a function that wraps an agent's model and the agents that it hands off to. */
+export function agentWrapper(scope: RunScope, wrapping: Wrapping): (agent: AnyAgent) => AnyAgent {
+  const wrappers = new Map<AnyAgent, AnyAgent>();
+  const wrap = (given: AnyAgent): AnyAgent => {
+    const original = unwrap(given);
+    const known = wrappers.get(original);
+    if (known !== undefined) return known;
+    const wrapper = inherit(original);
+    wrappers.set(original, wrapper);
+    wrapper.model = wrapConfigured(scope, original.model, original.name, wrapping.model);
+    wrapper.getSystemPrompt = (run) => original.getSystemPrompt(run);
+    wrapper.getPrompt = (run) => original.getPrompt(run);
+    wrapper.emit = (type, ...args) => original.emit(type, ...(args.map(unwrap) as typeof args));
+    wrapper.getEnabledHandoffs = async (run) =>
+      (await original.getEnabledHandoffs(run)).map((handoff) =>
+        handoff.clone({
+          agent: wrap(handoff.agent),
+          agentName: handoff.agentName,
+          async onInvokeHandoff(...args) {
+            // A handoff that is given as a plain agent has no `onHandoff`.
+            const done = original.handoffs.includes(handoff) ? wrapping.handoff?.(handoff.toolName) : undefined;
+            const next = await handoff.onInvokeHandoff(...args);
+            done?.();
+            return wrap(next);
+          },
+        }),
+      );
+    wrapping.agent?.(wrapper, original);
+    return wrapper;
+  };
+  return wrap;
+}
+
+/** A runner like `given` whose models are wrapped. `config` replaces fields of its configuration. */
+export function wrapRunner(scope: RunScope, given: Runner, agent: AnyAgent, wrap: WrapModel, config: object = {}): Runner {
+  const { getDefaultModel, Runner } = sdk();
+  const { model, modelProvider } = given.config;
+  const runner = new Runner({
+    ...given.config,
+    ...config,
+    ...(model !== undefined && { model: wrapConfigured(scope, model, agent.name, wrap) }),
+    modelProvider: {
+      async getModel(name) {
+        const found = await modelProvider.getModel(name);
+        return wrap({ model: found, name: name || nameForPrice(scope, modelId(found) ?? getDefaultModel(), agent.name) });
+      },
+    },
+  });
+  runner.emit = (type, ...args) => given.emit(type, ...(args.map(unwrap) as typeof args));
+  return runner;
+}
+
+/** The agent and all those that it can hand off to. */
+export function reachableAgents(agent: AnyAgent): AnyAgent[] {
+  const found = new Set([agent]);
+  for (const one of found) for (const handoff of one.handoffs) found.add('agent' in handoff ? handoff.agent : handoff);
+  return [...found];
+}
+
+/** Puts the application's agents back into the state of a run that has ended, so that its result refers to them. */
+export function unwrapState(state: RunState<unknown, AnyAgent>): void {
+  const { _generatedItems: items, _outputGuardrailResults: verdicts } = state;
+  for (const holder of [state, ...items, ...verdicts]) unwrapFields(holder);
+}
+
+export function unwrapFields(holder: object): void {
+  for (const [key, value] of Object.entries(holder)) if (unwrap(value) !== value) Reflect.set(holder, key, unwrap(value));
+}
+
+function wrapConfigured(scope: RunScope, model: string | Model, agentName: string, wrap: WrapModel): string | Model {
+  return typeof model === 'string' ? model : wrap({ model, name: nameForPrice(scope, modelId(model) ?? agentName, agentName) });
+}
+
+/** The SDK's `Model` has no id, but its model for the Responses API has a field with it. */
+function modelId(model: Model): string | undefined {
+  const id: unknown = Reflect.get(model, '_model');
+  return typeof id === 'string' ? id : undefined;
+}
+
+/** The model's id, unless the `price` function knows the model only by the name of its agent. */
+function nameForPrice({ options: { price } }: RunScope, id: string, agentName: string): string {
+  return typeof price === 'function' && price(id) === undefined && price(agentName) !== undefined ? agentName : id;
+}

@@ -1,0 +1,185 @@
+/**
+ * Runs an agent of the SDK with wrappers whose model calls, tool calls and guardrails are steps. A tool call that waits for a
+ * person or is denied interrupts the SDK's run, which is then resumed with the decision.
+ */
+import type { RunContext, Runner, RunState, RunStreamEvent, StreamedRunResult } from '@openai/agents';
+import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
+import type { Step } from '../../flow/context.ts';
+import { asFinal, isFinal } from '../../flow/failures.ts';
+import { Withdrawal } from '../../flow/publisher.ts';
+import { runningStep } from '../../flow/step-runner.ts';
+import { DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
+import { asRefusal } from '../refusal.ts';
+import { agentWrapper, reachableAgents, unwrapFields, unwrapState, type WrapModel, wrapRunner } from './agents.ts';
+import { errorClasses } from './error-classes.ts';
+import { durableGuardrails } from './guardrails.ts';
+import { HookChanges } from './hooks.ts';
+import { countedModel, durableModel } from './model.ts';
+import { type AnyResult, interceptRuns, plainRun, type RunInput, type RunOptions, type StartRun } from './nested-runs.ts';
+import { type AnyAgent, type RunScope, unwrap } from './scope.ts';
+import { sdk } from './sdk.ts';
+import { durableSession } from './session.ts';
+import { ToolNameCheck } from './tool-names.ts';
+import { DurableTools } from './tools.ts';
+
+/** The name for `ctx.patched`: see `RunScope.isLegacy`. */
+const PATCH = 'skein: guardrails are steps';
+
+/** The run in one of whose tools or guardrails a nested run starts. */
+interface Parent {
+  readonly scope: RunScope;
+  readonly names: ToolNameCheck;
+  readonly toolName: string | undefined;
+}
+
+/** Returns a function that runs an agent durably in the handler of `ctx`. */
+export function durableRunner(ctx: DurableContext, options: DurableOptions, parent?: Parent): StartRun {
+  const calls = new DurableCalls('durableRun', ctx, options, errorClasses());
+  const names = parent?.names ?? new ToolNameCheck();
+  const scope: RunScope = {
+    ctx,
+    options,
+    calls,
+    outerCalls: parent?.scope.outerCalls ?? calls,
+    isLegacy: !ctx.patched(PATCH),
+    async withNestedRuns(run, toolName) {
+      let failure: SkeinError | undefined;
+      const start: StartRun = async (...args) => {
+        const step = runningStep()?.step;
+        try {
+          if (step !== undefined) return await runCounted(scope, step, ...args);
+          if (scope.isLegacy && toolName === undefined) return await plainRun(...args);
+          return await durableRunner(ctx, { ...options, stream: false }, { scope, names, toolName })(...args);
+        } catch (error) {
+          if (error instanceof SkeinError && (error instanceof InvalidOptionError || error.code === 'non-retryable'))
+            failure ??= error;
+          throw error;
+        }
+      };
+      const result = await interceptRuns(start, run);
+      // The SDK turns a tool's error into text for the model, which cannot correct a missing price or an unsupported tool.
+      if (failure !== undefined) throw failure;
+      return result;
+    },
+  };
+  return async (runner, agent, input, runOptions = {}) => {
+    const { RunContext, RunState } = sdk();
+    if (input instanceof RunState)
+      throw asFinal(new InvalidOptionError('durableRun cannot resume a RunState: it waits for approvals and retries by itself'));
+    const { context: given } = runOptions;
+    const context = given instanceof RunContext ? given : new RunContext(given);
+    if (!scope.isLegacy) await names.add(scope, unwrap(agent), context, parent?.toolName);
+    const hooks = new HookChanges(scope, given === undefined ? undefined : context.context);
+    return await runDurably(scope, hooks, runner, agent, input, { ...runOptions, context });
+  };
+}
+
+async function runDurably(
+  scope: RunScope,
+  hooks: HookChanges,
+  given: Runner,
+  agent: AnyAgent,
+  input: RunInput,
+  { session, ...options }: RunOptions & { readonly context: RunContext },
+): Promise<AnyResult> {
+  const tools = new DurableTools(scope, hooks);
+  const model: WrapModel = (named) =>
+    durableModel(scope, named, () => {
+      tools.showHeld();
+      return hooks.settled();
+    });
+  const runner = wrapRunner(scope, given, agent, model, {
+    inputGuardrails: durableGuardrails(scope, hooks, 'input', given.config.inputGuardrails),
+    outputGuardrails: durableGuardrails(scope, hooks, 'output', given.config.outputGuardrails),
+  });
+  const root = agentWrapper(scope, {
+    model,
+    handoff: (name) => hooks.track(`handoff ${name.slice(0, 100)}`),
+    agent(wrapper, original) {
+      if ('capabilities' in original)
+        throw asFinal(
+          new InvalidOptionError(`the tools of the sandbox agent ${original.name} cannot run as steps; use an Agent`),
+        );
+      wrapper.inputGuardrails = durableGuardrails(scope, hooks, 'input', original.inputGuardrails);
+      wrapper.outputGuardrails = durableGuardrails(scope, hooks, 'output', original.outputGuardrails);
+      const isGuarded = wrapper.outputGuardrails.length + runner.config.outputGuardrails!.length > 0;
+      const mayBeJudged = isGuarded && original.toolUseBehavior !== 'run_llm_again';
+      wrapper.getAllTools = async (...args) => (await original.getAllTools(...args)).map((one) => tools.wrap(one, mayBeJudged));
+      hooks.trackEvents(wrapper);
+    },
+  })(agent);
+
+  const own = { ...options, ...(session && { session: durableSession(scope, session, options.context) }) };
+  if (scope.isLegacy) own.stream = false;
+  const events: RunStreamEvent[] = [];
+  /* oxlint-disable no-await-in-loop -- one decision at a time, in the same order in every run of the handler */
+  try {
+    for (let next = input; ;) {
+      const result = await plainRun(runner, root, next, own as RunOptions);
+      if ('completed' in result) {
+        for await (const event of result) events.push(event);
+        await result.completed;
+        // The SDK ends a streamed run quietly if a call was aborted.
+        if (scope.modelFailure !== undefined && options.signal?.aborted !== true) throw scope.modelFailure.error;
+      }
+      if (result.interruptions.length === 0) {
+        await hooks.settled();
+        if (options.signal?.aborted !== true) tools.showHeld();
+        unwrapState(result.state);
+        return 'completed' in result && !result.cancelled ? replayEvents(result, events) : result;
+      }
+      for (const item of result.interruptions) await tools.decide(item, result.state);
+      next = result.state;
+    }
+  } catch (error) {
+    throw classify(scope, error);
+  }
+  /* oxlint-enable no-await-in-loop */
+}
+
+/** Marks the error of a run as a refusal, or as final if the SDK has only wrapped a final one. */
+function classify({ ctx, calls, refusal, answerPart }: RunScope, error: unknown): unknown {
+  const { AgentsError, GuardrailExecutionError, ToolCallError } = sdk();
+  if (!(error instanceof Error)) return error;
+  if (error instanceof AgentsError && error.state !== undefined) unwrapState(error.state as RunState<unknown, AnyAgent>);
+  if (refusal !== undefined) {
+    const isAnswerBlocked = refusal.stage === 'input' || refusal.stage === 'output';
+    if (isAnswerBlocked && calls.streams && answerPart !== undefined) void ctx.write(new Withdrawal(answerPart));
+    return asRefusal(error, refusal);
+  }
+  if (error instanceof GuardrailExecutionError || error instanceof ToolCallError)
+    return isFinal(error.error) ? asFinal(error) : error;
+  return error;
+}
+
+/** A finished result that yields the events of all parts of an interrupted run. */
+function replayEvents(last: StreamedRunResult<unknown, AnyAgent>, events: readonly RunStreamEvent[]): AnyResult {
+  type Writable = { _addItem(event: RunStreamEvent): void; _revealFinalOutput(): void; _done(): void };
+  const result = new (sdk().StreamedRunResult)({ state: last.state }) as typeof last & Writable;
+  result.maxTurns = last.maxTurns;
+  /* oxlint-disable no-underscore-dangle -- the SDK has no public way to fill a result */
+  for (const event of events) {
+    unwrapFields(event);
+    if ('item' in event) unwrapFields(event.item);
+    result._addItem(event);
+  }
+  result._revealFinalOutput();
+  result._done();
+  /* oxlint-enable no-underscore-dangle */
+  return result;
+}
+
+/** Runs an agent inside a step. Only its models are wrapped, to count their usage. */
+async function runCounted(
+  scope: RunScope,
+  step: Step,
+  ...[given, agent, input, options]: Parameters<StartRun>
+): Promise<AnyResult> {
+  const model: WrapModel = (named) => countedModel(scope, named, step);
+  // A model that is given by name comes from the runner, and then the agents need no wrappers.
+  const needsWrappers = reachableAgents(agent).some((one) => typeof one.model !== 'string');
+  const root = needsWrappers ? agentWrapper(scope, { model })(agent) : agent;
+  const result = await plainRun(wrapRunner(scope, given, agent, model), root, input, options);
+  if (!('completed' in result)) unwrapState(result.state);
+  return result;
+}

@@ -1,0 +1,42 @@
+/** What the wrappers of one run of the SDK share. */
+import type { Agent } from '@openai/agents';
+import type { DurableCalls, DurableContext, DurableOptions } from '../durable-calls.ts';
+import type { Refusal } from '../refusal.ts';
+
+// oxlint-disable-next-line typescript/no-explicit-any -- the SDK's own bound for an agent with any context and output
+export type AnyAgent = Agent<any, any>;
+
+export interface RunScope {
+  readonly ctx: DurableContext;
+  readonly options: DurableOptions;
+  readonly calls: DurableCalls;
+  /** The calls of the outermost run. Only they write to the message's stream. */
+  readonly outerCalls: DurableCalls;
+  /**
+   * Whether the message stored steps under a release in which guardrails, hooks and handoffs stored nothing, and every tool call
+   * interrupted the SDK's run. It continues in that way, so that its steps keep their positions and idempotency keys.
+   */
+  readonly isLegacy: boolean;
+  /** Calls a tool or a guardrail. The runs that it starts are counted, or are durable if it is not a step. `agentTool` is its name if it comes from `asTool`. */
+  withNestedRuns<T>(run: () => T, agentTool?: string): Promise<Awaited<T>>;
+  /** The first guardrail that has tripped. */
+  refusal?: Refusal;
+  /** The error of the last model call, if it has failed. */
+  modelFailure?: { readonly error: unknown } | undefined;
+  /** The part of the message's stream that has the text of the last model call. */
+  answerPart?: number | undefined;
+}
+
+const originals = new WeakMap<object, AnyAgent>();
+
+/** A wrapper that inherits from the application's agent, so that its fields can be replaced for one run. */
+export function inherit(original: AnyAgent): AnyAgent {
+  const wrapper = Object.create(original) as AnyAgent;
+  originals.set(wrapper, original);
+  return wrapper;
+}
+
+/** The application's agent if the value is its wrapper, and otherwise the value. */
+export function unwrap<T>(value: T): T {
+  return (originals.get(value as object) as T | undefined) ?? value;
+}

@@ -1,0 +1,193 @@
+/** Wraps the tools of one run, so that each call is authorized and then runs as a step. */
+import type { FunctionTool, RunContext, RunState, RunToolApprovalItem, Tool } from '@openai/agents';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { Authorization } from '../../flow/context.ts';
+import { asFinal } from '../../flow/failures.ts';
+import { failRunningStep, hasRefusedOperation, runningStep } from '../../flow/step-runner.ts';
+import type { DurableCalls, ToolCall } from '../durable-calls.ts';
+import { askGuardrail } from './guardrails.ts';
+import type { HookChanges } from './hooks.ts';
+import type { AnyAgent, RunScope } from './scope.ts';
+import { sdk } from './sdk.ts';
+
+const INVALID = Symbol('invalid');
+const INVALID_ARGUMENTS = {
+  allowed: false,
+  reason: 'An error occurred while parsing tool arguments. Please try again with valid JSON.',
+} as const;
+
+type Details = Parameters<FunctionTool['invoke']>[2];
+
+/** What is known about a tool call that has not run yet. */
+interface OpenCall {
+  /** What the tool's own `needsApproval` returned. */
+  readonly needsApproval: boolean;
+  readonly verdict?: Authorization;
+}
+
+/** Only tools from `asTool()` have an `on` method. */
+export function isAgentTool(tool: Tool): boolean {
+  return 'on' in tool;
+}
+
+export class DurableTools {
+  readonly #scope: RunScope;
+  readonly #hooks: HookChanges;
+  readonly #open = new Map<string, OpenCall>();
+  /** The ids of the calls that a person was asked about. They appear in the stream even if a sub-agent makes them. */
+  readonly #asked = new Set<string>();
+  /** Outputs that may become the run's answer, and wait for the agent's output guardrails. */
+  readonly #held: (() => void)[] = [];
+
+  constructor(scope: RunScope, hooks: HookChanges) {
+    this.#scope = scope;
+    this.#hooks = hooks;
+  }
+
+  /** A tool that runs at the provider is left as it is. `mayBeJudged`: output guardrails may get the output as the answer. */
+  wrap(tool: Tool, mayBeJudged: boolean): Tool {
+    if (tool.type === 'hosted_tool' && tool.providerData?.execution !== 'client') return tool;
+    if (tool.type !== 'function')
+      throw asFinal(
+        new InvalidOptionError(
+          `the ${tool.type} tool ${tool.name} cannot run as a step, so a replay would repeat its actions; use a function tool`,
+        ),
+      );
+    const show = (id: string, output: unknown): void => {
+      const write = (): void => this.#callsFor(id).showOutput(id, output);
+      if (mayBeJudged) this.#held.push(write);
+      else write();
+    };
+    const { inputGuardrails = [], outputGuardrails = [] } = tool;
+    const overrides: Partial<FunctionTool> = {
+      needsApproval: (run, input, id = '') => this.#interrupts(tool, run, input, id),
+      invoke: async (run, args, details) => {
+        const output = await this.#invoke(tool, run, args, details);
+        if (outputGuardrails.length === 0) show(details?.toolCall?.callId ?? '', output);
+        return output;
+      },
+      inputGuardrails: inputGuardrails.map((guardrail) => ({
+        ...guardrail,
+        run: async (args) => {
+          const refusal = { stage: 'tool-input', guardrail: guardrail.name } as const;
+          const verdict = await askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own));
+          if (verdict.behavior?.type === 'rejectContent') show(args.toolCall.callId, verdict.behavior.message);
+          return verdict;
+        },
+      })),
+      outputGuardrails: outputGuardrails.map((guardrail, index) => ({
+        ...guardrail,
+        run: async (args) => {
+          const refusal = { stage: 'tool-output', guardrail: guardrail.name } as const;
+          const verdict = await askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own));
+          const { behavior = { type: 'allow' } } = verdict;
+          if (behavior.type === 'rejectContent') show(args.toolCall.callId, behavior.message);
+          if (behavior.type === 'allow' && index === outputGuardrails.length - 1) show(args.toolCall.callId, args.output);
+          return verdict;
+        },
+      })),
+    };
+    // The tool's own time limit applies inside the step, so that a replay gets the same outcome.
+    return copyWith(tool, { ...overrides, timeoutMs: undefined });
+  }
+
+  /** Writes the outputs that were held back. Call when the run continues after them, or its answer has passed. */
+  showHeld(): void {
+    for (const write of this.#held.splice(0)) write();
+  }
+
+  /** Approves or rejects a call that has interrupted the SDK's run. */
+  async decide(item: RunToolApprovalItem, state: RunState<unknown, AnyAgent>): Promise<void> {
+    const call = parseToolCall(item);
+    // A person must approve unless the tool's own `needsApproval` returned false. So a call also needs approval if that
+    // function was never called, which happens in two cases:
+    // - The arguments are not an object, so the SDK skipped it.
+    // - The tool runs at the provider, and such a tool interrupts the run only to ask for approval.
+    const { needsApproval = true, verdict: known } = this.#open.get(call.id) ?? {};
+    const verdict = known ?? (call.input === INVALID ? INVALID_ARGUMENTS : await this.#authorize(call, needsApproval));
+    if (verdict.allowed) return state.approve(item);
+    this.#open.delete(call.id);
+    state.reject(item, { message: verdict.reason });
+  }
+
+  /** Whether a call interrupts the SDK's run: to wait for a person, or to be rejected because the policy denies it. */
+  async #interrupts(tool: FunctionTool, run: RunContext, input: unknown, id: string): Promise<boolean> {
+    await this.#hooks.settled();
+    const needsApproval = await tool.needsApproval(run, input as never, id);
+    this.#open.set(id, { needsApproval });
+    if (needsApproval || this.#scope.isLegacy) return true;
+    return !(await this.#authorize({ id, name: qualifiedName(tool), input }, false)).allowed;
+  }
+
+  async #authorize(call: ToolCall, needsApproval: boolean): Promise<Authorization> {
+    if (needsApproval) this.#asked.add(call.id);
+    const approval = needsApproval ? `The tool ${call.name} needs approval` : undefined;
+    const verdict = await this.#callsFor(call.id).authorize(call, { approval });
+    this.#open.set(call.id, { needsApproval, verdict });
+    return verdict;
+  }
+
+  async #invoke(tool: FunctionTool, runContext: RunContext, input: string, details: Details): Promise<unknown> {
+    const { invokeFunctionTool, ToolTimeoutError } = sdk();
+    const id = details?.toolCall?.callId ?? '';
+    const pending = this.#hooks.settled();
+    if (pending !== undefined) await pending;
+    // The SDK does not ask about a tool that the given `RunContext` approves for good. The policy still applies.
+    const verdict =
+      this.#open.get(id)?.verdict ?? (await this.#authorize({ id, name: qualifiedName(tool), input: parseJson(input) }, false));
+    this.#open.delete(id);
+    if (!verdict.allowed) return verdict.reason;
+    const call = { id, name: tool.name, input, context: runContext.context, isWithheld: true, isAgent: isAgentTool(tool) };
+    try {
+      return await this.#callsFor(id).tool(call, details?.signal, async (signal) => {
+        const own = copyWith(details ?? {}, signal ? { signal } : {});
+        const invoke = (): Promise<unknown> => invokeFunctionTool({ tool, runContext, input, details: own });
+        try {
+          return await this.#scope.withNestedRuns(invoke, call.isAgent ? tool.name : undefined);
+        } finally {
+          failIfRefused(tool.name);
+        }
+      });
+    } catch (error) {
+      // The SDK recognizes this error only if its constructor has made it.
+      throw error instanceof ToolTimeoutError ? asFinal(new ToolTimeoutError(error)) : error;
+    }
+  }
+
+  #callsFor(id: string): DurableCalls {
+    return this.#asked.has(id) ? this.#scope.outerCalls : this.#scope.calls;
+  }
+}
+
+/** Ends the message if the tool has tried to use `ctx` in its step. The SDK would only pass that error to the model. */
+function failIfRefused(name: string): void {
+  const step = runningStep()?.step;
+  if (step === undefined || !hasRefusedOperation(step)) return;
+  const problem = `the tool ${name} runs as a step, so it cannot use ctx or durableRun; set toolSteps: { ${name}: false }`;
+  failRunningStep(new InvalidOptionError(problem));
+}
+
+/** A copy that keeps the fields that are not enumerable, in which the SDK has its own data. */
+function copyWith<T extends object>(original: T, fields: object): T {
+  const descriptors = { ...Object.getOwnPropertyDescriptors(original), ...Object.getOwnPropertyDescriptors(fields) };
+  return Object.create(Object.getPrototypeOf(original) as object | null, descriptors) as T;
+}
+
+/** The tool's name after that of its namespace, as the SDK puts it into an approval item. */
+function qualifiedName(tool: FunctionTool): string {
+  const key = Object.getOwnPropertySymbols(tool).find(({ description }) => description?.endsWith('functionToolNamespace'));
+  const namespace: unknown = key && Reflect.get(tool, key);
+  return typeof namespace === 'string' ? `${namespace}.${tool.name}` : tool.name;
+}
+
+function parseToolCall({ rawItem, name = '', arguments: text }: RunToolApprovalItem): ToolCall {
+  return { id: 'callId' in rawItem ? rawItem.callId : (rawItem.id ?? ''), name, input: parseJson(text ?? '{}') };
+}
+
+function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return INVALID;
+  }
+}
