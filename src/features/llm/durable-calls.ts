@@ -24,6 +24,7 @@ import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { encodeValue } from '../flow/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
+import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
 import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, isToolRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
@@ -142,6 +143,8 @@ export function isToolApprovalRequest(
 
 export class DurableCalls {
   readonly streams: boolean;
+  /** Set if the run answers the turn of a chat. */
+  readonly turn: TurnHooks | undefined;
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
   readonly #prompts: PromptLog;
@@ -159,6 +162,7 @@ export class DurableCalls {
     this.#sdk = sdk;
     this.#prompts = new PromptLog(ctx);
     this.streams = options.stream !== false;
+    this.turn = (options as WithTurnHooks)[TURN_HOOKS];
   }
 
   /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
@@ -243,6 +247,7 @@ export class DurableCalls {
   ): Promise<unknown> {
     const { id: toolCallId, name } = call;
     if (this.#failure !== undefined) throw this.#failure;
+    this.turn?.onToolCall(name);
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
@@ -338,7 +343,11 @@ export class DurableCalls {
    * Writes to the message's stream. `ctx.write` throws synchronously instead of rejecting, so the promise need not be awaited.
    */
   #write(chunk: string | object): Promise<void> {
-    return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
+    let written = Promise.resolve();
+    if (!this.streams || chunk === '') return written;
+    for (const one of this.turn?.rewrite(chunk as never) ?? [chunk])
+      written = this.#ctx.write(typeof one === 'string' ? one : toJson(one));
+    return written;
   }
 
   #findPrice(model: string): TokenPrice | undefined {

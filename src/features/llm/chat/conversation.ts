@@ -10,7 +10,7 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import type { Flow } from '../../flow/open.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import type { ChatMessage, UnfinishedTurn } from './turns.ts';
-import { type EndState, buildUiParts, type UiChunk, UiChunks, type UiPart } from './ui-chunks.ts';
+import { type EndState, buildUiParts, type UiChunk, UiChunks, type UiPart, withoutRetracted } from './ui-chunks.ts';
 
 const PERSON_CHARS_MAX = 100;
 const PAGE_TURNS = 32;
@@ -18,7 +18,11 @@ const PROMPT_WAIT_MS = 500;
 
 /** An open fleet, or a client from `connectFleet`. */
 export type ChatFleet = Pick<Flow, 'stream' | 'describe' | 'find' | 'cancel' | 'approvals' | 'approve' | 'reject'> & {
-  send(contract: Contract<ChatMessage, string>, data: ChatMessage, options: object): Promise<{ readonly id: string }>;
+  send(
+    contract: Contract<ChatMessage, string>,
+    data: ChatMessage,
+    options: object,
+  ): Promise<{ readonly id: string; readonly duplicate?: boolean }>;
 };
 
 export type TurnInfo = Awaited<ReturnType<Flow['describe']>>;
@@ -51,7 +55,7 @@ export class Conversation {
    * Cancels the open turn, starts a new one and returns its id. If the same message was already sent, it returns the id of that
    * turn instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones.
    */
-  async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
+  async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<{ id: string; isEnded: boolean }> {
     const digest = sha256Hex(JSON.stringify([this.#key, messageId, text])).slice(0, 40);
     const replaces = kind !== 'new';
     const name = `chat-${replaces ? randomUUID() : digest}`;
@@ -59,11 +63,12 @@ export class Conversation {
     // history, so their summaries are sent along.
     const unfinished: UnfinishedTurn[] = [];
     for await (const turn of this.#turns(1)) {
-      if (kind !== 'regenerate' && unfinished.length === 0 && turn.attributes.digest === digest) return turn.id;
+      if (kind !== 'regenerate' && unfinished.length === 0 && turn.attributes.digest === digest)
+        return { id: turn.id, isEnded: !isOpen(turn) };
       if (turn.state === 'completed') break;
       if (isOpen(turn)) {
         const earlier = await this.fleet.describe(name).catch(undefinedIfMissing);
-        if (earlier !== undefined) return earlier.id;
+        if (earlier !== undefined) return { id: earlier.id, isEnded: !isOpen(earlier) };
         await this.fleet.cancel(turn.id);
       }
       const summary = await this.#summarize(turn);
@@ -72,7 +77,11 @@ export class Conversation {
     }
     const identity = { messageId, ...(replaces && { replaces }) };
     const data = { chat: this.#key, user: this.#user, text, ...identity, ...(unfinished.length > 0 && { unfinished }) };
-    return (await this.fleet.send(this.#contract, data, { id: name, attributes: { chat: this.#key, digest, ...identity } })).id;
+    const { id, duplicate } = await this.fleet.send(this.#contract, data, {
+      id: name,
+      attributes: { chat: this.#key, digest, ...identity },
+    });
+    return { id, isEnded: duplicate === true && !isOpen(await this.fleet.describe(id)) };
   }
 
   async stop(): Promise<boolean> {
@@ -168,7 +177,7 @@ export class Conversation {
       else if (event.type === 'discard') chunkEvents = chunkEvents.filter(({ part }) => part !== (event.part ?? part));
       else ({ state } = event);
     const ui = new UiChunks();
-    const chunks = [...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)];
+    const chunks = withoutRetracted([...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);
     return { text: (chunkEvents.find(({ data }) => isPrompt(data))?.data as UiChunk | undefined)?.text, chunks, state };
   }
 

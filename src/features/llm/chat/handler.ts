@@ -123,8 +123,8 @@ async function submit(conversation: Conversation, body: Fields): Promise<Respons
   if (text.trim() === '') throw new BadRequest('the message is empty');
   if (text.length > TEXT_CHARS_MAX) throw new BadRequest(`the message has more than ${TEXT_CHARS_MAX} characters`, 413);
   const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === id ? 'edit' : 'new';
-  const turnId = await conversation.send(requireId(id, 'the id of the message'), text.toWellFormed(), kind);
-  return turnResponse(conversation, { turnId });
+  const turn = await conversation.send(requireId(id, 'the id of the message'), text.toWellFormed(), kind);
+  return turnResponse(conversation, { turnId: turn.id }, turn.isEnded);
 }
 
 async function decide(

@@ -8,6 +8,9 @@ import { type Contract, defineContract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
+import { findRefusal } from '../refusal.ts';
+import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
+import { TURN_HOOKS, type TurnHooks } from './turn-hooks.ts';
 
 // High defaults, because a turn mostly waits for its model. `waitingMax` limits the queued and running turns together.
 const LIMITS = { concurrency: 1_024, waitingMax: 4_096 };
@@ -132,12 +135,26 @@ export function defineChat<Item, O extends DurableOptions>(
     appendTurn(ctx.message.id, message, items);
     void ctx.write({ type: 'user', text: message.text });
     const history = turns.flatMap((turn) => turn.items);
-    const answer = await sdk.answer(history, message, ctx as AgentContext, Object.fromEntries(adapterOptions) as O);
-    // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
-    // state only by what that turn appends.
-    items.push(...(JSON.parse(JSON.stringify(answer.items)) as Item[]));
+    const calledTools: string[] = [];
+    const hooks: TurnHooks = { rewrite: (chunk) => [chunk], onToolCall: (tool) => void calledTools.push(tool) };
+    const runOptions = { ...(Object.fromEntries(adapterOptions) as O), [TURN_HOOKS]: hooks };
+    let text = REFUSED_TEXT;
+    try {
+      const answer = await sdk.answer(history, message, ctx as AgentContext, runOptions);
+      // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
+      // state only by what that turn appends.
+      items.push(...(JSON.parse(JSON.stringify(answer.items)) as Item[]));
+      ({ text } = answer);
+    } catch (error) {
+      const refusal = findRefusal(error);
+      if (refusal === undefined) throw error;
+      publishRefusal(ctx as AgentContext, refusal);
+      // A refused message must not reach the model with the next one, nor trip the guardrail in every later turn.
+      if (refusal.stage === 'input') items.length = 0;
+      else items.push(sdk.item('assistant', refusalNote(calledTools)));
+    }
     ctx.setState(turns);
-    return answer.text;
+    return text;
   });
   return { ...defined, contract };
 }

@@ -6,6 +6,7 @@
  * step is retried, its stream part is discarded. A "model step" is the protocol's unit: one model call with its tool calls.
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
+import { REFUSAL_PART } from './refused-turn.ts';
 
 export interface UiChunk {
   readonly type: string;
@@ -39,6 +40,7 @@ export class UiChunks {
   readonly #finishedParts = new Set<number>();
   /** The tool calls without an output, and whether each has had an approval request. */
   readonly #openCalls = new Map<string, boolean>();
+  #isRefused = false;
 
   /**
    * Converts one value of the stream, which is either text or a UI chunk. Adds the chunks that open and close blocks and steps.
@@ -49,6 +51,10 @@ export class UiChunks {
     if (typeof chunk?.type !== 'string' || chunk.type === 'user') return [];
     const { type, toolCallId = '' } = chunk;
     if (type === 'reasoning-delta') return this.#delta('reasoning', chunk.delta ?? '');
+    if (type === REFUSAL_PART) {
+      this.#isRefused = true;
+      return [...(this.#stepPart === null ? [] : this.discard(this.#stepPart)!), chunk];
+    }
     const before = this.#endBlock();
     if (type === 'start-step') {
       const [isRepeated, previous] = [this.#isReset, this.#stepPart];
@@ -83,7 +89,7 @@ export class UiChunks {
     const errorText = state === 'cancelled' ? 'The answer was stopped.' : 'The call has no result.';
     const unanswered = [...this.#openCalls.keys()].map((toolCallId) => ({ type: 'tool-output-error', toolCallId, errorText }));
     const last = {
-      completed: { type: 'finish' },
+      completed: { type: 'finish', ...(this.#isRefused && { finishReason: 'content-filter' }) },
       cancelled: { type: 'abort' },
       failed: { type: 'error', errorText: FAILED_TEXT },
     };
@@ -119,6 +125,15 @@ export class UiChunks {
       ];
     });
   }
+}
+
+/** Removes the chunks that a `reset-step` takes back, so that a reader who comes later never gets them. */
+export function withoutRetracted(chunks: readonly UiChunk[]): UiChunk[] {
+  const kept: UiChunk[] = [];
+  for (const chunk of chunks)
+    if (chunk.type === 'reset-step') kept.length = kept.findLastIndex(({ type }) => type === 'start-step') + 1;
+    else kept.push(chunk);
+  return kept;
 }
 
 export type UiPart = Record<string, unknown> & { type: string; text?: string; state?: string };

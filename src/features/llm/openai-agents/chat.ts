@@ -3,6 +3,7 @@ import type { AgentInputItem } from '@openai/agents';
 import { checkArgument } from '../../../core/kernel/index.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
+import { holdsText, withoutText } from './held-text.ts';
 import { sdk } from './sdk.ts';
 
 /**
@@ -21,7 +22,9 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Durab
     item: (role, text) => (role === 'user' ? user(text) : assistant(text)),
     async answer(history, message, ctx, own) {
       const given = typeof agent === 'function' ? await agent(message, ctx) : agent;
-      const result = await durableRun(ctx, given, history, { context: message, ...own });
+      const isHeld = own.stream !== false && holdsText(given, own.runner) && ctx.patched('held text');
+      const result = await durableRun(ctx, given, history, { context: message, ...(isHeld ? withoutText(own) : own) });
+      for (const item of isHeld ? result.newItems : []) if (item.type === 'message_output_item') void ctx.write(item.content);
       const output: unknown = result.finalOutput ?? '';
       return { text: typeof output === 'string' ? output : JSON.stringify(output), items: result.output };
     },

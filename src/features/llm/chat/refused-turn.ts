@@ -1,0 +1,23 @@
+/** What remains of a turn that a guardrail has ended: a notice for the page, and a note for the model's history. */
+import type { AgentContext } from '../../flow/context.ts';
+import type { Refusal } from '../refusal.ts';
+
+/** The result of a refused turn, and the text that its page shows. */
+export const REFUSED_TEXT = 'This request was refused.';
+/** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
+export const REFUSAL_PART = 'data-refusal';
+
+/** Tells the turn's readers that it was refused. They drop its last model step, which the guardrail has blocked. */
+export function publishRefusal(ctx: AgentContext, { stage, guardrail }: Refusal): void {
+  void ctx.write({ type: REFUSAL_PART, data: { stage, guardrail } });
+  void ctx.write(REFUSED_TEXT);
+  ctx.setAttributes({ refused: stage });
+}
+
+/**
+ * What later prompts have in place of the blocked answer. It names the tools that were called, so that the model does not repeat
+ * them, but has none of their arguments or outputs.
+ */
+export function refusalNote(calledTools: readonly string[]): string {
+  return [...calledTools.map((name) => `[The tool ${name} was called.]`), '[This answer was withheld.]'].join('\n');
+}

@@ -1,0 +1,72 @@
+import * as openai from '@openai/agents';
+import { validateUIMessages } from 'ai';
+import { fleet } from 'skein/fleet';
+import { chatAgent } from 'skein/openai-agents';
+import { expect, it } from 'vitest';
+import { z } from 'zod';
+import { opened } from '../fleet/running-fleets.ts';
+import { eventually, lines, site } from './chat-client.ts';
+import { modelServer, shop } from './model-server.ts';
+import { openaiRunner } from './sdks.ts';
+
+const REFUSED = 'This request was refused.';
+const blocks = (word, field) => ({
+  name: 'secrets',
+  execute: async (args) => ({ tripwireTriggered: JSON.stringify(args[field]).includes(word), outputInfo: null }),
+});
+
+async function setUp(settings, script = shop) {
+  const { url, requests } = await modelServer(script);
+  const parameters = z.object({ order: z.string() });
+  const tools = [openai.tool({ name: 'refund', description: 'Refunds', parameters, execute: () => 'done' })];
+  const agent = new openai.Agent({ name: 'support', model: 'small', tools, ...settings });
+  const app = await opened(fleet({ name: 'shop', agents: [chatAgent('support', agent, { runner: openaiRunner(url) })] }));
+  return { app, requests, ...site(app) };
+}
+
+it('a blocked answer reaches no reader, no history and no later prompt', async () => {
+  const script = (body, number) => (number === 2 ? { text: 'The margin is ZX81.' } : shop(body));
+  const { app, page, request, history, requests } = await setUp({ outputGuardrails: [blocks('ZX81', 'agentOutput')] }, script);
+  const body = { id: 'main', message: { id: '1', role: 'user', parts: [{ type: 'text', text: 'refund A' }] } };
+  const live = await (await request('a', '', body)).text();
+  expect(live).toContain('"finishReason":"content-filter"');
+  const [, answer] = await validateUIMessages({ messages: await history() });
+  expect(lines([answer])).toEqual([`<output-available>${REFUSED}`]);
+  expect(answer.parts).toContainEqual({ type: 'data-refusal', data: { stage: 'output', guardrail: 'secrets' } });
+  const events = await Array.fromAsync(app.stream(answer.id));
+  const later = await Promise.all([request('a', '', body), request('a', '/main/stream')].map(async (one) => (await one).text()));
+  expect(JSON.stringify([live, later, events, answer])).not.toContain('ZX81');
+  expect([await app.result(answer.id), await app.deadLetters()]).toEqual([REFUSED, []]);
+  expect(await app.describe(answer.id)).toMatchObject({ state: 'completed', attributes: { refused: 'output' } });
+
+  const chat = await page();
+  await chat.sendMessage({ text: 'hello' });
+  expect([requests.length, lines(chat.messages).at(-1)]).toEqual([3, 'You said: hello']);
+  expect(JSON.stringify(requests[2].messages).match(/refund A|refund was called|withheld|ZX81/g)).toEqual([
+    'refund A',
+    'refund was called',
+    'withheld',
+  ]);
+});
+
+it.each([true, false])('a refused message is left out of later prompts, with runInParallel: %s', async (runInParallel) => {
+  const { app, page, history, requests } = await setUp({ inputGuardrails: [{ ...blocks('homework', 'input'), runInParallel }] });
+  const chat = await page();
+  await chat.sendMessage({ text: 'my homework' });
+  expect([chat.status, lines(chat.messages)]).toEqual(['ready', ['my homework', REFUSED]]);
+  await chat.sendMessage({ text: 'hello' });
+  expect(lines(await history())).toEqual(['my homework', REFUSED, 'hello', 'You said: hello']);
+  expect([JSON.stringify(requests.at(-1)).includes('homework'), await app.deadLetters()]).toEqual([false, []]);
+});
+
+it('an answer that is stopped before the guardrail of a handoff has seen it stays private', async () => {
+  const expert = new openai.Agent({ name: 'expert', model: 'small', outputGuardrails: [blocks('ZX81', 'agentOutput')] });
+  const replies = [{ calls: [['transfer_to_expert', {}]] }, { text: 'ZX81 is the margin', hold: new Promise(() => {}) }];
+  const { page, history, requests } = await setUp({ handoffs: [expert] }, (body, number) => replies[number - 1] ?? shop(body));
+  const chat = await page();
+  const stopped = chat.sendMessage({ text: 'the margin?' });
+  await eventually(() => requests.length).toBe(2);
+  await (await page()).sendMessage({ text: 'hello' });
+  await stopped;
+  expect(JSON.stringify([chat.messages, await history(), requests[2]])).not.toContain('ZX81');
+});
