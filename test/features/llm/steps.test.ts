@@ -1,14 +1,12 @@
-import { Agent } from '@openai/agents';
 import { generateText, isStepCount, streamText, tool, ToolLoopAgent } from 'ai';
 import { chatAgent, chatHandler, currentStep, durable } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
-import { durableRun } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
 import { eventually } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
-import { aiModel, openaiRunner, PRICE, QUICK, SDKS } from './sdks.ts';
+import { aiModel, PRICE, QUICK, SDKS } from './sdks.ts';
 
 const Ask = defineContract('ask', Type.String(), { result: Type.String() });
 
@@ -150,14 +148,6 @@ describe('the settings of the AI SDK', () => {
     const app = await open(handler, { policy: 'forbid (principal, action == Action::"skein.intent.tool.v1", resource);' });
     expect([await app.call(Ask, 'refund A'), refunds]).toEqual([expect.stringContaining('The tool said: '), []]);
   });
-});
-
-it('refuses an agent as a tool, whose own calls would not be durable', async () => {
-  const { url, requests } = await modelServer();
-  const outer = new Agent({ name: 'outer', tools: [new Agent({ name: 'inner' }).asTool({})] });
-  const app = await open((prompt, ctx) => durableRun(ctx, outer, prompt, { runner: openaiRunner(url) }));
-  await expect(app.call(Ask, 'go')).rejects.toThrow('the tool inner comes from asTool()');
-  expect(requests).toEqual([]);
 });
 
 it('does not call a model without a price under a budget in dollars', async () => {

@@ -1,6 +1,7 @@
 /** The entry point for one durable run of an agent of the OpenAI Agents SDK, and its options. */
 import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, StreamedRunResult } from '@openai/agents';
 import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { TURN_HOOKS, type WithTurnHooks } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import type { RunOptions } from './nested-runs.ts';
 import { durableRunner } from './run-agent.ts';
@@ -21,16 +22,20 @@ export interface DurableRunOptions extends DurableOptions, SdkOptions {
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
 
-/** The SDK checks the options that take anything here. */
-export const RUN_RULES: Readonly<Record<keyof DurableRunOptions, OptionRule>> = {
-  ...DURABLE_RULES,
-  context: is.anything,
-  runner: is.rule('the configuration of a Runner', (value) => typeof value === 'object' && value !== null),
-  maxTurns: (value, name) => (value === null ? null : is.integer(1)(value, name)),
+/** The options that belong to one conversation. A chat agent does not take them, because all its chats would share them. */
+const CONVERSATION_RULES = {
   session: is.rule('a Session of @openai/agents', (value) => typeof Reflect.get(Object(value), 'getItems') === 'function'),
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
   conversationId: is.string,
   previousResponseId: is.string,
+};
+
+/** The SDK checks the options that take anything here. */
+export const RUN_RULES: Readonly<Record<Exclude<keyof DurableRunOptions, keyof typeof CONVERSATION_RULES>, OptionRule>> = {
+  ...DURABLE_RULES,
+  context: is.anything,
+  runner: is.rule('the configuration of a Runner', (value) => typeof value === 'object' && value !== null),
+  maxTurns: (value, name) => (value === null ? null : is.integer(1)(value, name)),
   callModelInputFilter: is.function,
   sessionInputCallback: is.function,
   toolErrorFormatter: is.function,
@@ -77,10 +82,11 @@ export async function durableRun(
   options: DurableRunOptions = {},
 ): Promise<RunResult<unknown, AnyAgent>> {
   checkArgument('durableRun', 'agent', agent, anSdkAgent);
-  checkOptions<DurableRunOptions>('durableRun', options, RUN_RULES);
+  checkOptions<DurableRunOptions>('durableRun', options, { ...RUN_RULES, ...CONVERSATION_RULES });
   const { runner: config, ...others } = options;
   const { own = [], forSdk = [] } = Object.groupBy(Object.entries(others), ([key]) => (key in DURABLE_RULES ? 'own' : 'forSdk'));
   const runOptions = { ...Object.fromEntries(forSdk), stream: options.stream === true } as RunOptions;
+  const durableOptions = { ...Object.fromEntries(own), [TURN_HOOKS]: (options as WithTurnHooks)[TURN_HOOKS] };
   const runner = new (sdk().Runner)({ tracingDisabled: true, ...config });
-  return await durableRunner(ctx, Object.fromEntries(own))(runner, agent, input, runOptions);
+  return await durableRunner(ctx, durableOptions as DurableOptions)(runner, agent, input, runOptions);
 }
