@@ -7,12 +7,17 @@ export { learnFacts, type LearnFactsOptions } from './features/llm/ai-sdk/facts.
 
 // # Models and chats
 export {
+  type AnsweredTurn,
   type ChatAgent,
+  type ChatFile,
   type ChatFleet,
   chatHandler,
   type ChatHandlerOptions,
   type ChatLimits,
   type ChatMessage,
+  type ChatOptions,
+  type CompactionContext,
+  type CompactionRule,
   currentStep,
   type DurableOptions,
   type PerTurn,

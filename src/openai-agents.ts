@@ -2,16 +2,21 @@
 
 // # OpenAI Agents SDK
 export { durableRun, type DurableRunOptions } from './features/llm/openai-agents/durable-run.ts';
-export { chatAgent } from './features/llm/openai-agents/chat.ts';
+export { type AgentChatOptions, chatAgent } from './features/llm/openai-agents/chat.ts';
 
 // # Models and chats
 export {
+  type AnsweredTurn,
   type ChatAgent,
+  type ChatFile,
   type ChatFleet,
   chatHandler,
   type ChatHandlerOptions,
   type ChatLimits,
   type ChatMessage,
+  type ChatOptions,
+  type CompactionContext,
+  type CompactionRule,
   currentStep,
   type DurableOptions,
   type PerTurn,

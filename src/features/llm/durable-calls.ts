@@ -247,7 +247,7 @@ export class DurableCalls {
   ): Promise<unknown> {
     const { id: toolCallId, name } = call;
     if (this.#failure !== undefined) throw this.#failure;
-    this.turn?.onToolCall(name);
+    run = this.turn?.startTool(call) ?? run;
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;

@@ -2,4 +2,8 @@
 export { currentStep, type DurableOptions } from './durable-calls.ts';
 export type { ChatFleet } from './chat/conversation.ts';
 export { chatHandler, type ChatHandlerOptions } from './chat/handler.ts';
-export type { ChatAgent, ChatLimits, ChatMessage, PerTurn } from './chat/turns.ts';
+export type { AnsweredTurn, ChatOptions } from './chat/answer-turn.ts';
+export type { ChatFile } from './chat/attachments.ts';
+export type { CompactionContext, CompactionRule } from './chat/compaction.ts';
+export type { ChatMessage } from './chat/message.ts';
+export type { ChatAgent, ChatLimits, PerTurn } from './chat/turns.ts';

@@ -2,15 +2,19 @@
 import type { ModelMessage, ToolLoopAgentSettings, ToolSet } from 'ai';
 import { checkArgument, InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
+import type { ChatOptions } from '../chat/answer-turn.ts';
+import type { ClientTools } from '../chat/client-tools.ts';
+import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
+import { HISTORY, toProviderMessage, userMessage } from './chat-history.ts';
 import { durable, someSettings } from './durable.ts';
 import { sdk } from './sdk.ts';
 
 /**
  * Defines an agent that holds conversations, from the settings of the AI SDK's `ToolLoopAgent`. In each turn, every model call
  * and tool call is a stored step, as with `durable`. The agent keeps the history of each chat as its state. Serve it with
- * `chatHandler`.
+ * `chatHandler`. A tool without `execute` runs in the browser, and the turn waits for the page's `addToolOutput`.
  *
  * @throws InvalidOptionError if an option is invalid, or its budget is in dollars and there is no `price`.
  * @example
@@ -19,23 +23,53 @@ import { sdk } from './sdk.ts';
 export function chatAgent<Tools extends ToolSet = {}>(
   name: string,
   settings: PerTurn<ToolLoopAgentSettings<never, Tools>>,
-  options: DurableOptions & ChatLimits = {},
+  options: DurableOptions & ChatLimits & ChatOptions<ModelMessage> = {},
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
   const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options, {
     rules: DURABLE_RULES,
-    item: (role, content) => ({ role, content }),
-    async answer(messages, message, ctx, durableOptions) {
-      const given: unknown = typeof settings === 'function' ? await settings(message, ctx) : settings;
-      const agent = new ToolLoopAgent(durable(ctx, given as ToolLoopAgentSettings, durableOptions));
-      const { text, responseMessages: items } = await agent.generate({ messages });
+    format: HISTORY,
+    userItem: userMessage,
+    async answer({ history: messages, message, ctx, options: own, hooks, client }) {
+      const given = (typeof settings === 'function'
+        ? await settings(message, ctx)
+        : settings) as unknown as ToolLoopAgentSettings;
+      const complete = client === undefined ? given : withClientTools(given, client);
+      const callModel: TurnHooks['callModel'] = (prompt, send) =>
+        hooks.callModel(prompt, (sent) => send(sent.map(toProviderMessage)));
+      const durableOptions = {
+        ...own,
+        ...(client && { toolSteps: client.toolSteps(own.toolSteps) }),
+        [TURN_HOOKS]: { ...hooks, callModel },
+      };
+      const agent = new ToolLoopAgent(durable(ctx, complete, durableOptions));
+      const { text, responseMessages: items, totalUsage } = await agent.generate({ messages });
+      const { inputTokens, outputTokens, totalTokens } = totalUsage;
       const unanswered = findUnanswered(items);
-      if (unanswered === undefined) return { text, items };
-      const problem = `the call of the tool ${unanswered} has no result; a chat agent's tools need "execute", and its model enough output tokens`;
+      if (unanswered === undefined) return { text, items, usage: { inputTokens, outputTokens, totalTokens } };
+      const problem = `the call of the tool ${unanswered} has no result; a tool needs "execute" unless a page runs it, and the model needs enough output tokens`;
       throw asFinal(new InvalidOptionError(problem));
     },
   });
+}
+
+/** Gives each tool without `execute` one that waits for the page. */
+function withClientTools(settings: ToolLoopAgentSettings, client: ClientTools): ToolLoopAgentSettings {
+  const tools: ToolSet = { ...settings?.tools };
+  for (const [name, tool] of Object.entries(tools)) {
+    if (tool.execute !== undefined || tool.type === 'provider') continue;
+    client.names.add(name);
+    const execute = async (_: unknown, { toolCallId }: { toolCallId: string }): Promise<unknown> => {
+      const result = await client.result(toolCallId);
+      if ('errorText' in result) throw new Error(result.errorText);
+      const checked = tool.outputSchema && (await sdk().asSchema(tool.outputSchema).validate?.(result.output));
+      if (checked?.success === false) throw new Error(`The page returned an invalid output: ${checked.error.message}`);
+      return result.output;
+    };
+    tools[name] = { ...tool, execute } as ToolSet[string];
+  }
+  return client.names.size === 0 ? settings : { ...settings, tools };
 }
 
 /** Returns the name of a tool call that has no result. The model would reject a history with such a call in every later turn. */

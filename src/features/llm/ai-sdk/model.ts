@@ -17,6 +17,8 @@ type Block = Extract<Content, { type: 'text' | 'reasoning' }>;
 
 export function durableModel(calls: DurableCalls, given: LanguageModel): LanguageModel {
   const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Output> =>
+    calls.turn?.callModel(params.prompt, (prompt) => generate(model, { ...params, prompt })) ?? generate(model, params);
+  const generate = (model: Model, params: Params): Promise<Output> =>
     calls.model({
       model: model.modelId,
       provider: model.provider,

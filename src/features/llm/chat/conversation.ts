@@ -1,16 +1,27 @@
 /**
  * One user's chat with a chat agent, as the HTTP handler sees it from outside the fleet. Each turn (a user's message and its
  * answer) is one message of the fleet. A chat's turns are found by the attribute `chat`, a hash of the agent's contract, the user
- * and the chat id. The turn's stream has the user's text as a chunk of type `user`, followed by the answer. `messageId` is the id
- * that the browser gave the user's message. A turn is open until it has completed, failed or been cancelled.
+ * and the chat id. The turn's stream has the user's files, then their text as a chunk of type `user`, and then the answer.
+ * `messageId` is the id that the browser gave the user's message.
+ * A turn is open until it has completed, failed or been cancelled.
  */
 import { randomUUID } from 'node:crypto';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { Flow } from '../../flow/open.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
-import type { ChatMessage, UnfinishedTurn } from './turns.ts';
-import { type EndState, buildUiParts, type UiChunk, UiChunks, type UiPart, withoutRetracted } from './ui-chunks.ts';
+import { fromPieces, omittedFile } from './attachments.ts';
+import type { ClientResult } from './client-tools.ts';
+import type { ChatMessage, UnfinishedTurn } from './message.ts';
+import {
+  type EndState,
+  buildMetadata,
+  buildUiParts,
+  type UiChunk,
+  UiChunks,
+  type UiPart,
+  withoutRetracted,
+} from './ui-chunks.ts';
 
 const PERSON_CHARS_MAX = 100;
 const PAGE_TURNS = 32;
@@ -18,11 +29,8 @@ const PROMPT_WAIT_MS = 500;
 
 /** An open fleet, or a client from `connectFleet`. */
 export type ChatFleet = Pick<Flow, 'stream' | 'describe' | 'find' | 'cancel' | 'approvals' | 'approve' | 'reject'> & {
-  send(
-    contract: Contract<ChatMessage, string>,
-    data: ChatMessage,
-    options: object,
-  ): Promise<{ readonly id: string; readonly duplicate?: boolean }>;
+  send(contract: Contract<ChatMessage, string>, data: ChatMessage, options: object): Promise<{ readonly id: string }>;
+  signal(id: string, signal: string, data: unknown, key: string): Promise<boolean>;
 };
 
 export type TurnInfo = Awaited<ReturnType<Flow['describe']>>;
@@ -31,7 +39,11 @@ export interface UiMessage {
   readonly id: string;
   readonly role: 'user' | 'assistant';
   readonly parts: readonly UiPart[];
+  readonly metadata?: unknown;
 }
+
+/** What the user has posted. */
+export type Question = Pick<ChatMessage, 'text' | 'files' | 'body' | 'metadata'>;
 
 export class Conversation {
   readonly fleet: ChatFleet;
@@ -55,20 +67,19 @@ export class Conversation {
    * Cancels the open turn, starts a new one and returns its id. If the same message was already sent, it returns the id of that
    * turn instead. An `edit` or a `regenerate` replaces the earlier turn with this `messageId`, and all later ones.
    */
-  async send(messageId: string, text: string, kind: 'new' | 'edit' | 'regenerate'): Promise<{ id: string; isEnded: boolean }> {
-    const digest = sha256Hex(JSON.stringify([this.#key, messageId, text])).slice(0, 40);
+  async send(messageId: string, question: Question, kind: 'new' | 'edit' | 'regenerate'): Promise<string> {
+    const digest = sha256Hex(JSON.stringify([this.#key, messageId, question.text, ...(question.files ?? [])])).slice(0, 40);
     const replaces = kind !== 'new';
     const name = `chat-${replaces ? randomUUID() : digest}`;
     // Walk back to the last completed turn. The turns after it were stopped or have failed, and are missing from the agent's
     // history, so their summaries are sent along.
     const unfinished: UnfinishedTurn[] = [];
     for await (const turn of this.#turns(1)) {
-      if (kind !== 'regenerate' && unfinished.length === 0 && turn.attributes.digest === digest)
-        return { id: turn.id, isEnded: !isOpen(turn) };
+      if (kind !== 'regenerate' && unfinished.length === 0 && turn.attributes.digest === digest) return turn.id;
       if (turn.state === 'completed') break;
       if (isOpen(turn)) {
         const earlier = await this.fleet.describe(name).catch(undefinedIfMissing);
-        if (earlier !== undefined) return { id: earlier.id, isEnded: !isOpen(earlier) };
+        if (earlier !== undefined) return earlier.id;
         await this.fleet.cancel(turn.id);
       }
       const summary = await this.#summarize(turn);
@@ -76,12 +87,13 @@ export class Conversation {
       unfinished.unshift(summary);
     }
     const identity = { messageId, ...(replaces && { replaces }) };
-    const data = { chat: this.#key, user: this.#user, text, ...identity, ...(unfinished.length > 0 && { unfinished }) };
-    const { id, duplicate } = await this.fleet.send(this.#contract, data, {
-      id: name,
-      attributes: { chat: this.#key, digest, ...identity },
-    });
-    return { id, isEnded: duplicate === true && !isOpen(await this.fleet.describe(id)) };
+    const data = { chat: this.#key, user: this.#user, ...question, ...identity, ...(unfinished.length > 0 && { unfinished }) };
+    return (await this.fleet.send(this.#contract, data, { id: name, attributes: { chat: this.#key, digest, ...identity } })).id;
+  }
+
+  /** Passes the page's result to a client tool's call. Only the first result for a signal counts. */
+  async deliver(turnId: string, signal: string, result: ClientResult): Promise<void> {
+    await this.fleet.signal(turnId, signal, result, signal);
   }
 
   async stop(): Promise<boolean> {
@@ -143,33 +155,38 @@ export class Conversation {
   }
 
   async #turnMessages(turn: TurnInfo): Promise<UiMessage[]> {
-    const { text, chunks } = isOpen(turn) ? { text: await this.#readPrompt(turn), chunks: [] } : await this.read(turn.id);
+    const { question, chunks } = isOpen(turn)
+      ? { question: await this.#readQuestion(turn), chunks: [] }
+      : await this.read(turn.id);
+    const messages: UiMessage[] = [];
+    if (question !== undefined) {
+      const { text, files = [], metadata } = question;
+      const parts = [...files.map((file) => ({ type: 'file', ...file })), ...(text === '' ? [] : [{ type: 'text', text }])];
+      messages.push({ id: String(turn.attributes.messageId), role: 'user', parts, metadata });
+    }
     const parts = buildUiParts(chunks);
-    const question: UiMessage = {
-      id: String(turn.attributes.messageId),
-      role: 'user',
-      parts: [{ type: 'text', text: text ?? '' }],
-    };
-    return [
-      ...(text === undefined ? [] : [question]),
-      ...(parts.length === 0 ? [] : [{ id: turn.id, role: 'assistant', parts } as const]),
-    ];
+    if (parts.length > 0) messages.push({ id: turn.id, role: 'assistant', parts, metadata: buildMetadata(chunks) });
+    return messages;
   }
 
-  /** The user's text of an open turn, or undefined if the turn has not started. */
-  async #readPrompt({ id, state }: TurnInfo): Promise<string | undefined> {
+  /** The user's message of an open turn, or undefined if the turn has not started. */
+  async #readQuestion({ id, state }: TurnInfo): Promise<Question | undefined> {
     const signal = state === 'queued' ? AbortSignal.timeout(PROMPT_WAIT_MS) : undefined;
+    const values: unknown[] = [];
     try {
-      for await (const event of this.fleet.stream(id, signal && { signal }))
-        if (event.type === 'chunk' && isPrompt(event.data)) return (event.data as UiChunk).text;
+      for await (const event of this.fleet.stream(id, signal && { signal })) {
+        if (event.type !== 'chunk') continue;
+        values.push(event.data);
+        if (isPrompt(event.data)) break;
+      }
     } catch (error) {
       if (signal?.aborted !== true) throw error;
     }
-    return undefined;
+    return findQuestion(values);
   }
 
-  /** Waits for the end of a turn, and returns the user's text and the answer's chunks. */
-  async read(id: string): Promise<{ text: string | undefined; chunks: UiChunk[]; state: EndState }> {
+  /** Waits for the end of a turn, and returns the user's message and the answer's chunks. */
+  async read(id: string): Promise<{ question: Question | undefined; chunks: UiChunk[]; state: EndState }> {
     let chunkEvents: { readonly part: number; readonly data: unknown }[] = [];
     let state: EndState = 'failed';
     for await (const event of this.fleet.stream(id))
@@ -178,18 +195,19 @@ export class Conversation {
       else ({ state } = event);
     const ui = new UiChunks();
     const chunks = withoutRetracted([...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);
-    return { text: (chunkEvents.find(({ data }) => isPrompt(data))?.data as UiChunk | undefined)?.text, chunks, state };
+    return { question: findQuestion(chunkEvents.map(({ data }) => data)), chunks, state };
   }
 
   /** Summarizes a turn that was stopped or has failed, for the model's history. Returns null if it has completed after all. */
   async #summarize(turn: TurnInfo): Promise<UnfinishedTurn | null> {
-    const { text, chunks, state } = await this.read(turn.id);
+    const { question, chunks, state } = await this.read(turn.id);
     const parts = buildUiParts(chunks);
     if (state === 'completed') return null;
     const identity = { id: turn.id, messageId: String(turn.attributes.messageId), replaces: turn.attributes.replaces === true };
     // If a turn failed without calling a tool, leave its text out of the history. The model may have rejected that text, for
     // example as too long, and every later turn would then fail too.
-    if (text === undefined || (state === 'failed' && !parts.some((part) => 'toolCallId' in part))) return identity;
+    if (question === undefined || (state === 'failed' && !parts.some((part) => 'toolCallId' in part))) return identity;
+    const text = [...(question.files ?? []).map(({ filename }) => omittedFile(filename)), question.text].join('\n');
     const ending = state === 'failed' ? '[This answer failed here.]' : '[The user stopped this answer here.]';
     return { ...identity, exchange: { text, answer: [...parts.flatMap(summarizePart), ending].join('\n') } };
   }
@@ -197,6 +215,16 @@ export class Conversation {
 
 export function isOpen({ state }: TurnInfo): boolean {
   return state !== 'completed' && state !== 'failed' && state !== 'cancelled';
+}
+
+/** The names of the signals that a turn waits for. */
+export function awaitedSignals({ waitsFor }: TurnInfo): Set<unknown> {
+  return new Set(waitsFor.filter(({ kind }) => kind === 'signal').map(({ name }) => name));
+}
+
+function findQuestion(values: readonly unknown[]): Question | undefined {
+  const prompt = values.find(isPrompt) as UiChunk | undefined;
+  return prompt && { text: prompt.text!, files: fromPieces(values), metadata: prompt.metadata };
 }
 
 function isPrompt(data: unknown): boolean {

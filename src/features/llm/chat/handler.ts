@@ -2,7 +2,7 @@
  * The HTTP routes of a chat, as a function from a Web `Request` to a `Response`. A turn is one user message with its answer, and
  * `turnResponse` streams the answer. Below the mount path:
  *
- *   POST /                    send a message, or decide an approval
+ *   POST /                    send a message or the outputs of client tools, or decide an approval
  *   GET  /<chat>/stream       resume the latest answer
  *   GET  /<chat>/messages     the history
  *   POST /<chat>/stop         cancel the latest turn
@@ -10,13 +10,20 @@
  */
 import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
 import { COMMENT_CHARS_MAX } from '../../flow/approval-store.ts';
-import { type ChatFleet, Conversation, isOpen } from './conversation.ts';
-import { turnResponse } from './turn-response.ts';
-import { type ChatAgent, chatContract } from './turns.ts';
+import { readFiles } from './attachments.ts';
+import { clientSignal } from './client-tools.ts';
+import { awaitedSignals, type ChatFleet, Conversation, isOpen, type Question } from './conversation.ts';
+import { chatContract } from './message.ts';
+import { asObject, BadRequest, type Fields, readBody, requireId, requireStorable } from './requests.ts';
+import { type PostedOutputs, turnResponse } from './turn-response.ts';
+import type { ChatAgent } from './turns.ts';
 
-const BODY_BYTES_MAX = 8 * 2 ** 20;
 const TEXT_CHARS_MAX = 100_000;
-const ID_CHARS_MAX = 200;
+const FIELDS_BYTES_MAX = 2 ** 20;
+const OUTPUT_BYTES_MAX = 8 * 2 ** 20;
+const ERROR_BYTES_MAX = 100_000;
+/** The fields that `useChat` itself puts in a request. */
+const PROTOCOL_FIELDS = new Set(['id', 'message', 'messages', 'messageId', 'trigger']);
 const ROUTE = /\/([^/]+)\/(stream|messages|stop|approvals)\/?$/;
 
 /** The options of `chatHandler`. */
@@ -26,18 +33,17 @@ export interface ChatHandlerOptions {
    * to its user, so another user who sends the same chat id gets a separate chat.
    */
   readonly user: (request: Request) => string | null | undefined | Promise<string | null | undefined>;
+  /**
+   * Fetches an attachment whose URL is not a data URL, or returns undefined to refuse it. The user chooses the URL, so accept only
+   * your own storage. The content is stored with the message. Default: such attachments are refused.
+   *
+   * @example
+   * fetchFile: (url) => (url.origin === 'https://uploads.example.com' ? fetch(url, { redirect: 'error' }) : undefined)
+   */
+  readonly fetchFile?: (url: URL, user: string) => Response | undefined | Promise<Response | undefined>;
 }
 
-type Fields = Readonly<Record<string, unknown>>;
-
-class BadRequest extends Error {
-  readonly status: number;
-
-  constructor(message: string, status = 400) {
-    super(message);
-    this.status = status;
-  }
-}
+type FileFetcher = Parameters<typeof readFiles>[1];
 
 const aFleet = is.rule(
   'an open fleet or the result of connectFleet()',
@@ -64,14 +70,16 @@ export function chatHandler(
 ): (request: Request) => Promise<Response> {
   checkArgument('chatHandler', 'fleet', fleet, aFleet);
   checkArgument('chatHandler', 'agent', agent, aChatAgent);
-  checkOptions<ChatHandlerOptions>('chatHandler', options ?? {}, { user: is.required(is.function) });
+  checkOptions<ChatHandlerOptions>('chatHandler', options ?? {}, { user: is.required(is.function), fetchFile: is.function });
   const contract = typeof agent === 'string' ? chatContract(agent) : agent.contract;
-  const { user: authenticate } = options;
+  const { user: authenticate, fetchFile } = options;
   return async (request) => {
     try {
       const user: unknown = await authenticate(request);
       if (typeof user !== 'string' || user === '') throw new BadRequest('the request is not authenticated', 401);
-      return await route(request, (chatId) => new Conversation(fleet, contract, user, requireId(chatId, 'the id of the chat')));
+      const open = (chatId: unknown): Conversation =>
+        new Conversation(fleet, contract, user, requireId(chatId, 'the id of the chat'));
+      return await route(request, open, fetchFile && ((url) => fetchFile(url, user)));
     } catch (error) {
       if (error instanceof BadRequest) return reply({ error: error.message }, error.status);
       process.emitWarning(`a chat request failed: ${errorMessage(error)}`, 'SkeinWarning');
@@ -80,12 +88,12 @@ export function chatHandler(
   };
 }
 
-async function route(request: Request, open: (chatId: unknown) => Conversation): Promise<Response> {
+async function route(request: Request, open: (chatId: unknown) => Conversation, fetchFile: FileFetcher): Promise<Response> {
   const [, chatId, action = ''] = ROUTE.exec(new URL(request.url).pathname) ?? [];
   const key = `${request.method} ${action}`;
   if (key === 'POST ') {
     const body = await readBody(request);
-    return submit(open(body.id), body);
+    return submit(open(body.id), body, fetchFile);
   }
   if (chatId === undefined) throw new BadRequest('there is no such route', 404);
   const conversation = open(decode(chatId));
@@ -107,24 +115,75 @@ async function route(request: Request, open: (chatId: unknown) => Conversation):
  * Handles a posted chat message. If the body has several messages, only the last is used. The agent stores the history itself, so
  * a page cannot forge it.
  */
-async function submit(conversation: Conversation, body: Fields): Promise<Response> {
-  const { id, role, parts: given } = asObject(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
-  if (!Array.isArray(given)) throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
-  const parts = given.map(asObject);
-  const decision = parts.findLast(({ state }) => state === 'approval-responded');
-  if (role === 'assistant' && decision !== undefined) {
-    const { turnId, approvalId } = await decide(conversation, asObject(decision.approval));
-    return turnResponse(conversation, { turnId, after: approvalId });
-  }
-  if (role !== 'user') throw new BadRequest("the last message must be the user's, or decide an approval");
-  if (parts.some((part) => part.type !== 'text' || typeof part.text !== 'string'))
-    throw new BadRequest('a message may only have parts of the type "text"');
-  const text = parts.map((part) => part.text as string).join('\n');
-  if (text.trim() === '') throw new BadRequest('the message is empty');
+async function submit(conversation: Conversation, body: Fields, fetchFile: FileFetcher): Promise<Response> {
+  const message = asObject(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
+  if (!Array.isArray(message.parts))
+    throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
+  const parts = message.parts.map(asObject);
+  const continued = message.role === 'assistant' ? await continueTurn(conversation, message.id, parts) : undefined;
+  if (continued !== undefined) return continued;
+  if (message.role !== 'user')
+    throw new BadRequest("the last message must be the user's, decide an approval or have a tool's output");
+  const messageId = requireId(message.id, 'the id of the message');
+  const question = { ...readExtraFields(body, message), ...(await readContent(parts, fetchFile)) };
+  const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === messageId ? 'edit' : 'new';
+  const turnId = await conversation.send(messageId, question, kind);
+  return turnResponse(conversation, { turnId }, !isOpen(await conversation.fleet.describe(turnId)));
+}
+
+async function readContent(parts: readonly Fields[], fetchFile: FileFetcher): Promise<Question> {
+  const { file = [], text: texts = [] } = Object.groupBy(parts, ({ type }) => (type === 'file' ? 'file' : 'text'));
+  if (texts.some((part) => part.type !== 'text' || typeof part.text !== 'string'))
+    throw new BadRequest('a message may only have parts of the types "text" and "file"');
+  const text = texts.map((part) => part.text as string).join('\n');
   if (text.length > TEXT_CHARS_MAX) throw new BadRequest(`the message has more than ${TEXT_CHARS_MAX} characters`, 413);
-  const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === id ? 'edit' : 'new';
-  const turn = await conversation.send(requireId(id, 'the id of the message'), text.toWellFormed(), kind);
-  return turnResponse(conversation, { turnId: turn.id }, turn.isEnded);
+  const isBlank = text.trim() === '';
+  if (isBlank && file.length === 0) throw new BadRequest('the message is empty');
+  return { text: isBlank ? '' : text.toWellFormed(), ...(file.length > 0 && { files: await readFiles(file, fetchFile) }) };
+}
+
+function readExtraFields(body: Fields, { metadata }: Fields): Pick<Question, 'body' | 'metadata'> {
+  const own = Object.entries(body).filter(([key]) => !PROTOCOL_FIELDS.has(key));
+  const fields = { ...(own.length > 0 && { body: Object.fromEntries(own) }), ...(metadata != null && { metadata }) };
+  return requireStorable(fields, 'the request\'s "body" with the message\'s "metadata"', FIELDS_BYTES_MAX);
+}
+
+/** Handles the page's copy of an answer. Returns undefined if it has neither a decision nor an output. */
+async function continueTurn(conversation: Conversation, id: unknown, parts: readonly Fields[]): Promise<Response | undefined> {
+  const posted = await deliverOutputs(conversation, id, parts);
+  const decision = parts.findLast(({ state }) => state === 'approval-responded');
+  if (decision === undefined || (posted?.delivered.size ?? 0) > 0)
+    return posted && turnResponse(conversation, { turnId: id as string, posted });
+  const { turnId, approvalId } = await decide(conversation, asObject(decision.approval));
+  return turnResponse(conversation, { turnId, after: approvalId });
+}
+
+/** Delivers the outputs that the turn waits for. It ignores all others, so a page cannot forge the output of a server's tool. */
+async function deliverOutputs(
+  conversation: Conversation,
+  id: unknown,
+  parts: readonly Fields[],
+): Promise<PostedOutputs | undefined> {
+  const lastStep = parts.slice(parts.findLastIndex(({ type }) => type === 'step-start') + 1);
+  const outputs = lastStep.filter(({ state }) => state === 'output-available' || state === 'output-error');
+  const turn = outputs.length === 0 ? undefined : await conversation.latest();
+  if (turn === undefined) return undefined;
+  if (turn.id !== id) throw new BadRequest('that answer is not the last one of this chat', 409);
+  const awaited = awaitedSignals(turn);
+  const calls = Map.groupBy(parts, ({ toolCallId }) => toolCallId);
+  const results = outputs.flatMap(({ toolCallId, state, output = null, errorText }) => {
+    if (typeof toolCallId !== 'string') return [];
+    const signal = clientSignal(toolCallId, calls.get(toolCallId)!.length);
+    if (!awaited.delete(signal)) return [];
+    const result =
+      state === 'output-error'
+        ? requireStorable({ errorText: typeof errorText === 'string' ? errorText : '' }, 'the error of a tool', ERROR_BYTES_MAX)
+        : requireStorable({ output }, 'the output of a tool', OUTPUT_BYTES_MAX);
+    return [{ signal, toolCallId, result }];
+  });
+  await Promise.all(results.map(({ signal, result }) => conversation.deliver(turn.id, signal, result)));
+  const steps = parts.filter(({ type }) => type === 'step-start').length;
+  return { steps, delivered: new Map(results.map(({ signal, toolCallId }) => [signal, toolCallId])) };
 }
 
 async function decide(
@@ -139,33 +198,6 @@ async function decide(
   if (turnId === undefined || !approvalId.startsWith(turnId))
     throw new BadRequest('the last turn of this chat has no such approval', 404);
   return { turnId, approvalId, isDecided: await conversation.decide(turnId, approvalId, approved, reason.toWellFormed()) };
-}
-
-/** Reads a JSON body. Requiring this content type prevents CSRF, because another site cannot send it without a CORS preflight. */
-async function readBody(request: Request): Promise<Fields> {
-  if (!/^application\/json\s*(?:;|$)/i.test(request.headers.get('content-type') ?? ''))
-    throw new BadRequest('the content type must be application/json', 415);
-  const chunks: Uint8Array[] = [];
-  let bytes = 0;
-  for await (const chunk of (request.body ?? []) as AsyncIterable<Uint8Array>) {
-    if ((bytes += chunk.length) > BODY_BYTES_MAX)
-      throw new BadRequest(`the body has more than ${BODY_BYTES_MAX} bytes; send only the last message`, 413);
-    chunks.push(chunk);
-  }
-  try {
-    return bytes === 0 ? {} : asObject(JSON.parse(Buffer.concat(chunks).toString()));
-  } catch {
-    throw new BadRequest('the body is not valid JSON');
-  }
-}
-
-function asObject(value: unknown): Fields {
-  return typeof value === 'object' && value !== null ? (value as Fields) : {};
-}
-
-function requireId(value: unknown, what: string): string {
-  if (typeof value === 'string' && value !== '' && value.length <= ID_CHARS_MAX && value.isWellFormed()) return value;
-  throw new BadRequest(`${what} must be a string of 1 to ${ID_CHARS_MAX} characters`);
 }
 
 function decode(segment: string): string {

@@ -6,9 +6,11 @@ export const TURN_HOOKS: unique symbol = Symbol('turn hooks');
 
 export interface TurnHooks {
   /** Returns what to write to the stream in place of a chunk. */
-  rewrite(chunk: string | UiChunk): readonly (string | UiChunk)[];
-  /** Is told the name of each tool that is about to run, also on a replay. */
-  onToolCall(name: string): void;
+  readonly rewrite: (chunk: string | UiChunk) => readonly (string | UiChunk)[];
+  /** Is called for each tool call that is about to run, also on a replay. It may return a function to run in place of the tool. */
+  readonly startTool: (call: { readonly id: string; readonly name: string }) => (() => unknown) | undefined;
+  /** Calls the model through `send`, with a prompt that may be compacted. It calls again if the prompt was still too long. */
+  readonly callModel: <Item, R>(prompt: Item[], send: (prompt: Item[]) => Promise<R>) => Promise<R>;
 }
 
 export interface WithTurnHooks {

@@ -1,10 +1,11 @@
 /**
  * Streams the answer of one chat turn (a user's message and the agent's answer) to the browser as server-sent events. The
- * response ends when the turn ends, or earlier if the user has to approve a tool call. `UiChunks` converts the fleet's stream
+ * response ends when the turn ends, or earlier if the user has to approve a tool call or the page has to run one. `UiChunks` converts the fleet's stream
  * events to the chunks that the browser's chat page expects.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { Conversation } from './conversation.ts';
+import { awaitedSignals, type Conversation } from './conversation.ts';
+import { REFUSAL_PART } from './refused-turn.ts';
 import { type UiChunk, UiChunks } from './ui-chunks.ts';
 
 const KEEP_ALIVE_MS = 15_000;
@@ -24,6 +25,15 @@ export interface TurnReading {
   readonly turnId: string;
   /** The id of the approval at which the page's previous response ended. Only what follows it is sent. */
   readonly after?: string;
+  /** Set if the page has posted the outputs of tools. Only what it does not have yet is sent. */
+  readonly posted?: PostedOutputs;
+}
+
+export interface PostedOutputs {
+  /** The number of model steps in the page's message. */
+  readonly steps: number;
+  /** The calls whose outputs this request has delivered: their ids by the name of their signal. */
+  readonly delivered: ReadonlyMap<string, string>;
 }
 
 export function turnResponse(conversation: Conversation, reading: TurnReading, isEnded = false): Response {
@@ -91,20 +101,26 @@ async function* endedTurn(conversation: Conversation, { turnId }: TurnReading): 
 }
 
 /**
- * Follows the stream of a running turn and yields its chunks, until the turn ends or waits for the user's approval. If `after` is
- * set, the chunks up to that approval request are skipped, because the page already has them.
+ * Follows the stream of a running turn and yields its chunks, until the turn ends or waits for the page. The chunks that the page
+ * already has are skipped.
  */
 async function* liveTurn(conversation: Conversation, reading: TurnReading, signal: AbortSignal): AsyncGenerator<UiChunk[]> {
-  const { turnId, after } = reading;
-  yield [{ type: 'start', messageId: turnId }];
+  const { turnId, after, posted } = reading;
+  const start = { type: 'start', messageId: turnId };
+  yield [start];
   const ui = new UiChunks();
   const events = conversation.fleet.stream(turnId, { signal })[Symbol.asyncIterator]();
-  let isSkipping = after !== undefined;
+  let isSkipping = after !== undefined || posted !== undefined;
+  let steps = 0;
   /* oxlint-disable no-await-in-loop -- event by event */
   for (let next = events.next(); ;) {
     const { done, value: event } = await next;
     if (done === true) throw new Error(`the stream of the message ${turnId} has closed before its end`);
-    if (event.type === 'end') return yield ui.end(event.state);
+    if (event.type === 'end') {
+      // `useChat` posts a message again and again while its last step ends with tool outputs, so an empty step is appended.
+      if (posted !== undefined && steps <= posted.steps) yield [{ type: 'start-step' }, start];
+      return yield ui.end(event.state).filter(({ type }) => !isSkipping || !type.endsWith('-end'));
+    }
     const chunks = event.type === 'chunk' ? ui.chunk(event.data, event.part) : ui.discard(event.part);
     // A retry has discarded chunks that the page cannot take back.
     if (chunks === null) return yield [RESTARTED];
@@ -112,26 +128,48 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
     const pendingApprovalId = last?.type === 'tool-approval-request' && last.isAutomatic !== true ? last.approvalId! : undefined;
     next = events.next();
     next.catch(() => {}); // avoids an unhandled rejection if the reader leaves first
-    if (isSkipping) isSkipping = pendingApprovalId !== after;
+    if (last?.type === 'start-step') steps += 1;
+    if (isSkipping && posted !== undefined && isNewToPage(chunks, steps, posted)) {
+      isSkipping = false;
+      yield chunks.filter(({ type }) => !type.endsWith('-end'));
+    } else if (isSkipping) isSkipping = after === undefined || pendingApprovalId !== after;
     else if (pendingApprovalId !== undefined) {
-      const isWaiting = await waitsForUser(() => conversation.requestFor(turnId, pendingApprovalId), next);
+      const isWaiting = await waitsForPage(
+        async () => (await conversation.requestFor(turnId, pendingApprovalId)) !== undefined,
+        next,
+      );
       yield chunks;
       if (isWaiting) return;
     } else if (chunks.length > 0) yield chunks;
+
+    const awaited = ui.awaitedSignals;
+    if (awaited.length === 0 || awaited.some((name) => posted?.delivered.has(name))) continue;
+    const isAwaited = async (): Promise<boolean> => {
+      const names = awaitedSignals(await conversation.fleet.describe(turnId));
+      return awaited.every((name) => names.has(name));
+    };
+    if (await waitsForPage(isAwaited, next)) return yield ui.runClientTools();
   }
   /* oxlint-enable no-await-in-loop */
 }
 
+/** Whether these chunks are the first that a page which has posted tool outputs cannot have. */
+function isNewToPage(chunks: readonly UiChunk[], steps: number, posted: PostedOutputs): boolean {
+  if (steps !== posted.steps) return steps > posted.steps;
+  const ids = new Set<unknown>(posted.delivered.values());
+  return chunks.some(({ type, toolCallId }) => type === REFUSAL_PART || (type.startsWith('tool-output-') && ids.has(toolCallId)));
+}
+
 /**
- * Whether a tool call really waits for the user. The call's approval chunk is written before the approval request is stored, and
- * the policy may deny the call or ask an operator first. This function therefore polls until the request exists (true) or the
- * stream continues (false).
+ * Whether a tool call really waits for the page. Its chunk is written before its approval request or its wait is stored, the
+ * policy may deny the call or ask an operator first, and the reader may be behind. This function therefore polls until the call
+ * waits (true) or the stream continues (false).
  */
-async function waitsForUser(findRequest: () => Promise<unknown>, nextEvent: Promise<unknown>): Promise<boolean> {
+async function waitsForPage(isWaiting: () => Promise<boolean>, nextEvent: Promise<unknown>): Promise<boolean> {
   const streamContinued = nextEvent.then(() => true);
   /* oxlint-disable no-await-in-loop -- polling */
   for (let ms = POLL_MS.first; !(await Promise.race([streamContinued, sleep(ms, false)])); ms = Math.min(2 * ms, POLL_MS.max))
-    if ((await findRequest()) !== undefined) return true;
+    if (await isWaiting()) return true;
   /* oxlint-enable no-await-in-loop */
   return false;
 }

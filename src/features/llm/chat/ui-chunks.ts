@@ -6,6 +6,9 @@
  * step is retried, its stream part is discarded. A "model step" is the protocol's unit: one model call with its tool calls.
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
+import { isPlainObject, setField } from '../../../core/kernel/index.ts';
+import { FILE_PIECE } from './attachments.ts';
+import { CLIENT_WAIT } from './client-tools.ts';
 import { REFUSAL_PART } from './refused-turn.ts';
 
 export interface UiChunk {
@@ -40,7 +43,27 @@ export class UiChunks {
   readonly #finishedParts = new Set<number>();
   /** The tool calls without an output, and whether each has had an approval request. */
   readonly #openCalls = new Map<string, boolean>();
+  /** The open calls of client tools: the chunk that makes a page run each, and its signal once the turn waits for it. */
+  readonly #clientCalls = new Map<string, { readonly input: UiChunk; signal?: string }>();
+  /** The denials of the current model step. */
+  #denials: UiChunk[] = [];
+  #lastDecision: UiChunk | undefined;
   #isRefused = false;
+
+  /** The signals of the client tools, if nothing else in the current model step is left to do. */
+  get awaitedSignals(): string[] {
+    const signals = [...this.#clientCalls.values()].flatMap(({ signal }) => signal ?? []);
+    return signals.length === this.#openCalls.size ? signals : [];
+  }
+
+  /**
+   * The chunks that make a page run the client tools. `useChat` does not send their outputs while another call of the step is
+   * shown as denied, so such a call goes back to its decision until they arrive.
+   */
+  runClientTools(): UiChunk[] {
+    const decisions = this.#denials.filter(({ type }) => type === 'tool-approval-response');
+    return [...decisions, ...[...this.#clientCalls.values()].map(({ input }) => input)];
+  }
 
   /**
    * Converts one value of the stream, which is either text or a UI chunk. Adds the chunks that open and close blocks and steps.
@@ -48,7 +71,7 @@ export class UiChunks {
   chunk(data: unknown, part = 0): UiChunk[] {
     if (typeof data === 'string') return this.#delta('text', data);
     const chunk = data as UiChunk | null;
-    if (typeof chunk?.type !== 'string' || chunk.type === 'user') return [];
+    if (typeof chunk?.type !== 'string' || chunk.type === 'user' || chunk.type === FILE_PIECE) return [];
     const { type, toolCallId = '' } = chunk;
     if (type === 'reasoning-delta') return this.#delta('reasoning', chunk.delta ?? '');
     if (type === REFUSAL_PART) {
@@ -58,13 +81,24 @@ export class UiChunks {
     const before = this.#endBlock();
     if (type === 'start-step') {
       const [isRepeated, previous] = [this.#isReset, this.#stepPart];
-      [this.#isReset, this.#stepPart] = [false, part];
+      [this.#isReset, this.#stepPart, this.#denials] = [false, part, []];
       if (isRepeated) return before;
       if (previous !== null) before.push({ type: 'finish-step' });
       if (previous !== null) this.#finishedParts.add(previous);
     }
     if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
-    if (type.startsWith('tool-output-')) this.#openCalls.delete(toolCallId);
+    if (type === 'tool-input-available' && chunk.isClient === true) return [...before, ...this.#showClientCall(chunk)];
+    if (type === CLIENT_WAIT) {
+      Object.assign(this.#clientCalls.get(toolCallId) ?? {}, { signal: chunk.signal });
+      return before;
+    }
+    if (type === 'tool-approval-response') this.#lastDecision = chunk;
+    if (type === 'tool-output-denied' && this.#lastDecision !== undefined) this.#denials.push(this.#lastDecision, chunk);
+    if (type.startsWith('tool-output-') && chunk.preliminary !== true) {
+      this.#openCalls.delete(toolCallId);
+      if (this.#clientCalls.delete(toolCallId))
+        return [...before, chunk, ...this.#denials.filter((one) => one.type === 'tool-output-denied')];
+    }
     if (type === 'tool-approval-request') {
       this.#openCalls.set(toolCallId, true);
       before.push(...this.#approveOtherCalls());
@@ -81,6 +115,7 @@ export class UiChunks {
     if (part !== this.#stepPart) return [];
     [this.#block, this.#isReset] = [null, true];
     this.#openCalls.clear();
+    this.#clientCalls.clear();
     return [{ type: 'reset-step' }];
   }
 
@@ -94,6 +129,19 @@ export class UiChunks {
       failed: { type: 'error', errorText: FAILED_TEXT },
     };
     return [...this.#endBlock(), ...unanswered, ...(this.#stepPart === null ? [] : [{ type: 'finish-step' }]), last[state]];
+  }
+
+  /**
+   * Shows the call of a client tool without `tool-input-available`, at which `useChat` runs it. The call may yet be denied, or a
+   * page may be reading an answer again whose tools have already run.
+   */
+  #showClientCall({ isClient: _, ...input }: UiChunk): UiChunk[] {
+    const { toolCallId = '', toolName = '', dynamic } = input;
+    this.#clientCalls.set(toolCallId, { input });
+    return [
+      { type: 'tool-input-start', toolCallId, toolName, dynamic },
+      { type: 'tool-input-delta', toolCallId, inputTextDelta: JSON.stringify(input.input) },
+    ];
   }
 
   #delta(kind: string, delta: string): UiChunk[] {
@@ -149,8 +197,10 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
     else if (type === 'text-start' || type === 'reasoning-start')
       parts.push({ type: type.split('-')[0]!, text: '', state: 'done' });
     else if (type === 'text-delta' || type === 'reasoning-delta') parts.at(-1)!.text += delta!;
-    else if (type === 'source-url' || type.startsWith('data-')) parts.push({ type, ...fields });
-    else if (type === 'tool-input-available')
+    else if (type.startsWith('data-')) addDataPart(parts, { type, ...fields });
+    else if (type === 'source-url' || type === 'source-document' || type === 'file') parts.push({ type, ...fields });
+    else if (type === 'tool-input-delta') call().input = JSON.parse(String(fields.inputTextDelta));
+    else if (type === 'tool-input-available' || type === 'tool-input-start')
       parts.push({
         ...(dynamic === true ? { type: 'dynamic-tool', toolName } : { type: `tool-${toolName}` }),
         toolCallId,
@@ -158,7 +208,29 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
       });
     else if (type === 'tool-approval-request') approvals.set(id, call());
     else if (type === 'tool-approval-response') Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
-    else if (type.startsWith('tool-output-')) Object.assign(call(), fields, { state: type.slice('tool-'.length) });
+    else if (type.startsWith('tool-output-'))
+      Object.assign(call(), { output: undefined, preliminary: undefined }, fields, { state: type.slice('tool-'.length) });
   }
   return parts;
+}
+
+/** The metadata of the message that a page builds from these chunks, or undefined if they have none. */
+export function buildMetadata(chunks: readonly UiChunk[]): unknown {
+  return chunks.reduce((merged: unknown, { messageMetadata: next }) => (next == null ? merged : merge(merged, next)), undefined);
+}
+
+function merge(base: unknown, next: unknown): unknown {
+  if (!isPlainObject(base) || !isPlainObject(next)) return next;
+  const merged = { ...base };
+  for (const [key, value] of Object.entries(next))
+    setField(merged, key, merge(Object.hasOwn(base, key) ? base[key] : undefined, value));
+  return merged;
+}
+
+/** A data part replaces the earlier one with its id, which is how a tool reports progress. A transient one is not kept. */
+function addDataPart(parts: UiPart[], part: UiPart): void {
+  if (part.transient === true) return;
+  const earlier = part.id === undefined ? undefined : parts.find(({ type, id }) => type === part.type && id === part.id);
+  if (earlier === undefined) parts.push(part);
+  else earlier.data = part.data;
 }

@@ -1,10 +1,23 @@
 /** A chat agent that runs an agent of the OpenAI Agents SDK. */
 import type { AgentInputItem } from '@openai/agents';
-import { checkArgument } from '../../../core/kernel/index.ts';
+import { checkArgument, is } from '../../../core/kernel/index.ts';
+import type { ChatOptions } from '../chat/answer-turn.ts';
+import type { ClientTools } from '../chat/client-tools.ts';
+import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
+import { HISTORY, userItem } from './chat-history.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
 import { holdsText, withoutText } from './held-text.ts';
 import { sdk } from './sdk.ts';
+
+/** The options of `chatAgent`, besides its limits. */
+export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentInputItem> {
+  /**
+   * The names of the tools that run in the browser. The turn waits for the page's `addToolOutput`, and calls their `execute` only
+   * for a message that does not come from a page. Default: none.
+   */
+  readonly clientTools?: readonly string[];
+}
 
 /**
  * Defines an agent that holds conversations, from an `Agent` of the SDK. Each turn starts at that agent and runs as with `durableRun`.
@@ -14,19 +27,43 @@ import { sdk } from './sdk.ts';
  * @example
  * const support = chatAgent('support', new Agent({ name: 'Support', tools: [refund] }), { price, budget: { usd: 5 } });
  */
-export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: DurableRunOptions & ChatLimits = {}): ChatAgent {
+export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: AgentChatOptions & ChatLimits = {}): ChatAgent {
   if (typeof agent !== 'function') checkArgument('chatAgent', 'agent', agent, anSdkAgent);
-  const { assistant, user } = sdk();
-  return defineChat<AgentInputItem, DurableRunOptions>(name, options, {
-    rules: RUN_RULES,
-    item: (role, text) => (role === 'user' ? user(text) : assistant(text)),
-    async answer(history, message, ctx, own) {
+  sdk(); // a missing SDK is reported here, and not in the first turn
+  return defineChat<AgentInputItem, AgentChatOptions>(name, options, {
+    rules: { ...RUN_RULES, clientTools: is.listOf(is.text) },
+    format: HISTORY,
+    userItem,
+    async answer({ history, message, ctx, options: { clientTools = [], ...own }, hooks: givenHooks, client }) {
       const given = typeof agent === 'function' ? await agent(message, ctx) : agent;
+      for (const tool of clientTools) client?.names.add(tool);
+      const hooks = client === undefined ? givenHooks : withClientTools(givenHooks, client);
+      // A turn that began under an earlier version has already written its text.
       const isHeld = own.stream !== false && holdsText(given, own.runner) && ctx.patched('held text');
-      const result = await durableRun(ctx, given, history, { context: message, ...(isHeld ? withoutText(own) : own) });
-      for (const item of isHeld ? result.newItems : []) if (item.type === 'message_output_item') void ctx.write(item.content);
+      const runOptions = {
+        context: message,
+        ...own,
+        ...(client && { toolSteps: client.toolSteps(own.toolSteps) }),
+        [TURN_HOOKS]: isHeld ? withoutText(hooks) : hooks,
+      };
+      const result = await durableRun(ctx, given, history, runOptions);
+      const texts = result.newItems.flatMap((item) => (item.type === 'message_output_item' && item.content) || []);
+      if (isHeld && texts.length > 0) void ctx.write(texts.join('\n\n'));
       const output: unknown = result.finalOutput ?? '';
-      return { text: typeof output === 'string' ? output : JSON.stringify(output), items: result.output };
+      const { inputTokens, outputTokens, totalTokens } = result.state.usage;
+      const text = typeof output === 'string' ? output : JSON.stringify(output);
+      return { text, items: result.output, usage: { inputTokens, outputTokens, totalTokens } };
     },
   });
+}
+
+function withClientTools(hooks: TurnHooks, client: ClientTools): TurnHooks {
+  const fromPage = async (id: string): Promise<unknown> => {
+    const result = await client.result(id);
+    return 'errorText' in result ? `An error occurred while running the tool: ${result.errorText}` : result.output;
+  };
+  return {
+    ...hooks,
+    startTool: (call) => hooks.startTool(call) ?? (client.names.has(call.name) ? () => fromPage(call.id) : undefined),
+  };
 }

@@ -1,6 +1,6 @@
 /** Keeps a chat's answer off its stream until the guardrails have passed it, because a page cannot forget what it has shown. */
 import type { RunConfig } from '@openai/agents';
-import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from '../chat/turn-hooks.ts';
+import type { TurnHooks } from '../chat/turn-hooks.ts';
 import type { AnyAgent } from './durable-run.ts';
 
 /** Whether a guardrail can still block an answer after the model has begun it. */
@@ -13,9 +13,9 @@ export function holdsText(root: AnyAgent, runner: Partial<RunConfig> = {}): bool
   );
 }
 
-export function withoutText<O extends object>(options: O & WithTurnHooks): O {
-  const hooks = options[TURN_HOOKS]!;
-  const rewrite: TurnHooks['rewrite'] = (chunk) =>
-    typeof chunk === 'string' || chunk.type === 'reasoning-delta' ? [] : hooks.rewrite(chunk);
-  return { ...options, [TURN_HOOKS]: { ...hooks, rewrite } };
+export function withoutText(hooks: TurnHooks): TurnHooks {
+  return {
+    ...hooks,
+    rewrite: (chunk) => (typeof chunk === 'string' || chunk.type === 'reasoning-delta' ? [] : hooks.rewrite(chunk)),
+  };
 }

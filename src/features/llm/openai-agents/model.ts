@@ -18,7 +18,7 @@ interface RawEvent {
 
 export function durableModel(calls: DurableCalls, model: Model, name: string): Model {
   const { Usage } = sdk();
-  return {
+  const durable: Model = {
     supportsPromptModelSelection: model.supportsPromptModelSelection === true,
     async getResponse(request) {
       const stored = await calls.model<Response>({
@@ -48,6 +48,15 @@ export function durableModel(calls: DurableCalls, model: Model, name: string): M
     getStreamedResponse() {
       throw new Error("a durable run streams to its message's stream, not to its result");
     },
+  };
+  const { turn } = calls;
+  if (turn === undefined) return durable;
+  return {
+    ...durable,
+    getResponse: (request) =>
+      typeof request.input === 'string'
+        ? durable.getResponse(request)
+        : turn.callModel(request.input, (input) => durable.getResponse({ ...request, input })),
   };
 }
 
