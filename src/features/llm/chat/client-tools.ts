@@ -4,6 +4,7 @@
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
+import { NonRetryableError } from '../../flow/failures.ts';
 import type { UiChunk } from './ui-chunks.ts';
 
 /** The type of the chunk which says that a call has passed the policy and its approval, so that the page may run it. */
@@ -43,7 +44,10 @@ export class ClientTools {
   }
 
   async result(toolCallId: string): Promise<ClientResult> {
-    const signal = clientSignal(toolCallId, this.#occurrences.get(toolCallId) ?? 0);
+    const occurrence = this.#occurrences.get(toolCallId);
+    if (occurrence === undefined)
+      throw new NonRetryableError('a sub-agent cannot call a client tool, because no page sees its calls');
+    const signal = clientSignal(toolCallId, occurrence);
     void this.#ctx.write({ type: CLIENT_WAIT, toolCallId, signal });
     const result = (await this.#ctx.waitForSignal(signal)) as ClientResult;
     if ('errorText' in result) this.#errors.set(toolCallId, result.errorText);

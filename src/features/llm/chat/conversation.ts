@@ -188,11 +188,19 @@ export class Conversation {
   /** Waits for the end of a turn, and returns the user's message and the answer's chunks. */
   async read(id: string): Promise<{ question: Question | undefined; chunks: UiChunk[]; state: EndState }> {
     let chunkEvents: { readonly part: number; readonly data: unknown }[] = [];
+    let beforeDiscard: typeof chunkEvents | undefined;
     let state: EndState = 'failed';
     for await (const event of this.fleet.stream(id))
-      if (event.type === 'chunk') chunkEvents.push(event);
-      else if (event.type === 'discard') chunkEvents = chunkEvents.filter(({ part }) => part !== (event.part ?? part));
-      else ({ state } = event);
+      if (event.type === 'chunk') {
+        // A refusal retracts the last model step by itself, with the chunks that other parts have added to it. The discard that
+        // has withdrawn a part of that step is undone, or the step before it would be retracted.
+        if (beforeDiscard !== undefined && (event.data as UiChunk | null)?.type === REFUSAL_PART) chunkEvents = beforeDiscard;
+        beforeDiscard = undefined;
+        chunkEvents.push(event);
+      } else if (event.type === 'discard') {
+        beforeDiscard = chunkEvents;
+        chunkEvents = chunkEvents.filter(({ part }) => part !== (event.part ?? part));
+      } else ({ state } = event);
     const ui = new UiChunks();
     const chunks = withoutRetracted([...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);
     return { question: findQuestion(chunkEvents.map(({ data }) => data)), chunks, state };

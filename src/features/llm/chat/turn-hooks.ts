@@ -16,3 +16,8 @@ export interface TurnHooks {
 export interface WithTurnHooks {
   readonly [TURN_HOOKS]?: TurnHooks;
 }
+
+/** Adds the hooks of `source` to options that were copied from it by their names. */
+export function withHooksOf<O extends object>(source: object, options: O): O {
+  return { ...options, [TURN_HOOKS]: (source as WithTurnHooks)[TURN_HOOKS] };
+}
