@@ -1,6 +1,10 @@
 /** The AI SDK's own chat client, connected to a handler without a socket. */
 import { Chat } from '@ai-sdk/react';
-import { DefaultChatTransport, lastAssistantMessageIsCompleteWithApprovalResponses } from 'ai';
+import {
+  DefaultChatTransport,
+  lastAssistantMessageIsCompleteWithApprovalResponses,
+  lastAssistantMessageIsCompleteWithToolCalls,
+} from 'ai';
 import { chatHandler } from 'skein/ai-sdk';
 import { expect } from 'vitest';
 
@@ -17,11 +21,13 @@ export function site(app) {
     );
   const history = async (user = 'a') => (await request(user, '/main/messages')).json();
   /** A page that has just been loaded. It sends the whole history, as `useChat` does by default. */
-  const page = async (user = 'a') =>
+  const page = async (user = 'a', options = {}) =>
     new Chat({
       id: 'main',
       messages: await history(user),
-      sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
+      sendAutomaticallyWhen: (chat) =>
+        lastAssistantMessageIsCompleteWithApprovalResponses(chat) || lastAssistantMessageIsCompleteWithToolCalls(chat),
+      ...options,
       transport: new DefaultChatTransport({
         api: 'http://localhost/api/chat',
         headers: { 'x-user': user },

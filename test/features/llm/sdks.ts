@@ -28,10 +28,12 @@ const openaiAgent = (tools) =>
     name: 'support',
     model: 'small',
     instructions: 'Be brief.',
-    tools: Object.entries(tools).map(([name, one]) => openai.tool({ name, description: name, parameters: Order, ...one })),
+    tools: Object.entries(tools).map(([name, one]) =>
+      openai.tool({ name, description: name, parameters: Order, execute: () => 'no page', ...one }),
+    ),
   });
 
-/** `tools`: `{ execute, needsApproval }` by name. */
+/** `tools`: `{ execute, needsApproval, isClient }` by name. */
 export const SDKS = [
   {
     name: 'the AI SDK',
@@ -46,6 +48,11 @@ export const SDKS = [
       (await openaiAgents.durableRun(ctx, openaiAgent(tools), prompt, { price: PRICE, runner: openaiRunner(url), ...options }))
         .finalOutput,
     chatAgent: (url, tools, options) =>
-      openaiAgents.chatAgent('support', openaiAgent(tools), { price: PRICE, runner: openaiRunner(url), ...options }),
+      openaiAgents.chatAgent('support', openaiAgent(tools), {
+        price: PRICE,
+        runner: openaiRunner(url),
+        clientTools: Object.keys(tools).filter((name) => tools[name].isClient),
+        ...options,
+      }),
   },
 ];
