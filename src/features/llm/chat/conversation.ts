@@ -13,6 +13,7 @@ import { isToolApprovalRequest } from '../durable-calls.ts';
 import { fromPieces, omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
 import type { ChatMessage, UnfinishedTurn } from './message.ts';
+import { REFUSAL_PART } from './refused-turn.ts';
 import {
   type EndState,
   buildMetadata,
