@@ -1,7 +1,7 @@
 /** The entry point for one durable run of an agent of the OpenAI Agents SDK, and its options. */
 import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, StreamedRunResult } from '@openai/agents';
 import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
-import { TURN_HOOKS, type WithTurnHooks } from '../chat/turn-hooks.ts';
+import { withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import type { RunOptions } from './nested-runs.ts';
 import { durableRunner } from './run-agent.ts';
@@ -86,7 +86,6 @@ export async function durableRun(
   const { runner: config, ...others } = options;
   const { own = [], forSdk = [] } = Object.groupBy(Object.entries(others), ([key]) => (key in DURABLE_RULES ? 'own' : 'forSdk'));
   const runOptions = { ...Object.fromEntries(forSdk), stream: options.stream === true } as RunOptions;
-  const durableOptions = { ...Object.fromEntries(own), [TURN_HOOKS]: (options as WithTurnHooks)[TURN_HOOKS] };
   const runner = new (sdk().Runner)({ tracingDisabled: true, ...config });
-  return await durableRunner(ctx, durableOptions as DurableOptions)(runner, agent, input, runOptions);
+  return await durableRunner(ctx, withHooksOf(options, Object.fromEntries(own)))(runner, agent, input, runOptions);
 }

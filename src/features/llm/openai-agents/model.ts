@@ -37,7 +37,13 @@ export interface NamedModel {
 
 /** `before` is awaited before each call. */
 export function durableModel(scope: RunScope, named: NamedModel, before: () => Promise<unknown> | undefined): Model {
-  const call = async (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
+  const call = (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
+    // A chat may compact the prompts of its own agents, but not those of sub-agents.
+    const turn = scope.calls === scope.outerCalls ? scope.calls.turn : undefined;
+    if (turn === undefined || typeof request.input === 'string') return send(request, isStreamed);
+    return turn.callModel(request.input, (input) => send({ ...request, input }, isStreamed));
+  };
+  const send = async (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
     const pending = before();
     if (pending !== undefined) await pending;
     const run = async (attempt: ModelAttempt): Promise<StoredResponse> => {
