@@ -230,6 +230,14 @@ describe('a replay', () => {
     expect(requests).toMatchObject([{ previous_response_id: 'r0' }]);
   });
 
+  it('fails if its conversation is another one', async () => {
+    const { runner } = await responsesServer(() => ({}));
+    const app = await replayed((prompt, ctx) =>
+      durableRun(ctx, support(), prompt, { runner, conversationId: `c${ctx.attempt}` }),
+    );
+    await expect(app.call(Ask, 'hello')).rejects.toThrow('create the conversation in ctx.step');
+  });
+
   it("has the outcome of a tool's own time limit", async () => {
     const { url } = await modelServer();
     const slow = support({ tools: [tool('refund', () => new Promise(() => {}), { timeoutMs: 1 })] });

@@ -1,7 +1,7 @@
 /** Makes the wrappers that stand in for the application's agents during a run, and for the runner. */
 import type { Model, Runner, RunState } from '@openai/agents';
 import type { NamedModel } from './model.ts';
-import { type AnyAgent, inherit, type RunScope, unwrap } from './scope.ts';
+import { type AnyAgent, inherit, type RunScope, standIn, unwrap } from './scope.ts';
 import { sdk } from './sdk.ts';
 
 export type WrapModel = (model: NamedModel) => Model;
@@ -50,17 +50,17 @@ export function agentWrapper(scope: RunScope, wrapping: Wrapping): (agent: AnyAg
 /** A runner like `given` whose models are wrapped. `config` replaces fields of its configuration. */
 export function wrapRunner(scope: RunScope, given: Runner, agent: AnyAgent, wrap: WrapModel, config: object = {}): Runner {
   const { getDefaultModel, Runner } = sdk();
-  const { model, modelProvider } = given.config;
+  // The runner of `asTool` inherits the wrapped provider and model of the outer run.
+  const [model, provider] = [unwrap(given.config.model), unwrap(given.config.modelProvider)];
+  const getModel = async (name?: string): Promise<Model> => {
+    const found = await provider.getModel(name);
+    return wrap({ model: found, name: name || nameForPrice(scope, modelId(found) ?? getDefaultModel(), agent.name) });
+  };
   const runner = new Runner({
     ...given.config,
     ...config,
     ...(model !== undefined && { model: wrapConfigured(scope, model, agent.name, wrap) }),
-    modelProvider: {
-      async getModel(name) {
-        const found = await modelProvider.getModel(name);
-        return wrap({ model: found, name: name || nameForPrice(scope, modelId(found) ?? getDefaultModel(), agent.name) });
-      },
-    },
+    modelProvider: standIn({ getModel }, provider),
   });
   runner.emit = (type, ...args) => given.emit(type, ...(args.map(unwrap) as typeof args));
   return runner;
@@ -84,7 +84,8 @@ export function unwrapFields(holder: object): void {
 }
 
 function wrapConfigured(scope: RunScope, model: string | Model, agentName: string, wrap: WrapModel): string | Model {
-  return typeof model === 'string' ? model : wrap({ model, name: nameForPrice(scope, modelId(model) ?? agentName, agentName) });
+  if (typeof model === 'string') return model;
+  return standIn(wrap({ model, name: nameForPrice(scope, modelId(model) ?? agentName, agentName) }), model);
 }
 
 /** The SDK's `Model` has no id, but its model for the Responses API has a field with it. */

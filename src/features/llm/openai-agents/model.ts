@@ -4,7 +4,9 @@
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
 import type { Model, ModelRequest, ModelResponse, StreamEvent } from '@openai/agents';
+import { NonDeterminismError } from '../../../core/kernel/index.ts';
 import type { Step } from '../../flow/context.ts';
+import { asFinal } from '../../flow/failures.ts';
 import { runningStep } from '../../flow/step-runner.ts';
 import type { ModelUsage } from '../../flow/usage.ts';
 import type { ModelAttempt } from '../durable-calls.ts';
@@ -20,6 +22,8 @@ interface StoredResponse extends Response {
   readonly events?: string;
   /** The part of the message's stream that has the response's text. */
   readonly part?: number | undefined;
+  /** The provider's conversation to which the call has added. */
+  readonly conversationId?: string | undefined;
 }
 
 /** The fields of a Chat Completions chunk and of a Responses event that are read here. */
@@ -44,6 +48,7 @@ export function durableModel(scope: RunScope, named: NamedModel, before: () => P
     return turn.callModel(request.input, (input) => send({ ...request, input }, isStreamed));
   };
   const send = async (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
+    const { conversationId } = request;
     const pending = before();
     if (pending !== undefined) await pending;
     const run = async (attempt: ModelAttempt): Promise<StoredResponse> => {
@@ -55,10 +60,16 @@ export function durableModel(scope: RunScope, named: NamedModel, before: () => P
         : named.model.getResponse(own));
       const packed = isStreamed ? { events: deflateRawSync(serialize(events, request)).toString('base64') } : {};
       const usage = new (sdk().Usage)(response.usage);
-      return { ...(JSON.parse(serialize({ ...response, usage }, request)) as Response), ...packed, part: runningStep()!.at };
+      return {
+        ...(JSON.parse(serialize({ ...response, usage }, request)) as Response),
+        ...packed,
+        part: runningStep()!.at,
+        conversationId,
+      };
     };
     try {
       const stored = await callModel(scope, named, request, undefined, run);
+      if (stored.conversationId !== undefined && stored.conversationId !== conversationId) throw changedConversation();
       [scope.answerPart, scope.modelFailure] = [stored.part, undefined];
       return stored;
     } catch (error) {
@@ -71,7 +82,7 @@ export function durableModel(scope: RunScope, named: NamedModel, before: () => P
     // Stops `modelSettings.retry` from repeating a step that has used up its attempts.
     getRetryAdvice: () => ({ suggested: false, replaySafety: 'unsafe', reason: 'Skein retries the call' }),
     async getResponse(request) {
-      const { events: _events, part: _part, usage, providerData, ...response } = await call(request, false);
+      const { events: _events, part: _part, conversationId: _id, usage, providerData, ...response } = await call(request, false);
       const restored = providerData && { providerData: parse(JSON.stringify(providerData), request) as typeof providerData };
       return { ...response, ...restored, usage: new (sdk().Usage)(usage) };
     },
@@ -133,6 +144,13 @@ function callModel<T extends Response>(
       }
     },
   });
+}
+
+/** Later calls would go to a conversation that lacks the stored ones. */
+function changedConversation(): Error {
+  const problem =
+    'a stored model call belongs to another conversationId than in this replay; create the conversation in ctx.step';
+  return asFinal(new NonDeterminismError(`NonDeterminismError: ${problem}`));
 }
 
 async function readStream(

@@ -27,16 +27,20 @@ export interface RunScope {
   answerPart?: number | undefined;
 }
 
-const originals = new WeakMap<object, AnyAgent>();
+const originals = new WeakMap<object, object>();
 
 /** A wrapper that inherits from the application's agent, so that its fields can be replaced for one run. */
 export function inherit(original: AnyAgent): AnyAgent {
-  const wrapper = Object.create(original) as AnyAgent;
+  return standIn(Object.create(original) as AnyAgent, original);
+}
+
+/** Notes what a wrapper stands in for, and returns the wrapper. */
+export function standIn<T extends object>(wrapper: T, original: T): T {
   originals.set(wrapper, original);
   return wrapper;
 }
 
-/** The application's agent if the value is its wrapper, and otherwise the value. */
+/** The application's agent, model or provider if the value is its wrapper, and otherwise the value. */
 export function unwrap<T>(value: T): T {
   return (originals.get(value as object) as T | undefined) ?? value;
 }
