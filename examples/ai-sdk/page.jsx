@@ -1,13 +1,19 @@
 // A React page for either chat.ts. Serve it from the same origin as /api/chat.
 import { useChat } from '@ai-sdk/react';
-import { DefaultChatTransport, getToolName, isToolUIPart, lastAssistantMessageIsCompleteWithApprovalResponses } from 'ai';
+import {
+  DefaultChatTransport,
+  getToolName,
+  isToolUIPart,
+  lastAssistantMessageIsCompleteWithApprovalResponses,
+  lastAssistantMessageIsCompleteWithToolCalls,
+} from 'ai';
 import { useEffect } from 'react';
 import { createRoot } from 'react-dom/client';
 
 // The agent has the history, so only the last message is sent.
 const transport = new DefaultChatTransport({
-  prepareSendMessagesRequest: ({ id, trigger, messageId, messages }) => ({
-    body: { id, trigger, messageId, message: messages.at(-1) },
+  prepareSendMessagesRequest: ({ id, trigger, messageId, messages, body }) => ({
+    body: { ...body, id, trigger, messageId, message: messages.at(-1) },
   }),
 });
 
@@ -17,7 +23,8 @@ function Chat({ id, history }) {
     transport,
     messages: history,
     resume: true,
-    sendAutomaticallyWhen: lastAssistantMessageIsCompleteWithApprovalResponses,
+    sendAutomaticallyWhen: (chat) =>
+      lastAssistantMessageIsCompleteWithApprovalResponses(chat) || lastAssistantMessageIsCompleteWithToolCalls(chat),
   });
 
   // After a broken connection or a crash, ask again. The server drops a repeated message.
@@ -27,6 +34,13 @@ function Chat({ id, history }) {
     const timer = setTimeout(() => (isUnanswered ? sendMessage() : resumeStream()), 1000);
     return () => clearTimeout(timer);
   }, [error, isUnanswered, sendMessage, resumeStream]);
+
+  const send = (event) => {
+    event.preventDefault();
+    const { text, files } = event.target.elements;
+    void sendMessage({ text: text.value, files: files.files });
+    event.target.reset();
+  };
 
   const stop = async () => {
     await fetch(`/api/chat/${id}/stop`, { method: 'POST', headers: { 'content-type': 'application/json' } });
@@ -43,8 +57,9 @@ function Chat({ id, history }) {
         </article>
       ))}
       <p role="status">{error?.message}</p>
-      <form action={(fields) => void sendMessage({ text: fields.get('text') })}>
+      <form onSubmit={send}>
         <input name="text" aria-label="Message" required />
+        <input name="files" aria-label="Files" type="file" multiple />
         <button>Send</button>
         <button type="button" onClick={stop}>
           Stop
@@ -56,6 +71,7 @@ function Chat({ id, history }) {
 
 function Part({ part, decide }) {
   if (part.type === 'text') return <p>{part.text}</p>;
+  if (part.type === 'file') return <p>File: {part.filename}</p>;
   if (!isToolUIPart(part)) return null;
   const button = (label, approved) => <button onClick={() => decide({ id: part.approval.id, approved })}>{label}</button>;
   const isAsked = part.state === 'approval-requested';

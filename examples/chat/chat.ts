@@ -26,7 +26,8 @@ const refund = tool({
 });
 
 const settings = { model, instructions: 'Help customers with their orders.', tools: { refund } };
-const support = chatAgent('support', settings, { price, budget: { usd: 5, perMs: DAY_MS } });
+// Set maxHistoryTokens to about three quarters of your model's context. A longer history is compacted.
+const support = chatAgent('support', settings, { price, maxHistoryTokens: 96_000, budget: { usd: 5, perMs: DAY_MS } });
 const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS }).open();
 
 // Everybody on this machine is one user. Before you serve others, return the signed-in user's id here, or null.

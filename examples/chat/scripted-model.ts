@@ -7,7 +7,7 @@ import { z } from 'zod';
 
 const Content = z.union([
   z.string(),
-  z.array(z.object({ text: z.string() })).transform((parts) => parts.map(({ text }) => text).join('')),
+  z.array(z.object({ text: z.string().default('[a file]') })).transform((parts) => parts.map(({ text }) => text).join('\n')),
 ]);
 const Body = z.object({ messages: z.array(z.object({ role: z.string(), content: Content.nullish() })) });
 

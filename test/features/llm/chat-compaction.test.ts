@@ -82,7 +82,7 @@ describe.each(SDKS)('a long chat with $name', (sdk) => {
   it('outlives the limit on state, also with a rule that removes nothing', async () => {
     const { say, requests } = await setUp(sdk, { outputChars: 3_000_000, options: { compact: (turns) => turns } });
     for (const order of 'ABCDEF') {
-      requests.length = 0;
+      requests.fill(null); // frees the prompts
       expect(await say(`refund ${order}`)).toBe('Done');
     }
     expect(JSON.stringify(requests.at(-1).messages).match(/refund A|receipt [AE]/g)).toEqual(['refund A', 'receipt E']);

@@ -123,7 +123,7 @@ async function submit(conversation: Conversation, body: Fields, fetchFile: FileF
   const continued = message.role === 'assistant' ? await continueTurn(conversation, message.id, parts) : undefined;
   if (continued !== undefined) return continued;
   if (message.role !== 'user')
-    throw new BadRequest("the last message must be the user's, decide an approval or have a tool's output");
+    throw new BadRequest("the last message must be the user's, or the latest answer with a decision or a tool's output");
   const messageId = requireId(message.id, 'the id of the message');
   const question = { ...readExtraFields(body, message), ...(await readContent(parts, fetchFile)) };
   const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === messageId ? 'edit' : 'new';
@@ -167,8 +167,7 @@ async function deliverOutputs(
   const lastStep = parts.slice(parts.findLastIndex(({ type }) => type === 'step-start') + 1);
   const outputs = lastStep.filter(({ state }) => state === 'output-available' || state === 'output-error');
   const turn = outputs.length === 0 ? undefined : await conversation.latest();
-  if (turn === undefined) return undefined;
-  if (turn.id !== id) throw new BadRequest('that answer is not the last one of this chat', 409);
+  if (turn === undefined || turn.id !== id) return undefined;
   const awaited = awaitedSignals(turn);
   const calls = Map.groupBy(parts, ({ toolCallId }) => toolCallId);
   const results = outputs.flatMap(({ toolCallId, state, output = null, errorText }) => {
@@ -183,7 +182,8 @@ async function deliverOutputs(
   });
   await Promise.all(results.map(({ signal, result }) => conversation.deliver(turn.id, signal, result)));
   const steps = parts.filter(({ type }) => type === 'step-start').length;
-  return { steps, delivered: new Map(results.map(({ signal, toolCallId }) => [signal, toolCallId])) };
+  const shown = new Set(lastStep.map(({ toolCallId }) => toolCallId));
+  return { steps, shown, delivered: new Map(results.map(({ signal, toolCallId }) => [signal, toolCallId])) };
 }
 
 async function decide(

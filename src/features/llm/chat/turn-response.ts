@@ -32,6 +32,8 @@ export interface TurnReading {
 export interface PostedOutputs {
   /** The number of model steps in the page's message. */
   readonly steps: number;
+  /** The ids of the calls in its last step. An SDK may add further calls to a step after the page has run the first. */
+  readonly shown: ReadonlySet<unknown>;
   /** The calls whose outputs this request has delivered: their ids by the name of their signal. */
   readonly delivered: ReadonlyMap<string, string>;
 }
@@ -157,7 +159,12 @@ async function* liveTurn(conversation: Conversation, reading: TurnReading, signa
 function isNewToPage(chunks: readonly UiChunk[], steps: number, posted: PostedOutputs): boolean {
   if (steps !== posted.steps) return steps > posted.steps;
   const ids = new Set<unknown>(posted.delivered.values());
-  return chunks.some(({ type, toolCallId }) => type === REFUSAL_PART || (type.startsWith('tool-output-') && ids.has(toolCallId)));
+  return chunks.some(
+    ({ type, toolCallId }) =>
+      type === REFUSAL_PART ||
+      (type.startsWith('tool-output-') && ids.has(toolCallId)) ||
+      (toolCallId !== undefined && !posted.shown.has(toolCallId)),
+  );
 }
 
 /**
