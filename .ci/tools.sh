@@ -14,7 +14,7 @@ tools_for() {
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment maven kafka ;;
-    llm) echo postgresql nats-server chromium llama ;;
+    llm) echo postgresql nats-server chromium llama chat_model ;;
     memory) echo postgresql nats-server redis-server llama models ;;
     mesh) echo postgresql nats-server ;;
     surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go ;;
@@ -107,6 +107,14 @@ install_models() {
   npm install --prefix "$models" --ignore-scripts --loglevel=error @huggingface/transformers@4.3.2 &&
     python3 -m pip install --quiet --target "$models/python" onnx==1.24.0 safetensors==0.8.0 huggingface_hub==2.8.0 &&
     PYTHONPATH="$models/python" python3 test/real/export-reranker.py "$models/reranker"
+}
+
+# A small trained chat model for llama-server.
+install_chat_model() {
+  local folder=$SKEIN_TEST_MODELS/chat
+  [ ! -f "$folder/model.gguf" ] || return 0
+  python3 -m pip install --quiet --target "$folder/python" gguf==0.19.0 safetensors==0.8.0 huggingface_hub==2.8.0 &&
+    PYTHONPATH="$folder/python" python3 test/real/export-chat-model.py "$folder/model.gguf"
 }
 
 # GitHub's OpenAPI description is one file of a 400 MB package, which is therefore no dependency.

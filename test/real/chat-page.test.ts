@@ -1,7 +1,7 @@
 /** The chat examples and the starter in Chromium, with their servers killed during an approval and in mid-answer. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
@@ -12,6 +12,8 @@ import { modelServer, shop } from '../features/llm/model-server.ts';
 import { executable, openBrowser } from '../fixtures/browser.ts';
 
 const CHECKOUT = join(import.meta.dirname, '../..');
+const CHAT_MODEL = join(process.env.SKEIN_TEST_MODELS ?? '', 'chat/model.gguf');
+const hasModel = existsSync(CHAT_MODEL) && spawnSync('llama-server', ['--version']).error === undefined;
 const ANSWER = 'The tool said: Order <i>A-17</i> is refunded.';
 
 /** The second call, which answers after the refund, stops after two words that its repetition does not have. */
@@ -33,6 +35,30 @@ async function application(file, cwd, env) {
   onTestFinished(kill);
   await start();
   return { url, kill, start, refunds: () => output.match(/^refunded/gm)?.length ?? 0 };
+}
+
+function starterProject() {
+  const cwd = newHome();
+  mkdirSync(join(cwd, 'node_modules'));
+  for (const name of ['ai', 'zod', '@ai-sdk', '@hono'])
+    symlinkSync(join(CHECKOUT, 'node_modules', name), join(cwd, 'node_modules', name));
+  symlinkSync(CHECKOUT, join(cwd, 'node_modules/skein'));
+  writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }');
+  const argv = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts'), 'init', '--chat'];
+  const init = () => spawnSync(process.execPath, argv, { cwd }).status;
+  return { cwd, init };
+}
+
+async function llamaServer() {
+  const port = await freePort();
+  const args = `--host 127.0.0.1 --port ${port} -c 2048 -np 1 -t 1 --temp 0 -n 48 --jinja`.split(' ');
+  const files = ['-m', CHAT_MODEL, '--chat-template-file', join(import.meta.dirname, 'chat-template.jinja')];
+  const server = spawn('llama-server', [...files, ...args], { stdio: 'ignore' });
+  onTestFinished(() => void server.kill('SIGKILL'));
+  await expect
+    .poll(async () => (await fetch(`http://127.0.0.1:${port}/health`)).status, { timeout: 120_000, interval: 200 })
+    .toBe(200);
+  return `http://127.0.0.1:${port}/v1`;
 }
 
 async function refundThroughCrashes(page, app, requests) {
@@ -101,14 +127,7 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
   );
 
   it('so does the page of skein init --chat, which also runs on its scripted model', async () => {
-    const cwd = newHome();
-    mkdirSync(join(cwd, 'node_modules'));
-    for (const name of ['ai', 'zod', '@ai-sdk', '@hono'])
-      symlinkSync(join(CHECKOUT, 'node_modules', name), join(cwd, 'node_modules', name));
-    symlinkSync(CHECKOUT, join(cwd, 'node_modules/skein'));
-    writeFileSync(join(cwd, 'package.json'), '{ "type": "commonjs" }');
-    const argv = ['--conditions=skein-source', join(CHECKOUT, 'src/surfaces/cli/bin.ts'), 'init', '--chat'];
-    const init = () => spawnSync(process.execPath, argv, { cwd }).status;
+    const { cwd, init } = starterProject();
     expect([init(), init(), readFileSync(join(cwd, 'package.json'), 'utf8')]).toEqual([0, 2, '{ "type": "commonjs" }']);
     expect(readdirSync(cwd).toSorted()).toEqual(['chat.html', 'chat.mts', 'node_modules', 'package.json', 'scripted-model.mts']);
 
@@ -126,4 +145,40 @@ describe.skipIf(executable === undefined)('with Chromium', () => {
     await page.getByText(/The refund tool answered: .*rejected/).waitFor();
     expect(scripted.refunds()).toBe(0);
   });
+
+  it.skipIf(!hasModel)(
+    'the starter sends a file to a trained model and approves its call, across reloads and kills (needs llama-server)',
+    async () => {
+      const { cwd, init } = starterProject();
+      expect(init()).toBe(0);
+      const app = await application('chat.mts', cwd, { MODEL_URL: await llamaServer() });
+      const page = await newPage();
+      const shown = () => page.locator('article p').allTextContents();
+      await page.goto(app.url);
+      await page.locator('form:not([inert])').waitFor();
+      // Only the file names the order.
+      await page
+        .getByLabel('Files')
+        .setInputFiles({ name: 'request.txt', mimeType: 'text/plain', buffer: Buffer.from('Refund order A-17') });
+      await page.getByRole('button', { name: 'Send' }).click();
+      const approve = page.getByRole('button', { name: 'Approve' });
+      await approve.waitFor();
+      await page.reload();
+      await approve.waitFor();
+      await app.kill();
+      await app.start();
+      await approve.click();
+      const chat = ['File: request.txt', 'refund {"order":"A-17"}: done', expect.stringMatching(/A-17 is refunded\.$/)];
+      await eventually(shown).toEqual(chat);
+      await eventually(async () => (await fetch(`${app.url}/api/chat/${page.url().split('#')[1]}/messages`)).json()).toHaveLength(
+        2,
+      );
+
+      await app.kill();
+      await app.start();
+      await page.reload();
+      await eventually(shown).toEqual(chat);
+      expect(app.refunds()).toBe(1);
+    },
+  );
 });
