@@ -22,16 +22,20 @@ export interface DurableRunOptions extends DurableOptions, SdkOptions {
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
 
-/** The SDK checks the options that take anything here. */
-export const RUN_RULES: Readonly<Record<keyof DurableRunOptions, OptionRule>> = {
-  ...DURABLE_RULES,
-  context: is.anything,
-  runner: is.rule('the configuration of a Runner', (value) => typeof value === 'object' && value !== null),
-  maxTurns: (value, name) => (value === null ? null : is.integer(1)(value, name)),
+/** The options that belong to one conversation. A chat agent does not take them, because all its chats would share them. */
+const CONVERSATION_RULES = {
   session: is.rule('a Session of @openai/agents', (value) => typeof Reflect.get(Object(value), 'getItems') === 'function'),
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
   conversationId: is.string,
   previousResponseId: is.string,
+};
+
+/** The SDK checks the options that take anything here. */
+export const RUN_RULES: Readonly<Record<Exclude<keyof DurableRunOptions, keyof typeof CONVERSATION_RULES>, OptionRule>> = {
+  ...DURABLE_RULES,
+  context: is.anything,
+  runner: is.rule('the configuration of a Runner', (value) => typeof value === 'object' && value !== null),
+  maxTurns: (value, name) => (value === null ? null : is.integer(1)(value, name)),
   callModelInputFilter: is.function,
   sessionInputCallback: is.function,
   toolErrorFormatter: is.function,
@@ -78,7 +82,7 @@ export async function durableRun(
   options: DurableRunOptions = {},
 ): Promise<RunResult<unknown, AnyAgent>> {
   checkArgument('durableRun', 'agent', agent, anSdkAgent);
-  checkOptions<DurableRunOptions>('durableRun', options, RUN_RULES);
+  checkOptions<DurableRunOptions>('durableRun', options, { ...RUN_RULES, ...CONVERSATION_RULES });
   const { runner: config, ...others } = options;
   const { own = [], forSdk = [] } = Object.groupBy(Object.entries(others), ([key]) => (key in DURABLE_RULES ? 'own' : 'forSdk'));
   const runOptions = { ...Object.fromEntries(forSdk), stream: options.stream === true } as RunOptions;
