@@ -174,6 +174,21 @@ describe.skipIf(!hasGitea)('with Gitea', () => {
     expect((await forge.read(number)).comments).toEqual(before);
   });
 
+  it.each([
+    ['APPROVED', 'REQUEST_CHANGES'],
+    ['REQUEST_CHANGES', 'APPROVED'],
+  ])('does not revive a review %s when the later one is dismissed', async (...events) => {
+    const branch = `dismissed-${events[0]}`;
+    await push(branch, 'dismissed.txt');
+    const forge = await open();
+    const { number } = await forge.publish({ branch, base: 'main', title: 'Dismissed', body: '' });
+    const reviews = `${repository.path}/pulls/${number}/reviews`;
+    await users.bob.api('POST', reviews, { event: events[0], body: 'First' });
+    const { id } = await users.bob.api('POST', reviews, { event: events[1], body: 'Second' });
+    await users.Ada.api('POST', `${reviews}/${id}/dismissals`, { message: 'Outdated' });
+    expect((await forge.read(number)).comments.map(({ review }) => review)).toEqual(['commented', 'commented']);
+  });
+
   it('names each missing scope', async () => {
     const missing = async (env: object) => (await (await open(env)).checkAccess!(NEEDS)).missing;
     for (const [scopes, expected] of [

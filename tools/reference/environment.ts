@@ -71,7 +71,7 @@ export const SECTIONS: readonly Section[] = [
       ],
       [
         'SKEIN_FORGE_URL',
-        "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, for GitLab under a sub-path, to send `GITLAB_TOKEN` to a self-managed server, and to allow plain http",
+        "The forge's web address. Needed for an SSH alias, for SSH with a web port or sub-path, for GitLab under a sub-path, to use a GitHub App or `GITLAB_TOKEN` with a self-managed server, and to allow plain http",
         "from the remote's URL",
       ],
       [

@@ -3,7 +3,7 @@
  * and possible editors of each text, so that the caller can decide whether to trust it; the empty string is an unknown account.
  */
 import { collectPages, type Connection, type Reply } from './connection.ts';
-import { commentKey, normalize } from './markers.ts';
+import { commentKey, isMarked, normalize } from './markers.ts';
 import type { Comment } from './types.ts';
 
 const PAGE_SIZE = 50;
@@ -143,7 +143,7 @@ export class GiteaApi {
   }
 
   async othersComments(number: number): Promise<GiteaText[]> {
-    return (await this.comments(number)).filter(({ key }) => key === undefined);
+    return (await this.comments(number)).filter((each) => !isMarked(each));
   }
 
   /**

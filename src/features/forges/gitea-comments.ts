@@ -4,7 +4,7 @@
  * is a review of its own, with no text and one line comment.
  */
 import { authorAccount, type GiteaApi, type GiteaText, toComment } from './gitea-api.ts';
-import { markComment } from './markers.ts';
+import { isMarked, markComment } from './markers.ts';
 import type { Comment } from './types.ts';
 
 const REVIEW_STATES: Readonly<Record<string, Comment['review']>> = {
@@ -44,13 +44,14 @@ export async function readPullComments(api: GiteaApi, number: number): Promise<C
     // Despite its name, `submitted_at` is when the review was started. `updated_at` is when it was submitted, unless the review
     // was dismissed later.
     const at = Date.parse(each.dismissed ? each.submitted_at : each.updated_at);
-    for (const line of each.lines.filter(({ key }) => key === undefined)) {
+    const lines = each.lines.filter((line) => !isMarked(line));
+    for (const line of lines) {
       const location = { path: line.path, line: line.position || line.original_position, thread: threadId(line) };
       const hunk = line.diff_hunk === '' ? {} : { hunk: line.diff_hunk };
       texts.push([line, { ...location, ...hunk, at: Math.max(at, Date.parse(line.created_at)) }]);
     }
     const author = authorAccount(each);
-    if (state === 'commented' && each.body === '' && author === (await api.account())) continue;
+    if (state === 'commented' && each.body === '' && (lines.length === 0 || author === (await api.account()))) continue;
     const review = each.dismissed ? 'commented' : state;
     const commit = /^[\da-f]{40,64}$/.test(each.commit_id) ? each.commit_id : '';
     // Only an administrator may ask for someone's permission. `official` alone misses the writers whom a protected base does not

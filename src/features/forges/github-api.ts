@@ -56,6 +56,8 @@ export class GitHubApi {
   readonly server: string;
   /** The address of the REST API. */
   readonly root: string;
+  /** The fraction of the hourly rate limit that one REST request costs, as of the latest one. */
+  requestShare = 0;
   readonly #octokit: InstanceType<OctokitPackage['Octokit']>;
   #smallPagesUntil = 0;
 
@@ -76,7 +78,7 @@ export class GitHubApi {
 
   /**
    * Sends a REST request. `path` is relative to the repository, and `data` is the body or, for `GET`, the query. Rejects for an
-   * error status, unless it is `expected`. Only a classic token has `scopes`.
+   * error status, unless it is `expected`. Only a classic token has `scopes`: other tokens get a blank header or none.
    */
   async request(
     method: string,
@@ -90,7 +92,8 @@ export class GitHubApi {
       if (refusal === undefined) throw connectionError(error) ?? error;
       return refusal;
     });
-    const reply = { status: response.status, json: response.data, scopes: response.headers['x-oauth-scopes'] };
+    this.requestShare = 1 / (Number(response.headers['x-ratelimit-limit']) || Infinity);
+    const reply = { status: response.status, json: response.data, scopes: response.headers['x-oauth-scopes'] || undefined };
     if (reply.status < 400 || expected.includes(reply.status)) return reply;
     throw this.connection.refusal(route, reply);
   }
@@ -226,11 +229,6 @@ export class GitHubApi {
     return viewerDidAuthor || actorAccount(author) === this.installation?.account;
   }
 
-  /** Skein starts each of its comments with a hidden marker that has a key. Returns that key, if Skein wrote the comment. */
-  ownKey(text: Pick<GitHubText, 'viewerDidAuthor' | 'author' | 'body'>): string | undefined {
-    return this.isOwn(text) ? commentKey(text.body) : undefined;
-  }
-
   /** Updates the one of `comments` that has the key of `body`, below `updatePath`, or else posts a new one to `createPath`. */
   async writeComment(
     comments: readonly GitHubComment[],
@@ -238,7 +236,7 @@ export class GitHubApi {
     createPath: string,
     updatePath = '/issues/comments',
   ): Promise<void> {
-    const existing = comments.find((each) => this.ownKey(each) === commentKey(body));
+    const existing = comments.find((each) => this.isOwn(each) && commentKey(each.body) === commentKey(body));
     if (existing === undefined) await this.request('POST', createPath, { body });
     else if (normalize(existing.body) !== normalize(body))
       await this.request('PATCH', `${updatePath}/${existing.fullDatabaseId}`, { body });

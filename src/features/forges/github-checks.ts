@@ -3,7 +3,9 @@
  * fine-grained token may not read the check runs of a private repository. The REST routes for Actions and for statuses then
  * replace the list, and the rollup's overall state, which stays readable, accounts for the checks of other apps.
  */
+import { lastOfEachName } from './checks.ts';
 import { type GitHubApi, isForbidden } from './github-api.ts';
+import { isUnfinished, readRuns, type WorkflowRun } from './github-runs.ts';
 import { type List, type Page, select } from './graphql.ts';
 import type { CommitCheck } from './types.ts';
 
@@ -11,7 +13,8 @@ const CHECKS: List = [
   'contexts',
   'first: 100',
   `... on StatusContext { name: context state description targetUrl }
-   ... on CheckRun { name databaseId conclusion title summary detailsUrl checkSuite { workflowRun { event workflow { name } } } }`,
+   ... on CheckRun { name databaseId conclusion title summary detailsUrl
+     checkSuite { workflowRun { databaseId event workflow { name } } } }`,
 ];
 /**
  * The summary of the checks of a commit or a pull request. `state` is selected apart from `contexts`, because it otherwise counts
@@ -31,8 +34,6 @@ const STATES: Readonly<Record<string, CommitCheck['state']>> = {
   EXPECTED: 'pending',
   ACTION_REQUIRED: 'pending',
 };
-/** The events whose workflow runs are part of the rollup. A manual or scheduled run of the same commit is not. */
-const ROLLUP_EVENTS = /^(push|pull_request(_review|_target)?|deployment(_status)?)$/;
 const UNREADABLE = 'Checks that the token cannot read';
 const REREAD_MS = 10 * 60_000;
 
@@ -44,8 +45,9 @@ export interface CheckSummary {
 }
 
 export interface GitHubCheck extends CommitCheck {
-  /** The id of its job, if it comes from GitHub Actions. */
+  /** The ids of its job and its workflow run, if it comes from GitHub Actions. */
   readonly job?: number;
+  readonly run?: number;
 }
 
 /** A commit status or a check run. */
@@ -54,16 +56,24 @@ interface Context extends Partial<
 > {
   readonly name: string;
   readonly databaseId?: number;
-  readonly checkSuite?: { readonly workflowRun: { readonly event: string; readonly workflow: { readonly name: string } } | null };
+  readonly checkSuite?: {
+    readonly workflowRun: {
+      readonly databaseId: number;
+      readonly event: string;
+      readonly workflow: { readonly name: string };
+    } | null;
+  };
 }
 
 /** The newest check of each name, sorted by name. */
 export async function readChecks(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
+  // The runs are read first, so that a job which fails meanwhile is not taken for a run that failed without one.
+  const runs = await readRuns(api, head);
   const checks = await readRollup(api, head).catch((error: unknown) => {
-    if (isForbidden(error)) return readWithoutCheckRuns(api, head);
+    if (isForbidden(error)) return readWithoutCheckRuns(api, head, runs);
     throw error;
   });
-  return checks.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  return [...checks, ...describeRuns(runs, checks)].toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
 /**
@@ -84,18 +94,19 @@ async function readRollup(api: GitHubApi, head: string): Promise<GitHubCheck[]> 
     .map((check): GitHubCheck => {
       const run = check.checkSuite?.workflowRun;
       return {
-        name: run ? jobName(run.workflow.name, check.name, run.event) : check.name,
+        // A job has the id of its check run.
+        ...(run
+          ? { ...identifyJob(run.workflow.name, check.name, run.event), job: check.databaseId!, run: run.databaseId }
+          : { name: check.name }),
         state: toState(check.state ?? check.conclusion ?? null),
         summary: [check.description, check.title, check.summary].filter(Boolean).join('\n'),
         url: check.targetUrl ?? check.detailsUrl ?? '',
-        // A job has the id of its check run.
-        ...(run ? { job: check.databaseId! } : {}),
       };
     });
-  return lastOfEachName(checks);
+  return lastOfEachName(withoutEarlierAttempts(checks));
 }
 
-async function readWithoutCheckRuns(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
+async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
   type Status = { context: string; state: string; description: string | null; target_url: string | null };
   const summary = (await api.commit<CheckSummary>(head, CHECK_SUMMARY)) ?? {};
   const statuses = (await api.list<Status>(`/commits/${head}/status`, 'statuses')).map(
@@ -106,28 +117,43 @@ async function readWithoutCheckRuns(api: GitHubApi, head: string): Promise<GitHu
       url: url ?? '',
     }),
   );
-  const jobs = await readJobs(api, head);
-  const visible = lastOfEachName([...statuses, ...jobs]);
+  const jobs = await readJobs(api, runs);
+  const visible = lastOfEachName([...statuses, ...withoutEarlierAttempts(jobs)]);
   return [...visible, ...describeUnreadable(summary, visible, jobs)];
 }
 
 /** The jobs of the latest attempt of each workflow run, oldest first. */
-async function readJobs(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
-  type Run = { id: number; name?: string | null; event: string };
+async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
   type Job = { id: number; name: string; conclusion: string | null; html_url: string | null };
-  const jobs: Required<GitHubCheck>[] = [];
-  for (const run of await api.list<Run>('/actions/runs', 'workflow_runs', { head_sha: head })) {
-    if (!ROLLUP_EVENTS.test(run.event)) continue;
+  const jobs: (GitHubCheck & { job: number })[] = [];
+  for (const run of runs) {
     for (const { id, name, conclusion, html_url: url } of await api.list<Job>(`/actions/runs/${run.id}/jobs`, 'jobs'))
       jobs.push({
-        name: jobName(run.name ?? '', name, run.event),
+        ...identifyJob(run.name ?? '', name, run.event),
         state: toState(conclusion),
         summary: '',
         url: url ?? '',
         job: id,
+        run: run.id,
       });
   }
   return jobs.toSorted((a, b) => a.job - b.job);
+}
+
+/** A check for each run that has not ended, or is the last of its workflow and did not pass, unless one of its jobs shows that. */
+function describeRuns(runs: readonly WorkflowRun[], checks: readonly GitHubCheck[]): CommitCheck[] {
+  const isSuperseded = ({ id, workflow_id, event }: WorkflowRun): boolean =>
+    runs.some(
+      (run) => run.id > id && run.workflow_id === workflow_id && run.event === event && toState(run.conclusion) !== 'skipped',
+    );
+  return runs.flatMap((run): CommitCheck[] => {
+    const state = isUnfinished(run) ? 'pending' : toState(run.conclusion);
+    if (state === 'passed' || state === 'skipped' || (!isUnfinished(run) && isSuperseded(run))) return [];
+    const causes = state === 'pending' ? ['pending'] : ['pending', 'failed', 'cancelled'];
+    if (checks.some((check) => check.run === run.id && causes.includes(check.state))) return [];
+    const summary = `Workflow run: ${(run.conclusion ?? run.status ?? 'queued').replaceAll('_', ' ')}`;
+    return [{ name: `${run.name ?? 'Workflow'} (${run.event})`, state, summary, url: run.html_url, isTransient: true }];
+  });
 }
 
 /**
@@ -136,8 +162,10 @@ async function readJobs(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
  */
 function describeUnreadable(summary: CheckSummary, visible: readonly CommitCheck[], jobs: readonly CommitCheck[]): CommitCheck[] {
   const has = (...states: CommitCheck['state'][]): boolean => visible.some(({ state }) => states.includes(state));
+  const remedy = 'A classic token or a GitHub App can read all checks.';
+  // A pass is not transient: it is the only sign that the next commit has CI to wait for.
   const check = (state: CommitCheck['state'], result: string): CommitCheck[] => [
-    { name: `${UNREADABLE} (${result})`, state, summary: 'A classic token or a GitHub App can read all checks.', url: '' },
+    { name: `${UNREADABLE} (${result})`, state, summary: remedy, url: '', ...(state !== 'passed' && { isTransient: true }) },
   ];
   if (!summary.optionalState) return check('pending', 'result unknown');
   const overall = toState(summary.optionalState.state);
@@ -152,15 +180,17 @@ function describeUnreadable(summary: CheckSummary, visible: readonly CommitCheck
   return total > 0 && total <= jobs.length ? [] : check('skipped', 'none is known to have passed');
 }
 
-/** Jobs of different workflows may share a name. */
-function jobName(workflow: string, job: string, event: string): string {
-  return `${workflow} / ${job} (${event})`;
+/** Jobs of different workflows may share a name. A job that a review started does not run for the next commit. */
+function identifyJob(workflow: string, job: string, event: string): Pick<CommitCheck, 'name' | 'isTransient'> {
+  return { name: `${workflow} / ${job} (${event})`, ...(event === 'pull_request_review' && { isTransient: true }) };
 }
 
 function toState(result: string | null): CommitCheck['state'] {
   return STATES[result?.toUpperCase() ?? 'PENDING'] ?? 'failed';
 }
 
-function lastOfEachName(checks: readonly GitHubCheck[]): GitHubCheck[] {
-  return [...new Map(checks.map((check) => [check.name, check])).values()];
+/** A rerun replaces the jobs of its own workflow run, even those that it skips. `checks` is ordered oldest first. */
+function withoutEarlierAttempts(checks: readonly GitHubCheck[]): GitHubCheck[] {
+  const last = new Map(checks.map((check) => [`${check.run} ${check.name}`, check]));
+  return checks.filter((check) => check.run === undefined || last.get(`${check.run} ${check.name}`) === check);
 }

@@ -3,7 +3,7 @@ import { ForgeError } from '../../core/ports/forge-error.ts';
 import { describeBody } from './connection.ts';
 import type { GitHubApi } from './github-api.ts';
 
-/** In the order of GitHub's merge button. A repository has no default method: GitHub only remembers each person's last one. */
+/** In the order of GitHub's merge button. A repository has no default method: GitHub only has one for each account. */
 const METHODS = ['merge', 'squash', 'rebase'] as const;
 const METHOD_REFUSED = /(merge commits|merges) are not allowed|must not contain merge commits/i;
 
@@ -17,7 +17,7 @@ interface Pull {
   readonly isInMergeQueue: boolean;
 }
 
-/** Implements `Forge.merge`, with the first allowed method. */
+/** Implements `Forge.merge`, with the account's default method if that is allowed, and otherwise the first allowed one. */
 export async function merge(api: GitHubApi, number: number, head: string): Promise<string | null> {
   const pull = await readPull(api, number);
   if (pull.state !== 'OPEN') return describeEnd(pull);
@@ -55,19 +55,21 @@ export async function dequeue(api: GitHubApi, number: number): Promise<void> {
   if (refusal !== null && (await readPull(api, number)).isInMergeQueue) throw refusal;
 }
 
-/** The methods that the repository's settings, the branch's protection and its rulesets all allow. */
+/** The methods that the repository's settings, the branch's protection and its rulesets all allow, the account's default first. */
 export async function allowedMethods(api: GitHubApi, base: string): Promise<string[]> {
   type Settings = Record<(typeof METHODS)[number], boolean> & {
+    viewerDefaultMergeMethod: string;
     ref: { optionalRule: { requiresLinearHistory: boolean } | null } | null;
   };
   type Rule = { type: string; parameters?: { allowed_merge_methods?: string[] } };
-  const selection = `merge: mergeCommitAllowed squash: squashMergeAllowed rebase: rebaseMergeAllowed
+  const selection = `merge: mergeCommitAllowed squash: squashMergeAllowed rebase: rebaseMergeAllowed viewerDefaultMergeMethod
     ref(qualifiedName: $ref) { optionalRule: refUpdateRule { requiresLinearHistory } }`;
   const { repository } = await api.repository<Settings>('$ref: String!', selection, { ref: `refs/heads/${base}` });
   const rules = await api.list<Rule>(`/rules/branches/${encodeURIComponent(base)}`, null);
   const isLinear =
     repository.ref?.optionalRule?.requiresLinearHistory === true || rules.some(({ type }) => type === 'required_linear_history');
-  return METHODS.filter(
+  const preferred = repository.viewerDefaultMergeMethod.toLowerCase();
+  return METHODS.toSorted((a, b) => Number(b === preferred) - Number(a === preferred)).filter(
     (method) =>
       repository[method] &&
       !(isLinear && method === 'merge') &&

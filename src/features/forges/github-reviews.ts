@@ -1,7 +1,7 @@
 /** Reads the conversation, the reviews and the review threads of a pull request on GitHub, and writes Skein's comments there. */
-import { COMMENTS, type GitHubApi, type GitHubComment, type GitHubText, TEXT, toComment } from './github-api.ts';
+import { actorAccount, COMMENTS, type GitHubApi, type GitHubComment, type GitHubText, TEXT, toComment } from './github-api.ts';
 import { type List, type Page, select } from './graphql.ts';
-import { markComment } from './markers.ts';
+import { isMarked, markComment } from './markers.ts';
 import type { Comment } from './types.ts';
 
 const COMMIT = 'oid committedDate';
@@ -41,16 +41,21 @@ interface Review extends GitHubText {
 
 /** Everything except Skein's own comments, oldest first. */
 export async function readComments(api: GitHubApi, { id, comments, reviews, reviewThreads }: Discussion): Promise<Comment[]> {
-  const isListed = (text: GitHubText): boolean => api.ownKey(text) === undefined;
+  const isListed = (text: GitHubText): boolean => !isMarked(text);
   const threadByComment = new Map<string, string>();
   for (const thread of await api.all(id, 'PullRequest', THREADS, reviewThreads))
     for (const each of await api.all(thread.id, 'PullRequestReviewThread', THREAD_MEMBERS, thread.comments))
       threadByComment.set(each.id, thread.id);
   const conversation = await api.all(id, 'PullRequest', COMMENTS, comments);
   const texts = conversation.filter(isListed).map((each): [GitHubText, Partial<Comment>] => [each, {}]);
-  for (const review of await api.all(id, 'PullRequest', REVIEWS, reviews)) {
-    if (review.state === 'PENDING') continue;
-    const at = Date.parse(review.submittedAt ?? review.createdAt);
+  const submitted = (await api.all(id, 'PullRequest', REVIEWS, reviews))
+    .filter(({ state }) => state !== 'PENDING')
+    .toSorted((a, b) => submittedAtMs(a) - submittedAtMs(b));
+  const lastDismissals = new Map(
+    submitted.flatMap(({ state, author }, index) => (state === 'DISMISSED' ? [[actorAccount(author), index] as const] : [])),
+  );
+  for (const [index, review] of submitted.entries()) {
+    const at = submittedAtMs(review);
     const lineComments = (await api.all(review.id, 'PullRequestReview', LINE_COMMENTS, review.comments)).filter(isListed);
     for (const each of lineComments) {
       const [line, thread] = [each.line ?? each.originalLine, threadByComment.get(each.id)];
@@ -58,8 +63,10 @@ export async function readComments(api: GitHubApi, { id, comments, reviews, revi
       texts.push([each, { at, path: each.path, ...position, ...(thread === undefined ? {} : { thread }) }]);
     }
     // GitHub wraps each reply in a review without text.
-    const isOwnWrapper = api.isOwn(review) && review.state === 'COMMENTED' && review.body === '' && lineComments.length === 0;
-    if (!isOwnWrapper) texts.push([review, { at, ...(await readVerdict(api, review, at)) }]);
+    if (review.state === 'COMMENTED' && review.body === '' && lineComments.length === 0) continue;
+    // GitHub leaves the state of the reviews that a dismissed one had replaced.
+    const isReplaced = index < (lastDismissals.get(actorAccount(review.author)) ?? -1);
+    texts.push([review, { at, ...(isReplaced ? { review: 'commented' } : await readVerdict(api, review, at)) }]);
   }
   const authors = await api.authors(texts.map(([text]) => text));
   return texts.map(([text, fields]) => ({ ...toComment(text, authors(text)), ...fields })).toSorted((a, b) => a.at - b.at);
@@ -84,6 +91,10 @@ export async function writeComment(
   if (replies[0] !== undefined)
     await api.writeComment(replies, body, `/pulls/${number}/comments/${replies[0].fullDatabaseId}/replies`, '/pulls/comments');
   else await api.writeComment(await api.all(id, 'PullRequest', COMMENTS, comments), body, `/issues/${number}/comments`);
+}
+
+function submittedAtMs({ submittedAt, createdAt }: Review): number {
+  return Date.parse(submittedAt ?? createdAt);
 }
 
 async function readVerdict(api: GitHubApi, review: Review, atMs: number): Promise<Partial<Comment>> {

@@ -1,6 +1,6 @@
 /**
  * Implements `Tracker` for GitHub: the issues of a repository that have a given label are its tickets. `versions` returns a hash
- * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden key (`ownKey`), by which they
+ * for each ticket, which tells a poller when to read it again. Skein's own comments have a hidden key (`commentKey`), by which they
  * are updated instead of repeated. A `List` describes a paged GraphQL field, and `api.all` fetches its remaining pages.
  */
 import {
@@ -16,7 +16,7 @@ import {
 } from './github-api.ts';
 import { download } from './github-uploads.ts';
 import { type List, type Page, select } from './graphql.ts';
-import { markComment } from './markers.ts';
+import { isMarked, markComment } from './markers.ts';
 import type { Tracker } from './types.ts';
 
 const LABELS: List = ['labels', 'first: 100', 'name'];
@@ -30,7 +30,7 @@ const EVENTS: List = [
 ];
 
 const RECENT_EVENTS = `timelineItems(last: 20, itemTypes: [ISSUE_COMMENT, ${EVENT_TYPES}]) { pageInfo { hasPreviousPage }
-  nodes { ... on Node { id } ... on IssueComment { updatedAt viewerDidAuthor author ${ACTOR} body } } }`;
+  nodes { ... on Node { id } ... on IssueComment { updatedAt body } } }`;
 const UNREADABLE_BLOCKER = 'an issue that the token cannot read';
 
 interface PolledIssue {
@@ -90,7 +90,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       const issues = await api.poll<PolledIssue>(
         `label ${label}`,
         ['issues', `labels: [${JSON.stringify(label)}]`, selection],
-        (issue) => withoutOwnComments(api, issue),
+        withoutOwnComments,
       );
       return new Map(issues.map(([{ number }, version]) => [String(number), version]));
     },
@@ -100,9 +100,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
       const issue = await api.find<Issue>('issue', id, `${TEXT} title url state repository { nameWithOwner } ${lists}`);
       if (issue === null) return null;
       const events = await api.all(issue.id, 'Issue', EVENTS, issue.timelineItems);
-      const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter(
-        (each) => api.ownKey(each) === undefined,
-      );
+      const comments = (await api.all(issue.id, 'Issue', COMMENTS, issue.comments)).filter((each) => !isMarked(each));
       const authors = await api.authors([issue, ...comments]);
       const renamers = events.filter((event) => event.__typename === 'RenamedTitleEvent').map(({ actor }) => actorAccount(actor));
       const labelling = events.findLastIndex((event) => isLabel(event.label));
@@ -146,10 +144,10 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
  * `updatedAt`, so it is recomputed from the other changes. An issue whose timeline was not fetched completely is returned
  * unchanged.
  */
-function withoutOwnComments(api: GitHubApi, issue: PolledIssue): PolledIssue {
+function withoutOwnComments(issue: PolledIssue): PolledIssue {
   const { nodes, pageInfo } = issue.timelineItems;
   if (pageInfo.hasPreviousPage) return issue;
-  const others = nodes.filter((each) => api.ownKey({ viewerDidAuthor: false, author: null, body: '', ...each }) === undefined);
+  const others = nodes.filter((each) => !isMarked({ body: '', ...each }));
   const times = [issue.lastEditedAt ?? '', ...others.map((each) => each?.updatedAt ?? '')];
   return { ...issue, updatedAt: times.toSorted().at(-1)!, timelineItems: { pageInfo, nodes: others } };
 }

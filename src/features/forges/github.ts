@@ -8,6 +8,7 @@ import { ACTOR, type Actor, actorAccount, GitHubApi, type OctokitPackage } from 
 import { CHECK_SUMMARY, type CheckSummary, readChecks, rereadPeriod } from './github-checks.ts';
 import { dequeue, enqueue, merge } from './github-merge.ts';
 import { DISCUSSION, type Discussion, readComments, writeComment } from './github-reviews.ts';
+import { RunPoller } from './github-runs.ts';
 import { githubTickets } from './github-tickets.ts';
 import { download } from './github-uploads.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
@@ -48,6 +49,7 @@ export function openGitHub(
    * the queue between two polls may otherwise look unchanged.
    */
   const enqueueCounts = new Map<number, number>();
+  const runPollers = new Map<string, RunPoller>();
 
   const writer: PullRequestWriter = {
     owner: api.owner,
@@ -93,7 +95,9 @@ export function openGitHub(
       const ownPulls = open.filter(
         ([pull]) => pull.headRefName.startsWith(prefix) && (!pull.isCrossRepository || api.isOwn(pull)),
       );
-      return versionsByBranch(ownPulls.map(([pull, version]) => [pull.headRefName, version]));
+      if (!runPollers.has(prefix)) runPollers.set(prefix, new RunPoller(api, `runs ${prefix}`));
+      const versions = await runPollers.get(prefix)!.poll(ownPulls);
+      return versionsByBranch(versions.map(([pull, version]) => [pull.headRefName, version]));
     },
     async read(number) {
       const pull = await api.pull<Pull>(number, `url state ${STATE_FIELDS} ${LAST_REOPENING} ${DISCUSSION}`);
@@ -108,7 +112,7 @@ export function openGitHub(
         ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening?.actor ?? null) }),
         ...(pull.isMergeQueueEnabled ? { mergeQueue: pull.isInMergeQueue ? 'queued' : 'required' } : {}),
         hasConflict: pull.mergeable === 'UNKNOWN' ? null : pull.mergeable === 'CONFLICTING',
-        checks: (await readChecks(api, pull.headRefOid)).map(({ name, state, summary, url }) => ({ name, state, summary, url })),
+        checks: (await readChecks(api, pull.headRefOid)).map(({ job: _job, run: _run, ...check }) => check),
         comments: await readComments(api, pull),
       };
     },

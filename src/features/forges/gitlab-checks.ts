@@ -1,4 +1,5 @@
 /** Turns the pipelines of a merge request into checks: one for each job, also in child pipelines, and for each external status. */
+import { lastOfEachName } from './checks.ts';
 import { ALL_PAGES, type GitLabApi } from './gitlab-api.ts';
 import type { CommitCheck } from './types.ts';
 
@@ -68,7 +69,7 @@ interface Proposal {
 
 /**
  * The checks of the commit `head`, by name. `headPipeline` is the one that GitLab shows in the merge request, which may have run
- * on a merge of `head` with the base. Its jobs take precedence over those with the same name in other pipelines.
+ * on a merge of `head` with the base. Unless they are skipped, its jobs replace those with the same name in other pipelines.
  */
 export async function readChecks(
   api: GitLabApi,
@@ -80,15 +81,25 @@ export async function readChecks(
   const relevant = listed.filter(
     ({ ref, source }) => source === 'external' || ref === source_branch || ref.startsWith(`refs/merge-requests/${iid}/`),
   );
-  const newest = new Map<string, Pipeline>();
+  const byRef = new Map<string, Pipeline[]>();
   for (const pipeline of [...relevant.toSorted((a, b) => a.id - b.id), ...(headPipeline === null ? [] : [headPipeline])]) {
     const key = `${pipeline.source === 'external'} ${pipeline.ref}`;
-    newest.delete(key);
-    newest.set(key, pipeline);
+    const earlier = (byRef.get(key) ?? []).filter(({ id }) => id !== pipeline.id);
+    byRef.delete(key);
+    byRef.set(key, [pipeline, ...earlier]);
   }
-  const checks = new Map<string, Check>();
-  for (const pipeline of newest.values()) for (const check of await readPipeline(api, pipeline)) checks.set(check.name, check);
-  return [...checks.values()].toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const checks: Check[] = [];
+  for (const pipelines of byRef.values()) checks.push(...(await readNewest(api, pipelines)));
+  return lastOfEachName(checks).toSorted((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** The checks of the first of one ref's pipelines, which are ordered newest first. What it skipped comes from the earlier ones. */
+async function readNewest(api: GitLabApi, [newest, ...earlier]: readonly Pipeline[]): Promise<Check[]> {
+  const checks = await readPipeline(api, newest!);
+  const skipped = checks.filter(({ state }) => state === 'skipped').map(({ name }) => name);
+  if (skipped.length === 0 || earlier.length === 0) return checks;
+  const before = await readNewest(api, earlier);
+  return lastOfEachName([...before.filter(({ name }) => skipped.length === checks.length || skipped.includes(name)), ...checks]);
 }
 
 /** `trigger` is the job that started this pipeline, if it is a child pipeline. */
@@ -122,7 +133,7 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
     inherit({ ...pipeline, name: 'pipeline', allow_failure: false, description: pipeline.yaml_errors ?? null }),
   );
   const isExplained = whole.state === 'passed' || checks.some(({ state }) => CAUSES[whole.state].includes(state));
-  return isExplained ? checks : [...checks, { ...whole, name: `${whole.name} (${pipeline.ref})` }];
+  return isExplained ? checks : [...checks, { ...whole, name: `${whole.name} (${pipeline.ref})`, isTransient: true }];
 }
 
 function toCheck(job: Job, pipeline?: Pipeline): CommitCheck {

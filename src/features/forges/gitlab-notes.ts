@@ -4,7 +4,7 @@
  */
 import { type GitLabApi, unlessMissing, type User, userAccount } from './gitlab-api.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
-import { commentKey, markComment, normalize } from './markers.ts';
+import { commentKey, isMarked, markComment, normalize } from './markers.ts';
 import type { Comment } from './types.ts';
 
 const NOTE = `id body system internal imported createdAt author { id username } lastEditedBy { username } systemNoteMetadata { action }
@@ -83,8 +83,8 @@ export async function writeNote(
  * Whether a note is a comment that someone else wrote for all readers. An internal note is left out, because the agent could
  * repeat it in the merge request.
  */
-export function isOthersComment(note: Note, account: string): boolean {
-  return !note.system && note.internal !== true && ownKey(note, account) === undefined;
+export function isOthersComment(note: Note): boolean {
+  return !note.system && note.internal !== true && !isMarked(note);
 }
 
 /** Who wrote a note. An importer chooses the authors of what it imports, so those are unknown. */

@@ -2,8 +2,10 @@
  * Turns the notes of a merge request into comments and reviews. GitLab has no review object: an approval or a request for changes
  * is a system note, and the summary that was submitted with it is an ordinary comment.
  */
+import { ForgeError } from '../../core/ports/forge-error.ts';
 import { ALL_PAGES, DEVELOPER, type GitLabApi, unlessMissing, type User, userAccount } from './gitlab-api.ts';
 import { isOthersComment, type Note, noteAuthor, type Position, restId, toComment } from './gitlab-notes.ts';
+import { collectNodes, type Page, select } from './graphql.ts';
 import { digest } from './markers.ts';
 import type { Comment } from './types.ts';
 
@@ -37,8 +39,8 @@ export class GitLabReviews {
   }
 
   async comments(iid: number, notes: readonly Note[]): Promise<Comment[]> {
-    const account = await this.#api.account();
-    const written = notes.filter((note) => isOthersComment(note, account));
+    const written = notes.filter(isOthersComment);
+    const requesters = notes.some((note) => systemAction(note) === 'requested_changes') ? await this.#requesters(iid) : null;
     const comments = await this.#approvals(iid, notes);
     const summaries = new Set<Note>();
     for (const [index, note] of notes.entries()) {
@@ -47,7 +49,8 @@ export class GitLabReviews {
       if (summary !== undefined) summaries.add(summary);
       const { text, authors } = summary === undefined ? { text: '', authors: [noteAuthor(note)] } : toComment(summary);
       const request = { ...toComment(note), text, authors };
-      if (isWithdrawn(note, notes.slice(index + 1))) comments.set(note, { ...request, review: 'commented' });
+      const isRemoved = requesters?.includes(userAccount(note.author)) === false;
+      if (isRemoved || isWithdrawn(note, notes.slice(index + 1))) comments.set(note, { ...request, review: 'commented' });
       else {
         const isFromWriter = note.author !== null && (await this.#api.accessLevel(Number(restId(note.author.id)))) >= DEVELOPER;
         comments.set(note, { ...request, review: 'changes-requested', isFromWriter });
@@ -60,6 +63,24 @@ export class GitLabReviews {
       comments.set(note, { ...toComment(note), ...thread, ...(note.position && (await this.#locate(note.position, diffs))) });
     }
     return notes.flatMap((note) => comments.get(note) ?? []);
+  }
+
+  /**
+   * The accounts whose request for changes stands. Removing a request writes no note. Null in the Free tier, which has no such
+   * list, and in the Community Edition, which does not know the field.
+   */
+  async #requesters(iid: number): Promise<string[] | null> {
+    const query = `query($path: ID!, $iid: String!, $after: String) { project(fullPath: $path) {
+      mergeRequest(iid: $iid) { ${select(['changeRequesters', 'first: 100', 'username'], true)} } } }`;
+    type Found = { project: { mergeRequest: { changeRequesters: Page<User> | null } | null } | null };
+    let isListed = true;
+    const users = await collectNodes<User>(async (after) => {
+      const found = await this.#api.query<Found>(query, { path: this.#api.path, iid: String(iid), after }).catch(nullIfUnknown);
+      const page = found?.project?.mergeRequest?.changeRequesters;
+      isListed &&= page != null;
+      return page ?? { nodes: [], pageInfo: { hasNextPage: false, endCursor: null } };
+    });
+    return isListed ? users.map(userAccount) : null;
   }
 
   /** A push can remove approvals without a note for each, so the list of current approvals decides which ones stand. */
@@ -108,6 +129,11 @@ export class GitLabReviews {
     const hunk = this.#hunks.get(key);
     return { path, line, ...(hunk === undefined ? {} : { hunk }) };
   }
+}
+
+function nullIfUnknown(error: unknown): null {
+  if (error instanceof ForgeError && error.code === 'refused' && error.message.includes('changeRequesters')) return null;
+  throw error;
 }
 
 function systemAction({ system, systemNoteMetadata }: Note): string | undefined {

@@ -42,7 +42,6 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
     const links = await rest.IssueLinks.all<LinkedIssue[]>(path, iid);
     const labelEvents = await rest.IssueLabelEvents.all<ResourceEvent[]>(path, iid, ALL_PAGES);
     const stateEvents = await rest.IssueStateEvents.all<ResourceEvent[]>(path, iid, ALL_PAGES);
-    const account = await api.account();
     // GitLab writes the history just after the change, so it is read last, and covers at least the text above.
     const { notes } = await readNotes(api, 'issue', iid);
     const edits = notes.filter(
@@ -64,7 +63,7 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
       blockers: links
         .filter(({ link_type, state }) => link_type === 'is_blocked_by' && state !== 'closed')
         .map((blocker) => (blocker.project_id === issue.project_id ? String(blocker.iid) : blocker.references.full)),
-      comments: notes.filter((note) => isOthersComment(note, account)).map(toComment),
+      comments: notes.filter(isOthersComment).map(toComment),
       reference: `Closes #${iid}`,
     };
   }

@@ -57,7 +57,7 @@ interface ListedMergeRequest extends Readonly<
   readonly source_project_id: number | null;
   readonly target_project_id: number;
   readonly user_notes_count: number;
-  /** Whether it is set to merge automatically. In a project with merge trains, that is through the train. */
+  /** Whether it is in a merge train, or set to auto-merge, which adds it to the train once its checks pass. */
   readonly merge_when_pipeline_succeeds: boolean;
   readonly squash_on_merge: boolean;
 }
@@ -97,6 +97,14 @@ export function openGitLab(
     return { notes, checks: await readChecks(api, request, sha, isCurrent ? pipeline : null) };
   }
 
+  async function isInTrain({ iid, state, merge_when_pipeline_succeeds: isAutomatic }: MergeRequest): Promise<boolean> {
+    if (!isAutomatic || state === 'merged' || state === 'closed') return false;
+    const query =
+      'query($path: ID!, $iid: String!) { project(fullPath: $path) { mergeRequest(iid: $iid) { autoMergeStrategy } } }';
+    type Found = { project: { mergeRequest: { autoMergeStrategy: string | null } | null } | null };
+    return (await api.query<Found>(query, { path, iid: String(iid) })).project?.mergeRequest?.autoMergeStrategy === 'merge_train';
+  }
+
   async function toPullRequest(request: MergeRequest, project: Project): Promise<ForgePullRequest> {
     const { iid, state, merge_status: status } = request;
     const { notes, checks } = await readDetails(request);
@@ -112,9 +120,9 @@ export function openGitLab(
       base: request.target_branch,
       isDraft: request.draft,
       ...(reopened === undefined ? {} : { reopenedBy: userAccount(reopened.user) }),
-      ...(project.merge_trains_enabled === true && { mergeQueue: request.merge_when_pipeline_succeeds ? 'queued' : 'required' }),
+      ...(project.merge_trains_enabled === true && { mergeQueue: (await isInTrain(request)) ? 'queued' : 'required' }),
       hasConflict: hasConflict || (status === 'can_be_merged' ? false : null),
-      checks: checks.map((check) => ({ name: check.name, state: check.state, summary: check.summary, url: check.url })),
+      checks: checks.map(({ logUrl: _logUrl, ...check }) => check),
       comments: await reviews.comments(iid, notes),
     };
   }
@@ -141,14 +149,14 @@ export function openGitLab(
   async function submit(
     iid: number,
     head: string,
-    isDone: (request: MergeRequest) => boolean,
+    isDone: (request: MergeRequest) => Promise<boolean>,
     send: (options: object) => Promise<unknown>,
   ): Promise<string | null> {
     const before = await get(iid);
     if (before.state === 'merged') return null;
     if (before.state === 'closed') return 'the merge request is closed';
     if (before.sha !== head) return `the head of the merge request is now ${before.sha}`;
-    if (isDone(before)) return null;
+    if (await isDone(before)) return null;
     // GitLab would answer 401, as for an invalid token.
     if (!before.user.can_merge) return `${await api.account()} is not allowed to merge into ${before.target_branch}`;
     let refusal: string | undefined;
@@ -159,7 +167,7 @@ export function openGitLab(
       refusal = error.reason;
     }
     const after = await get(iid);
-    if (after.state === 'merged' || (after.sha === head && isDone(after))) return null;
+    if (after.state === 'merged' || (after.sha === head && (await isDone(after)))) return null;
     const status = after.detailed_merge_status;
     if (status !== 'mergeable') return MERGE_BLOCKS[status] ?? `its merge status is "${status.replaceAll('_', ' ')}"`;
     return [refusal, after.merge_error].filter(Boolean).join(': ') || 'GitLab has not merged it';
@@ -250,16 +258,16 @@ export function openGitLab(
       if ((await api.project()).merge_trains_enabled === true && (await get(iid)).state === 'opened')
         return 'the project merges through a merge train';
       const send = (options: object): Promise<unknown> => rest.MergeRequests.merge(path, iid, options);
-      return submit(iid, head, () => false, send);
+      return submit(iid, head, async () => false, send);
     },
     enqueue(iid, head) {
       const send = (options: object): Promise<unknown> => rest.MergeTrains.addMergeRequest(path, iid, options);
-      return submit(iid, head, (request) => request.merge_when_pipeline_succeeds, send);
+      return submit(iid, head, isInTrain, send);
     },
     async dequeue(iid) {
       const isQueued = async (): Promise<boolean> => {
         const request = await get(iid);
-        return request.state === 'opened' && request.merge_when_pipeline_succeeds;
+        return request.state === 'opened' && isInTrain(request);
       };
       if (!(await isQueued())) return;
       await rest.MergeRequests.cancelOnPipelineSuccess(path, iid);

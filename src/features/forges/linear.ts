@@ -22,11 +22,6 @@ const WRITES_REMEMBERED_MAX = 5000;
  */
 const COMMENTS_POLLED = 3;
 
-/**
- * Linear records no changes in an issue's first three minutes, so nobody can tell who added a label then. Whoever comments this
- * takes the place of the labeller.
- */
-const CONFIRMATION = /^\s*`?\/skein[ \t]+retry\b/i;
 const UPLOADS = 'https://uploads.linear.app';
 /** Makes Linear sign the addresses of uploads in its response, for this many seconds. */
 const SIGNED_UPLOADS = { 'public-file-urls-expire-in': '300' };
@@ -218,7 +213,7 @@ export function linearTickets(
         ...(change.toTitle !== null || change.updatedDescription === true ? [actionAccount(change)] : []),
         ...(change.descriptionUpdatedBy ?? []).map(userAccount),
       ]);
-      const comments = oldestFirst(await readAllPages(issue, COMMENTS, issue.comments)).filter((each) => !isOwn(each));
+      const comments = oldestFirst(await readAllPages(issue, COMMENTS, issue.comments)).filter((each) => !isMarked(each));
       return {
         id,
         title: issue.title,
@@ -227,7 +222,7 @@ export function linearTickets(
         authors: [...new Set([actionAccount(issue), ...editors])],
         isActive:
           isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
-        ...(labels.length === 0 ? { labelledBy: '' } : activators(labels, history, comments)),
+        ...(labels.length === 0 ? { labelledBy: '' } : activators(labels, history)),
         blockers: await readBlockers(issue),
         comments: comments.map((each) => ({
           id: each.id,
@@ -293,14 +288,13 @@ export function linearTickets(
   };
 }
 
-/** Who last added one of `labels`, and who made the issue active again after that. The lists are ordered oldest first. */
-function activators(
-  labels: readonly { id: string }[],
-  history: readonly Change[],
-  comments: readonly LinearComment[],
-): Pick<Ticket, 'labelledBy' | 'reopenedBy'> {
+/**
+ * Who last added one of `labels`, and who made the issue active again after that. `history` is ordered oldest first. Linear records
+ * no changes in an issue's first three minutes, so nobody can tell who added a label then.
+ */
+function activators(labels: readonly { id: string }[], history: readonly Change[]): Pick<Ticket, 'labelledBy' | 'reopenedBy'> {
   const labelling = history.findLastIndex(({ addedLabelIds }) => labels.some(({ id }) => addedLabelIds?.includes(id)));
-  const labeller = history[labelling] ?? comments.findLast(({ body }) => CONFIRMATION.test(body));
+  const labeller = history[labelling];
   const reopening = history.slice(labelling + 1).findLast(isReopening);
   return {
     labelledBy: labeller === undefined ? '' : actionAccount(labeller),
@@ -324,7 +318,7 @@ function isReopening({ fromStateId, fromState, toState, toTeamId, archived, tras
  * is missed.
  */
 function withoutOwnComments({ comments: { nodes }, ...issue }: Issue): unknown {
-  const other = nodes.find((each) => each?.id.startsWith(OWN_ID_PREFIX) === false);
+  const other = nodes.find((each) => each !== null && !isMarked(each));
   return [issue, other ?? (nodes.length < COMMENTS_POLLED ? null : nodes)];
 }
 
@@ -332,8 +326,13 @@ function isOpen({ state, trashed }: Issue): boolean {
   return trashed !== true && !CLOSED_STATES.includes(state.type);
 }
 
-function isOwn({ id, user }: LinearComment): boolean {
-  return user?.isMe === true && id.startsWith(OWN_ID_PREFIX);
+/** The author does not matter, because Skein may have used another account before. */
+function isMarked({ id }: LinearComment): boolean {
+  return id.startsWith(OWN_ID_PREFIX);
+}
+
+function isOwn(comment: LinearComment): boolean {
+  return comment.user?.isMe === true && isMarked(comment);
 }
 
 function oldestFirst<T extends Action>(actions: readonly T[]): T[] {

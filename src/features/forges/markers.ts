@@ -78,7 +78,12 @@ export function markComment(key: string, markdown: string): string {
   return `<!-- skein:comment ${checkKey(key)} -->\n\n${normalize(markdown)}`;
 }
 
-/** The key in a comment's marker. Anyone can copy a marker, so the caller also checks the author. */
+/** Whether a comment has Skein's marker. Its author does not matter, because Skein may have used another account before. */
+export function isMarked({ body }: { readonly body: string }): boolean {
+  return COMMENT_MARKER.test(body);
+}
+
+/** The key in a comment's marker. Anyone can copy a marker, so the caller checks the author before it updates the comment. */
 export function commentKey(body: string): string | undefined {
   return COMMENT_MARKER.exec(body)?.[1];
 }

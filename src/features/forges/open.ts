@@ -12,6 +12,8 @@ import type { ForgeClient, ForgeKind, ServiceClient, Tracker } from './types.ts'
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
+const NAME_CHARACTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-';
+
 /** The variables that hold a token or lead to one. No agent or check may see them. */
 export const FORGE_SECRET_VARIABLES: readonly string[] = [
   'SKEIN_FORGE_TOKEN',
@@ -41,11 +43,15 @@ export async function openForge(options: {
   if (kind === 'gitlab') return openGitLabProject(remoteUrl, env);
   const { server, repository } = locateRepository(remoteUrl, env);
   const { host, hostname } = new URL(server);
-  if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) return openGitHubApp(server, repository, env);
   const variables = ['SKEIN_FORGE_TOKEN_FILE', 'SKEIN_FORGE_TOKEN'];
-  // `GITHUB_TOKEN` and `GH_TOKEN` normally hold a token for github.com. Use them for another server only if it is local or the
-  // user has named it in `SKEIN_FORGE_URL`. The git remote alone is not enough.
+  // `GITHUB_TOKEN`, `GH_TOKEN` and an app's key are normally for github.com. Use them for another server only if it is local or
+  // the user has named it in `SKEIN_FORGE_URL`. The git remote alone is not enough.
   const isUsualHost = /^github\.com$|\.ghe\.com$/.test(hostname) || isLoopback(hostname) || Boolean(env.SKEIN_FORGE_URL);
+  if (kind === 'github' && (env[APP_ID] || env[APP_KEY_FILE])) {
+    if (isUsualHost) return openGitHubApp(server, repository, env);
+    const next = `if the app is registered there, set SKEIN_FORGE_URL=${server}; otherwise unset ${APP_ID} and ${APP_KEY_FILE}`;
+    throw failure('usage', `the GitHub App's credentials would go to ${host}, which only the remote names`, next);
+  }
   variables.push(...(kind === 'gitea' ? ['GITEA_TOKEN'] : isUsualHost ? ['GITHUB_TOKEN', 'GH_TOKEN'] : []));
   const connection = connect(`${kind === 'gitea' ? 'Gitea' : 'GitHub'} at ${host}`, env, variables, (token) => `token ${token}`);
   const client =
@@ -64,7 +70,18 @@ async function openGitLabProject(remoteUrl: string, env: Environment): Promise<F
   const connection = connect(`GitLab at ${host}`, env, variables, (token) => `Bearer ${token}`);
   const { openGitLab } = await import('./gitlab.ts');
   const client = openGitLab(await loadPackage('@gitbeaker/core', 'GitLab'), connection, server, repository);
-  return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env) };
+  return { ...client, gitEnvironment: async () => gitEnvironment(server, connection.token(), env, addGitSuffix(remoteUrl)) };
+}
+
+/**
+ * The git settings that add `.git` to an HTTP remote, because GitLab redirects one without it. `insteadOf` matches every URL that
+ * starts with its value, and the longest match wins, so each longer name gets a rule that leaves it as it is.
+ */
+function addGitSuffix(remoteUrl: string): string[][] {
+  const bare = remoteUrl.replace(/\/+$/, '');
+  if (!/^https?:\/\//i.test(bare) || bare.endsWith('.git')) return [];
+  const longer = Array.from(NAME_CHARACTERS, (character) => bare + character);
+  return [[`url.${bare}.git.insteadOf`, bare], ...longer.map((url) => [`url.${url}.insteadOf`, url])];
 }
 
 /**
@@ -200,7 +217,7 @@ function loadPackage<T>(name: string, service: string): Promise<T> {
 /**
  * The variables that make git send the token to this server only. They extend any git settings that the environment already has.
  */
-function gitEnvironment(server: string, token: string, env: Environment): Record<string, string> {
+function gitEnvironment(server: string, token: string, env: Environment, more: readonly string[][] = []): Record<string, string> {
   const inherited = Array.from({ length: Number(env.GIT_CONFIG_COUNT) || 0 }, (_, i) => [
     env[`GIT_CONFIG_KEY_${i}`] ?? '',
     env[`GIT_CONFIG_VALUE_${i}`] ?? '',
@@ -210,6 +227,7 @@ function gitEnvironment(server: string, token: string, env: Environment): Record
     [`http.${server}/.extraHeader`, `Authorization: Basic ${btoa(`x-access-token:${token}`)}`],
     // After a redirect, git would send the header to the new host.
     [`http.${server}/.followRedirects`, 'false'],
+    ...more,
   ];
   return Object.fromEntries([
     ['GIT_TERMINAL_PROMPT', '0'],

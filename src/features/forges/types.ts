@@ -11,7 +11,7 @@ export interface Authored {
   readonly authors: readonly string[];
 }
 
-/** A comment on a ticket or a pull request, or a submitted review. Skein's own comments are never listed. */
+/** A comment on a ticket or a pull request, or a submitted review. Comments with Skein's marker are never listed. */
 export interface Comment extends Authored {
   /** Unique among all comments of the ticket and its pull request. */
   readonly id: string;
@@ -24,7 +24,7 @@ export interface Comment extends Authored {
   readonly hunk?: string;
   /** The thread that it belongs to, if the forge can reply there. All comments of a thread have the same opaque value. */
   readonly thread?: string;
-  /** For a review. Its text may be empty. A review that was dismissed or withdrawn is `commented`. */
+  /** For a review. Its text may be empty. A dismissed or withdrawn one is `commented`, and revives no earlier one. */
   readonly review?: 'approved' | 'changes-requested' | 'commented';
   /**
    * For an approval: the commit that was approved, or the empty string if the forge cannot tell. If this is absent, the approval
@@ -48,7 +48,7 @@ export interface Ticket extends Authored {
   readonly url: string;
   /** Whether it is open and has the label that selects the tracker's tickets. */
   readonly isActive: boolean;
-  /** The account that last added the label. */
+  /** The account that last added the label, or the empty string if it is unknown. */
   readonly labelledBy: string;
   /** The account that last reopened it, if that happened after the label was last added. */
   readonly reopenedBy?: string;
@@ -90,6 +90,8 @@ export interface CommitCheck {
   readonly state: 'pending' | 'passed' | 'failed' | 'skipped' | 'cancelled';
   readonly summary: string;
   readonly url: string;
+  /** True if later commits need not have a check of this name, such as one that stands for a pipeline without jobs. */
+  readonly isTransient?: boolean;
 }
 
 /** A pull request as its forge has it now. */

@@ -120,8 +120,11 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
   if (ticket !== null && isWithheld(ticket)) withheld.push({ id: descriptionId(ticket), by: ticket.authors[0]!, at: null });
   const fromStrangers = all.filter(({ authors }) => !isNamed(authors[0] ?? ''));
   const decisions = fromStrangers.filter(({ review }) => review === 'approved' || review === 'changes-requested');
-  const isLabelTrusted = ticket !== null && (isNamed(ticket.labelledBy) || (isStarted && ticket.labelledBy === ''));
-  const activation = ticket?.isActive === true ? activationOf(ticket, isLabelTrusted) : null;
+  // A named person's `/skein retry` confirms a label whose author is unknown.
+  const isConfirmation = (one: Comment): boolean => isTrusted(one) && parseComment(one.text, account).command?.name === 'retry';
+  const labelledBy = ticket?.labelledBy || (all.find(isConfirmation)?.authors[0] ?? '');
+  const isLabelTrusted = ticket !== null && (isNamed(labelledBy) || (isStarted && labelledBy === ''));
+  const activation = ticket?.isActive === true ? activationOf({ ...ticket, labelledBy }, isLabelTrusted) : null;
   const reopenedBy = pullWithComments?.reopenedBy;
   return {
     isActive: activation !== null && isLabelTrusted && (activation.how === 'labelled' || isNamed(activation.by)),

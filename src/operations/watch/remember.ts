@@ -44,7 +44,7 @@ function see(
     const assumed = state.seen === undefined && isHandled(state, id) ? '' : before.head;
     if (review === 'approved') approvals[id] ??= commit ?? assumed;
   }
-  const checks = pull.checks.flatMap((check) => (check.state === 'skipped' ? [] : check.name));
+  const checks = pull.checks.flatMap((check) => (check.state === 'skipped' || check.isTransient === true ? [] : check.name));
   const expected = before.checks.length > 0 ? before.checks : before.expected;
   return {
     ...before,

@@ -38,7 +38,7 @@ export function statusText(status: Status, state: TicketState, branch: string): 
     case 'ignored':
       return text(
         `ignored: it was ${status.how} by ${status.by || 'an unknown account'}, who is not a named person`,
-        `To continue, a named person removes the label and adds it again.${status.by === '' ? ' On Linear, they can comment /skein retry instead.' : ''}`,
+        `To continue, a named person removes the label and adds it again.${status.by === '' && status.how === 'labelled' ? ' They can comment /skein retry instead.' : ''}`,
       );
     case 'blocked':
       return text(`blocked by ${status.blockers.join(', ')}`);

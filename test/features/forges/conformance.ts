@@ -274,7 +274,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     await expect(tracker.comment('999999', 'status', 'Text')).rejects.toMatchObject({ code: 'refused' });
   });
 
-  it("takes a copied marker, a quotation and its account's own words for other people's comments", async () => {
+  it("neither lists nor updates another account's marked comment, and lists a quotation and its account's own words", async () => {
     const id = await ticket();
     await tracker.comment(id, 'status', 'Working');
     await service.copyComment('eve', id);
@@ -284,7 +284,7 @@ export function trackerConformance(getService: () => TrackerService): void {
     await tracker.comment(id, 'status', 'Done');
     expect((await service.bodies(id)).map((body) => body.split(/\s/).at(-1))).toEqual(['Done', 'Working', 'Why?', 'hurry']);
     expect((await tracker.read(id))!.comments.map(({ authors }) => authors)).toEqual(
-      (['eve', 'bot', 'bot'] as const).map((each) => [service.account(each)]),
+      (['bot', 'bot'] as const).map((each) => [service.account(each)]),
     );
   });
 
@@ -559,13 +559,17 @@ export function forgeConformance(getService: () => ForgeService): void {
     await expect(forge.comment!(number, 'a --> b', 'Text')).rejects.toMatchObject({ code: 'refused' });
     await expect(forge.comment!(999_999, 'note', 'Text')).rejects.toMatchObject({ code: 'refused' });
 
-    // A copied marker neither hides a comment nor makes it Skein's.
+    // Skein may have written a marked comment with an earlier account. It is neither listed nor updated.
     const copy = (await service.ownComments(number))[1].body;
     await service.reply('bob', number, file, copy);
-    expect(await forge.versions(branch)).not.toEqual(ownVersions);
     await forge.comment!(number, 'answer', 'Changed', thread);
+    await service.comment('bob', number, copy);
+    expect((await forge.read(number)).comments).toEqual(before.comments);
+    expect((await service.ownComments(number))[1].body).toMatch(/Changed$/);
+    await service.reply('bob', number, file, 'Thanks');
+    expect(await forge.versions(branch)).not.toEqual(ownVersions);
     const inThread = (await forge.read(number)).comments.filter((comment) => comment.thread === thread);
-    expect(inThread).toMatchObject([{ authors: ['ada'] }, { authors: ['bob'], text: copy, path: file }]);
+    expect(inThread).toMatchObject([{ authors: ['ada'] }, { authors: ['bob'], text: 'Thanks', path: file }]);
   });
 
   it('replies in the conversation if the thread is gone', async () => {

@@ -116,11 +116,26 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
     [`GET ${REPO}/actions/runs`]: [
       'actions=read',
       () => {
-        const runs = new Set(checks(input.head_sha).flatMap((check) => runOf(check) ?? []));
-        return list(
-          'workflow_runs',
-          Array.from(runs, ({ databaseId, event, workflow }) => ({ id: databaseId, event, name: workflow.name })),
-        );
+        const runs = github.runs.get(input.head_sha) ?? [];
+        const show = (run) => {
+          const jobs = checks(input.head_sha).filter((check) => runOf(check) === run);
+          const results = [...new Map(jobs.toReversed().map((job) => [job.name, job.conclusion?.toLowerCase()])).values()];
+          const worst = ['failure', 'timed_out', 'cancelled', 'success'].find((each) => results.includes(each)) ?? 'skipped';
+          const derived = results.includes(undefined) ? { status: 'in_progress' } : { status: 'completed', conclusion: worst };
+          const { status, conclusion = null } = run.status === undefined ? derived : run;
+          const { name } = run.workflow;
+          const first = runs.find(({ workflow }) => workflow.name === name);
+          return {
+            id: run.databaseId,
+            workflow_id: first.databaseId,
+            event: run.event,
+            name,
+            status,
+            conclusion,
+            html_url: github.url,
+          };
+        };
+        return list('workflow_runs', runs.map(show).toReversed());
       },
     ],
     [`GET ${REPO}/actions/runs/{run_id}/jobs`]: [

@@ -49,10 +49,13 @@ export class GitHubServer {
   logStorageUrl = '';
   /** GitHub does not document whether a token that may not read check runs can count them. */
   hidesCheckCounts = false;
+  /** As for the token of a codespace. */
+  sendsBlankScopes = false;
   readonly credentials = new Credentials();
   /** `linearHistory` is a branch protection, which a token may be unable to see. */
   readonly settings = {
     methods: ['squash'],
+    defaultMethod: 'MERGE',
     linearHistory: 'no' as 'no' | 'visible' | 'hidden',
     isArchived: false,
     hasIssues: true,
@@ -64,6 +67,8 @@ export class GitHubServer {
   /** The objects of GraphQL by id, and the checks of each commit. */
   readonly nodes = new Map();
   readonly checks = new Map();
+  /** The workflow runs of each commit, oldest first. */
+  readonly runs = new Map();
   readonly #commits = new Map();
   readonly #uploads = new Map<string, Uint8Array>();
   readonly #graphql: GraphqlService;
@@ -236,15 +241,21 @@ export class GitHubServer {
     this.checks.set(commit, [...others, status]);
   }
 
+  /** Starts a workflow run, which gets the workflow's later jobs. Without a `status`, its state follows from its jobs. */
+  run(commit: string, workflow: string, fields: { event?: string; status?: string; conclusion?: string } = {}) {
+    const run = this.#node('WorkflowRun', { event: 'push', workflow: { name: workflow }, ...fields });
+    this.runs.set(commit, [...(this.runs.get(commit) ?? []), run]);
+    return run;
+  }
+
   /** A job of GitHub Actions or, without a workflow, a check run of another app. Returns its id. */
   job(commit: string, workflow: string | null, name: string, conclusion: string | null, event = 'push'): number {
     const checks = this.checks.get(commit) ?? [];
-    const runs = checks.map((check) => check.checkSuite?.workflowRun);
     const workflowRun =
       workflow === null
         ? null
-        : (runs.find((run) => run?.workflow.name === workflow && run.event === event) ??
-          this.#node('WorkflowRun', { event, workflow: { name: workflow } }));
+        : (this.runs.get(commit)?.findLast((run) => run.workflow.name === workflow && run.event === event) ??
+          this.run(commit, workflow, { event }));
     const fields = { name, conclusion, title: null, summary: null, detailsUrl: this.url, checkSuite: { workflowRun } };
     const run = this.#node('CheckRun', fields);
     this.checks.set(commit, [run, ...checks]);
@@ -271,7 +282,7 @@ export class GitHubServer {
       'x-ratelimit-used': this.usage[resource],
       'x-ratelimit-reset': this.#resetAt,
       'x-ratelimit-resource': resource,
-      ...(viewer.scopes && { 'x-oauth-scopes': viewer.scopes.join(', ') }),
+      ...((viewer.scopes || this.sendsBlankScopes) && { 'x-oauth-scopes': viewer.scopes?.join(', ') ?? '' }),
     };
     const message = 'API rate limit exceeded';
     if (isLimited && resource === 'core') return sendJson(response, 403, { message }, headers);
@@ -334,6 +345,7 @@ export class GitHubServer {
       pullRequests: ({ headRefName, states }) =>
         this.#open('PullRequest', states).filter((pull) => pull.headRefName === (headRefName ?? pull.headRefName)),
       object: ({ oid }) => this.commit(oid),
+      viewerDefaultMergeMethod: this.settings.defaultMethod,
       mergeCommitAllowed: this.settings.methods.includes('merge'),
       squashMergeAllowed: this.settings.methods.includes('squash'),
       rebaseMergeAllowed: this.settings.methods.includes('rebase'),

@@ -55,7 +55,10 @@ describe('a token that may not read check runs', () => {
     for (const env of [fineGrained(), app(DOCUMENTED)]) {
       const forge = await open(env);
       expect([...(await forge.versions('')).keys()]).toEqual(['topic']);
-      expect((await forge.read(number)).checks.map(({ name, state }) => `${name} ${state}`)).toEqual(expected);
+      const { checks } = await forge.read(number);
+      expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual(expected);
+      for (const { name, state, isTransient = false } of checks)
+        expect(isTransient).toBe(name.startsWith(UNREADABLE) && state !== 'passed');
     }
   });
 
@@ -116,7 +119,14 @@ describe('checkAccess', () => {
     expect((await check(classic('bot', 'public_repo'))).missing).toEqual(['the scope "repo"']);
     github.credentials.isPrivate = false;
     expect((await check(classic('bot', 'public_repo'))).missing).toEqual([]);
-    expect((await check(classic('bot'))).missing).toEqual(['the scope "repo"']);
+    expect((await check(classic('bot', 'gist'))).missing).toEqual(['the scope "repo"']);
+  });
+
+  it('probes a token whose list of scopes is blank', async () => {
+    github.sendsBlankScopes = true;
+    for (const env of [fineGrained(), app()]) expect((await check(env)).missing).toEqual([]);
+    github.credentials.isPrivate = false;
+    expect((await check(classic('bot'))).missing).toContain('"Contents: Read and write"');
   });
 
   it.each([
@@ -160,9 +170,9 @@ describe('a GitHub App', () => {
     for (const text of ['One', 'Two']) await tickets.comment(id, 'status', text);
     expect([await forge.account(), await tickets.versions()]).toEqual(['weaver[bot]', before]);
     // A user may have the same name as an app.
-    const [own] = github.items.get(Number(id)).comments;
-    github.comment('weaver', Number(id), own.body);
-    expect((await tickets.read(id))!.comments).toMatchObject([{ authors: ['weaver'], text: expect.stringMatching(/Two$/) }]);
+    const earlier = github.comment('weaver', Number(id), '<!-- skein:comment question -->\n\nWhich?');
+    await tickets.comment(id, 'question', 'Why?');
+    expect([earlier.lastEditedAt, (await tickets.read(id))!.comments]).toEqual([null, []]);
 
     const draft = { branch: 'topic', base: 'main', title: 'Title', body: 'Text', head: github.push('topic') };
     const { number } = await forge.publish(draft);
@@ -224,6 +234,13 @@ describe('a GitHub App', () => {
       expect(await problem()).toContain('not an unencrypted RSA private key');
     }
     expect(github.usage.requests).toBe(0);
+  });
+
+  it('is used for a self-managed server only if the user has named it', async () => {
+    const openWith = (more = {}) =>
+      openForge({ kind: 'github', remoteUrl: 'git@git.example:acme/shop', env: { ...app(), ...more } });
+    await expect(openWith()).rejects.toThrow(/would go to git\.example/);
+    expect(await (await openWith({ SKEIN_FORGE_URL: github.url })).account()).toBe('weaver[bot]');
   });
 
   it('has its key hidden from agents, in the file and in other variables', () => {

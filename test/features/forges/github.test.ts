@@ -145,6 +145,78 @@ describe('GitHub', () => {
     expect((await forge.read(number)).comments).toMatchObject([{ review: 'commented' }]);
   });
 
+  it.each([
+    ['APPROVED', 'approved'],
+    ['CHANGES_REQUESTED', 'changes-requested'],
+  ])("ends its author's earlier review %s with a dismissed one", async (state, review) => {
+    const number = github.pullRequest('bot', `dismissed ${state}`, 'main', 'Title');
+    for (const by of ['ada', 'bob']) github.review(by, number, state, '');
+    github.review('ada', number, 'DISMISSED', '');
+    github.review('ada', number, state, '');
+    const { comments } = await (await open(github)).read(number);
+    expect(comments.map((each) => each.review)).toEqual(['commented', review, 'commented', review]);
+  });
+
+  describe.each(['a classic token', 'a fine-grained token'])('with %s', (kind) => {
+    let serial = 0;
+    const start = async () => {
+      const branch = `runs/${kind}/${++serial}/`;
+      const number = github.pullRequest('bot', branch, 'main', 'Title');
+      const forge = await openAs(kind, 'bot', github.url);
+      const checks = async () =>
+        (await forge.read(number)).checks.map(({ name, state, isTransient }) => `${name} ${state}${isTransient ? ' once' : ''}`);
+      return {
+        head: github.branches.get(branch)!,
+        checks,
+        forge,
+        version: async () => (await forge.versions(branch)).get(branch),
+      };
+    };
+
+    it.each([
+      ['queued', undefined, 'pending'],
+      ['pending', undefined, 'pending'],
+      ['completed', 'action_required', 'pending'],
+      ['completed', 'startup_failure', 'failed'],
+      ['completed', 'cancelled', 'cancelled'],
+    ])('reports a run without jobs that is %s (%s), until a later one has run', async (status, conclusion, state) => {
+      const { head, checks } = await start();
+      github.job(head, 'Lint', 'lint', 'SUCCESS', 'pull_request_review');
+      github.run(head, 'Manual', { status, conclusion, event: 'workflow_dispatch' });
+      github.run(head, 'CI', { status, conclusion });
+      github.run(head, 'CI', { status: 'completed', conclusion: 'skipped' });
+      expect(await checks()).toEqual([`CI (push) ${state} once`, 'Lint / lint (pull_request_review) passed once']);
+      github.run(head, 'CI', { status: 'completed', conclusion: 'success' });
+      expect(await checks()).toHaveLength(status === 'completed' ? 1 : 2);
+    });
+
+    it('notices the end of a run whose jobs have all ended, and then stops asking', async () => {
+      const { head, checks, version, forge } = await start();
+      const run = github.run(head, 'CI', { status: 'in_progress' });
+      github.job(head, 'CI', 'test', 'SUCCESS');
+      expect(await checks()).toEqual(['CI (push) pending once', 'CI / test (push) passed']);
+      const [before, intervalMs] = [await version(), forge.minimumIntervalMs()];
+      expect([await version(), forge.minimumIntervalMs() - intervalMs]).toEqual([before, 9000]);
+      Object.assign(run, { status: 'completed', conclusion: 'success' });
+      const [after, requests] = [await version(), github.usage.core];
+      expect(after).not.toBe(before);
+      expect([await version(), github.usage.core, await checks()]).toEqual([after, requests, ['CI / test (push) passed']]);
+    });
+
+    it.each([
+      ['FAILURE', 'failed'],
+      [null, 'pending'],
+      ['SUCCESS', 'passed'],
+    ])('keeps the result %s when another run skips the job, but not after a rerun', async (conclusion, state) => {
+      const { head, checks } = await start();
+      github.job(head, 'CI', 'test', conclusion);
+      github.run(head, 'CI');
+      github.job(head, 'CI', 'notify', 'CANCELLED');
+      for (const name of ['notify', 'test']) github.job(head, 'CI', name, 'SKIPPED');
+      expect(await checks()).toEqual(['CI / notify (push) skipped', `CI / test (push) ${state}`]);
+    });
+  });
+
   it("lists an empty review of Skein's account if it carries a person's reply, and replies after the first comment is deleted", async () => {
     const number = github.pullRequest('bot', 'replies', 'main', 'Title');
     const review = github.review('ada', number, 'COMMENTED', 'Review', [{ path: 'a.ts', line: 1, body: 'First' }]);
@@ -172,6 +244,8 @@ describe('GitHub', () => {
 
   it.each([
     ['merge', { methods: ['rebase', 'squash', 'merge'] }, []],
+    ['squash', { methods: ['merge', 'squash', 'rebase'], defaultMethod: 'SQUASH' }, []],
+    ['merge', { methods: ['merge', 'squash', 'rebase'], defaultMethod: 'SQUASH' }, [allowOnly('rebase', 'merge')]],
     ['rebase', { methods: ['rebase'] }, []],
     ['squash', { methods: ['merge', 'squash'], linearHistory: 'visible' }, []],
     ['squash', { methods: ['merge', 'squash'], linearHistory: 'hidden' }, []],
@@ -276,8 +350,8 @@ describe('GitHub', () => {
     }
     const forge = await open(large);
     const tickets = forge.tickets('skein');
-    await tickets.versions();
-    Object.assign(large.usage, { requests: 0, graphql: 0 });
+    await Promise.all([tickets.versions(), forge.versions('skein/')]);
+    Object.assign(large.usage, { requests: 0, graphql: 0, core: 0 });
     expect([(await tickets.versions()).size, (await forge.versions('skein/')).size]).toEqual([500, 500]);
     expect(large.usage).toEqual({ requests: 10, graphql: 10, core: 0 });
     expect(forge.minimumIntervalMs()).toBe(90_000);

@@ -78,7 +78,7 @@ export class GitLabProject {
       const sha = branches.get(request.source) ?? request.sha;
       request.baseSha = branches.get(request.base);
       if (sha === request.sha) continue;
-      Object.assign(request, { sha, isQueued: false, updatedAt: this.now() });
+      Object.assign(request, { sha, autoMerge: null, updatedAt: this.now() });
       request.versions.unshift({ head_commit_sha: sha, created_at: this.now() });
     }
   }
@@ -177,6 +177,8 @@ export class GitLabProject {
     for (const { path, line, body } of lines) this.lineNote(by, request, body, path, line);
     if (summary !== '') this.note(by, request, summary);
     request.approvals = request.approvals.filter((approval) => approval.user.username !== by);
+    request.requesters ??= new Set();
+    request.requesters[state === 'APPROVED' ? 'delete' : 'add'](by);
     if (state === 'CHANGES_REQUESTED') return this.systemNote(by, request, 'requested_changes', 'requested changes');
     request.approvals.push({ user: user(by), approved_at: this.now() });
     this.systemNote(by, request, 'approved', 'approved this merge request');

@@ -13,7 +13,11 @@ export const SCHEMA: GraphQLSchema = buildSchema(`
   type Query { project(fullPath: ID!): Project }
   type Project { issue(iid: String): Issue, mergeRequest(iid: String!): MergeRequest }
   type Issue { notes(first: Int, after: String): NoteConnection! }
-  type MergeRequest { notes(first: Int, after: String): NoteConnection!, diffHeadSha: String, headPipeline: Pipeline }
+  type MergeRequest {
+    notes(first: Int, after: String): NoteConnection!, diffHeadSha: String, headPipeline: Pipeline, autoMergeStrategy: String
+    changeRequesters(first: Int, after: String): UserCoreConnection
+  }
+  type UserCoreConnection { nodes: [UserCore], pageInfo: PageInfo! }
   type Pipeline { id: ID! }
   type NoteConnection { nodes: [Note], pageInfo: PageInfo! }
   type PageInfo { hasNextPage: Boolean!, endCursor: String }
@@ -33,7 +37,7 @@ export interface GitLabServer extends LocalServer {
   readonly violations: string[];
   /** The route of each request so far. */
   readonly requested: string[];
-  readonly instance: { version: string; scopes: string[]; requestsPerMinute: number };
+  readonly instance: { version: string; edition: 'paid' | 'free' | 'community'; scopes: string[]; requestsPerMinute: number };
   token(person: string): string;
 }
 
@@ -54,7 +58,7 @@ function fail(status: number, message: unknown): never {
 export async function startGitLab(files?: Record<string, string>): Promise<GitLabServer> {
   const project = new GitLabProject(files);
   const [violations, requested]: string[][] = [[], []];
-  const instance = { version: '18.9.0', scopes: ['api'], requestsPerMinute: 2000 };
+  const instance = { version: '18.9.0', edition: 'paid', scopes: ['api'], requestsPerMinute: 2000 };
   const graphql = new GraphqlService(SCHEMA, 100, violations);
   const token = (person: string) => `glpat-${person}-0123456789`;
   const web = (path: string) => `${server.url}${PREFIX}/${PATH}/-/${path}`;
@@ -119,7 +123,7 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       draft: project.isDraft(item),
       merge_status: !isChecked ? 'unchecked' : project.mergeResult(item) === null ? 'cannot_be_merged' : 'can_be_merged',
       detailed_merge_status: isChecked ? mergeStatus(item) : 'unchecked',
-      merge_when_pipeline_succeeds: item.isQueued,
+      merge_when_pipeline_succeeds: item.autoMerge !== null,
       squash_on_merge: isSquashed(item),
     };
   };
@@ -224,13 +228,13 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       return showRequest(request(iid), by);
     },
     'POST /projects/{id}/merge_trains/merge_requests/{merge_request_iid}': ([, iid], { sha }, by) => {
-      if (request(iid).isQueued) fail(409, 'Merge request is already set to Auto-Merge');
+      if (request(iid).autoMerge !== null) fail(409, 'Merge request is already set to Auto-Merge');
       expectMergeable(request(iid), sha, by, 400);
-      request(iid).isQueued = true;
+      request(iid).autoMerge = 'merge_train';
       return [];
     },
     'POST /projects/{id}/merge_requests/{merge_request_iid}/cancel_merge_when_pipeline_succeeds': ([, iid]) => {
-      request(iid).isQueued = false;
+      request(iid).autoMerge = null;
       return {};
     },
     'POST /projects/{id}/merge_requests/{noteable_id}/discussions/{discussion_id}/notes': ([, iid, id], { body }, by) => {
@@ -272,6 +276,8 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
       ? null
       : {
           diffHeadSha: item.sha ?? null,
+          autoMergeStrategy: item.autoMerge ?? null,
+          changeRequesters: instance.edition === 'paid' ? Array.from(item.requesters ?? [], graphqlUser) : null,
           headPipeline:
             item.pipeline && (item.pipeline.sourceSha ?? item.pipeline.sha) === item.sha
               ? { id: `gid://gitlab/Ci::Pipeline/${item.pipeline.id}` }
@@ -304,6 +310,10 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     if (url.pathname === `${PREFIX}/api/graphql`) {
       requested.push('graphql');
       graphql.check(parameters.query);
+      if (instance.edition === 'community' && parameters.query.includes('changeRequesters'))
+        return sendJson(response, 200, {
+          errors: [{ message: "Field 'changeRequesters' doesn't exist on type 'MergeRequest'" }],
+        });
       const root = { project: ({ fullPath }) => (fullPath === PATH ? items : null) };
       return sendJson(response, 200, await graphql.run(parameters.query, parameters.variables, root, by));
     }

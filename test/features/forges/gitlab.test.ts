@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { buildSchema } from 'graphql';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { type ForgeClient, openForge } from '../../../src/features/forges/index.ts';
@@ -89,7 +90,7 @@ describe('GitLab', () => {
   });
   afterEach(() => {
     Object.assign(project.settings, { visibility: 'private', squash_option: 'default_off', merge_trains_enabled: undefined });
-    Object.assign(gitlab.instance, { version: '18.9.0', scopes: ['api'] });
+    Object.assign(gitlab.instance, { version: '18.9.0', edition: 'paid', scopes: ['api'] });
   });
 
   it('runs no quick action and opens no draft, and reads a command to Skein as text', async () => {
@@ -198,12 +199,65 @@ describe('GitLab', () => {
     expect([await states(item), await forge.log(head, 'test')]).toEqual([{ test: 'failed' }, 'Red']);
     const next = project.push(branch, { 'next.txt': '' });
     expect(await states(item)).toEqual({});
-    for (const [status, state] of Object.entries({ created: 'pending', skipped: 'skipped', failed: 'failed' })) {
+    for (const [status, state] of Object.entries({ skipped: 'skipped', created: 'pending', failed: 'failed' })) {
       project.pipeline({ sha: next, ref: branch, status, yaml_errors: 'Unknown key' });
       expect((await forge.read(item.iid)).checks).toMatchObject([
-        { name: `pipeline (${branch})`, state, summary: 'Unknown key' },
+        { name: `pipeline (${branch})`, state, summary: 'Unknown key', isTransient: true },
       ]);
     }
+  });
+
+  it('lets no skipped job or pipeline hide the result of another pipeline', async () => {
+    const item = await publish();
+    const manual = ['test', 'slow'].map((name) => ({ name, status: 'manual', allow_failure: true }));
+    const jobs = [...manual, { name: 'lint', status: 'success' }];
+    project.pipeline({ sha: head, ref: branch, status: 'running' }, [
+      { name: 'test', status: 'failed' },
+      { name: 'slow', status: 'running' },
+    ]);
+    for (const [ref, status, added] of [
+      [branch, 'skipped', []],
+      [branch, 'success', jobs],
+      [`refs/merge-requests/${item.iid}/head`, 'success', jobs],
+    ]) {
+      project.pipeline({ sha: head, ref, status }, added);
+      expect(await states(item)).toMatchObject({ test: 'failed', slow: 'pending' });
+    }
+  });
+
+  it.each([
+    ['paid', 'commented'],
+    ['free', 'changes-requested'],
+    ['community', 'changes-requested'],
+  ])('in the %s edition, a request for changes that is not listed is %s, and revives no approval', async (edition, review) => {
+    gitlab.instance.edition = edition;
+    const item = await publish();
+    project.review('Ada', item, 'APPROVED');
+    for (const by of ['Ada', 'bob']) project.review(by, item, 'CHANGES_REQUESTED');
+    item.requesters.delete('Ada');
+    expect((await reviews(item)).map((each) => each.review)).toEqual(['commented', review, 'changes-requested']);
+  });
+
+  it("does not take a person's auto-merge for a place in the merge train, and leaves it set", async () => {
+    project.settings.merge_trains_enabled = true;
+    const item = Object.assign(await publish(), { autoMerge: 'add_to_merge_train_when_checks_pass' });
+    await forge.dequeue!(item.iid);
+    expect([(await forge.read(item.iid)).mergeQueue, await forge.enqueue!(item.iid, head)]).toEqual([
+      'required',
+      expect.stringContaining('Auto-Merge'),
+    ]);
+    item.autoMerge = 'merge_train';
+    expect([(await forge.read(item.iid)).mergeQueue, await forge.enqueue!(item.iid, head)]).toEqual(['queued', null]);
+  });
+
+  it.each(['', '/', '.git'])('makes git add .git to a remote that ends with "%s", and to no other', async (end) => {
+    const bare = `${gitlab.url}${PREFIX}/${PATH}`;
+    const env = { SKEIN_FORGE_URL: gitlab.url + PREFIX, GITLAB_TOKEN: gitlab.token('bot') };
+    const variables = await (await openForge({ kind: 'gitlab', remoteUrl: bare + end, env })).gitEnvironment();
+    const options = { cwd: project.directory, env: { PATH: process.env.PATH, ...variables }, encoding: 'utf8' } as const;
+    const resolve = (url: string) => execFileSync('git', ['ls-remote', '--get-url', url], options).trim();
+    expect(resolve(bare + end).replace(/\/$/, '')).toBe(`${bare}.git`);
+    for (const rest of ['.git', '-docs', 's.git', '2']) expect(resolve(bare + rest)).toBe(bare + rest);
   });
 
   it('gives a line comment its hunk, and a thread only to comments that are in one', async () => {

@@ -78,17 +78,12 @@ describe('Linear', () => {
     });
   });
 
-  it('does not know who added a label that the history lacks, until someone confirms it', async () => {
+  it('does not know who added a label that the history lacks, whoever comments', async () => {
     const id = linear.issue('ada', 'Title', '', ['early']);
     const tracker = await open(linear, 'early');
     const labeller = async () => (await tracker.read(id))!.labelledBy;
-    await tracker.comment(id, 'status', '/skein retry');
-    for (const text of ['Looks right', 'Do not /skein retry yet', '/skein approve']) linear.comment('ada', id, text);
+    for (const by of ['ada', 'eve']) linear.comment(by, id, '/skein retry');
     expect(await labeller()).toBe('');
-    linear.comment('ada[bot]', id, '/skein retry');
-    expect(await labeller()).toBe('ada[bot]');
-    linear.comment('ada', id, '/skein retry');
-    expect(await labeller()).toBe('ada@example.invalid');
     for (const labels of [[], ['early']]) linear.edit('eve', id, { labels });
     linear.comment('ada', id, '/skein retry');
     expect(await labeller()).toBe('eve@example.invalid');

@@ -87,7 +87,7 @@ export class GraphqlService {
       fieldResolver: (source, args, _, { fieldName, returnType, parentType }) => {
         const value = typeof source[fieldName] === 'function' ? source[fieldName](args, viewer) : source[fieldName];
         if (value === undefined) throw new Error(`the test server lacks ${parentType.name}.${fieldName}`);
-        return getNamedType(returnType).name.endsWith('Connection') ? this.#page(value, args) : value;
+        return value !== null && getNamedType(returnType).name.endsWith('Connection') ? this.#page(value, args) : value;
       },
     });
     const entries = errors?.map(({ message, path, originalError }) => {
