@@ -1,5 +1,6 @@
 /** Decides what a `/skein` command does, and how it is answered. */
 import type { Command } from './commands.ts';
+import { MISSING_CHECK_MS } from './merge-rules.ts';
 import type { Observation, Place, Remark } from './observation.ts';
 import type { Action, Post, RoundAction, Rules } from './rules.ts';
 import { isHandled, type TicketState } from './ticket-state.ts';
@@ -14,13 +15,13 @@ type Outcome =
   | { readonly answer: string; readonly round: Pick<RoundAction, 'cause' | 'approve' | 'discard'> };
 
 /** The action for the oldest command without an answer, or null. Commands that need a round come after all others. */
-export function commandAction(state: TicketState, observation: Observation, rules: Rules): Action | null {
+export function commandAction(state: TicketState, observation: Observation, rules: Rules, now: number): Action | null {
   // A ticket that Skein has never taken keeps its commands until it is labelled.
   if (state.task === null && observation.activation === null) return null;
   let round: RoundAction | null = null;
   for (const remark of observation.remarks) {
     if (remark.command === undefined || isHandled(state, remark.id)) continue;
-    const outcome = outcomeOf(remark.command, remark, state, observation, rules);
+    const outcome = outcomeOf(remark.command, remark, state, observation, rules, now);
     const post = reply(remark, commentKey('command', remark.id), outcome.answer);
     if ('round' in outcome) round ??= { is: 'round', ...outcome.round, post, handles: { remarks: [remark.id] } };
     else {
@@ -39,7 +40,14 @@ export function commandAction(state: TicketState, observation: Observation, rule
 /** What a retry tries again. */
 const FORGOTTEN = { failedHead: null, conflictHead: null, update: null } as const;
 
-function outcomeOf(command: Command, { by }: Remark, state: TicketState, observation: Observation, rules: Rules): Outcome {
+function outcomeOf(
+  command: Command,
+  { by }: Remark,
+  state: TicketState,
+  observation: Observation,
+  rules: Rules,
+  now: number,
+): Outcome {
   const { verdict, seen } = state;
   if (command.name === 'help') return { answer: helpText(command.unknown, observation.account) };
   const spent = verdict?.costUsd ?? 0;
@@ -52,9 +60,14 @@ function outcomeOf(command: Command, { by }: Remark, state: TicketState, observa
     mergeRefusals: 0,
     isRetried: true,
     ...(observation.pull?.mergeQueue === 'queued' ? {} : { enqueuedHead: null }),
-    ...(seen && { seen: { ...seen, expected: [] } }),
+    // CI that may still start is not given up.
+    ...(seen && now >= seen.since + MISSING_CHECK_MS && { seen: { ...seen, expected: [] } }),
   };
-  const isOverBudget = verdict?.isOverBudget === true && state.round === null && !state.isRetried;
+  const isOverBudget =
+    verdict?.isOverBudget === true && (state.round === null || state.round.isSync === true) && !state.isRetried;
+  const hindrance = roundHindrance(state, observation);
+  if (hindrance !== null && (command.name === 'approve' || command.name === 'reject'))
+    return { answer: `this command has no effect now, because ${hindrance}. Repeat it when that is resolved.` };
   switch (command.name) {
     case 'status':
       return { answer: `the status is: ${code(state.card?.summary ?? 'new')}. ${cost(state.budgetUsd ?? rules.maxCostUsd)}` };
@@ -85,6 +98,14 @@ function outcomeOf(command: Command, { by }: Remark, state: TicketState, observa
         return { answer: 'no change is held or unfinished. To decline the pull request, close it.' };
       return { answer: 'the change is discarded.', round: { cause: `a rejection by ${by}`, discard: { by } } };
   }
+}
+
+/** Why no round can start until a person acts, or null. */
+function roundHindrance({ failure }: TicketState, { pull, reopenedByStranger, problem }: Observation): string | null {
+  if (pull?.state === 'closed') return 'the pull request is closed';
+  if (reopenedByStranger !== null) return 'someone who is not a named person has reopened the pull request';
+  if (failure !== null) return 'the ticket has failed, and needs `/skein retry`';
+  return problem === undefined ? null : 'the ticket cannot be worked on as it is written';
 }
 
 function reply({ place, thread }: Place, key: string, answer: string): Post {

@@ -41,7 +41,10 @@ export function parseComment(comment: string, account: string): ParsedComment {
     const named = change === undefined ? {} : { change: change.toLowerCase() };
     return { command: { name: 'approve', ...named }, text: withLine(line.slice(approve.length)), address: null };
   }
-  const words = line.replaceAll('`', '').trim().replace(/[.!]$/, '');
+  const words = line
+    .replaceAll('`', '')
+    .trim()
+    .replace(/[.!?]+$/, '');
   const usd = Number(BUDGET.exec(words)?.[1]);
   if (usd <= BUDGET_USD_MAX) return { command: { name: 'budget', usd }, text: withLine(''), address: null };
   const name = words.toLowerCase();

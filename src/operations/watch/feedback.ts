@@ -109,9 +109,9 @@ export function roundForComments(state: TicketState, observation: Observation): 
 export function roundForPullRequest(state: TicketState, observation: Observation, verdict: CodingVerdict): Action | null {
   const { pull, branch } = observation;
   const { handled } = state;
-  // Skip a pull request that does not show the latest commit. Also skip a held change, which a reply would withdraw, and a task
-  // that waits for a person.
-  if (pull === null || pull.head !== (verdict.branchHead ?? verdict.commit)) return null;
+  // Skip a pull request that has no work or does not show the latest commit. Also skip a held change, which a reply would
+  // withdraw, and a task that waits for a person.
+  if (pull === null || verdict.commit === null || pull.head !== (verdict.branchHead ?? verdict.commit)) return null;
   if (verdict.state === 'held' || verdict.state === 'not-done' || openQuestion(state, observation) !== null) return null;
   if (pull.hasConflict === true && handled.conflictHead !== pull.head) {
     if (branch === undefined) return { is: 'inspect' };

@@ -8,10 +8,10 @@ import type { CodingVerdict } from '../coding/contract.ts';
 import type { Observation, Remark } from './observation.ts';
 import { type Action, type Rules, wait, type WaitAction } from './rules.ts';
 import { lastReply, type Seen, type TicketState } from './ticket-state.ts';
-import { listed, RETRY } from './ticket-text.ts';
+import { code, listed, RETRY } from './ticket-text.ts';
 
 /** If some CI checks have passed on a commit, those that only the previous commit had are awaited for this long. */
-const MISSING_CHECK_MS = 10 * 60_000;
+export const MISSING_CHECK_MS = 600_000;
 
 /** An observation with an open pull request. `withheld` has only the texts that nobody has replaced or handled. */
 type Open = Observation & { readonly pull: NonNullable<Observation['pull']> };
@@ -69,10 +69,14 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
 }
 
 /** What prevents the merge whoever approves it, or null. */
-function objection({ pull, blockers, remarks, withheld, objectors }: Open, verdict: CodingVerdict): WaitAction | null {
+function objection({ pull, branch, blockers, remarks, withheld, objectors }: Open, verdict: CodingVerdict): WaitAction | null {
   if (pull.head !== (verdict.branchHead ?? verdict.commit)) return awaitsInQueue('the forge to show the latest commit');
   if (pull.isDraft === true) return awaits('the pull request to be marked as ready');
-  if (pull.hasConflict === true) return awaits('a conflict to be resolved');
+  if (pull.hasConflict === true) {
+    const carried = listed(branch?.carriedFrom ?? []);
+    const remedy = `The branch has earlier commits of ${code(carried)}, so Skein does not update it. Rebase it onto its base.`;
+    return awaits('a conflict to be resolved', carried === '' ? undefined : remedy);
+  }
   if (blockers.length > 0) return awaits(`the tickets that block it: ${listed(blockers)}`);
   const requesters = latestDecisions(remarks).flatMap(({ by, review }) => (review === 'approved' ? [] : by));
   if (requesters.length + objectors.length > 0)

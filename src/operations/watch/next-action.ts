@@ -31,7 +31,7 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const { verdict, round } = state;
   const { pull, isActive, problem, reopenedByStranger } = observation;
   if (pull?.state === 'merged') return { is: 'finish' };
-  const command = commandAction(state, observation, rules);
+  const command = commandAction(state, observation, rules, now);
   if (command?.is === 'post') return command;
   if (!isActive) return { is: 'stop' };
   const isDeclined = pull?.state === 'closed' || reopenedByStranger !== null;
@@ -55,10 +55,12 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
-  const action = postAnswer(state, observation) ?? catchUp(state, observation, verdict) ?? command;
-  if (action !== null) return action;
+  const [action, comments] = [catchUp(state, observation, verdict) ?? command, roundForComments(state, observation)];
+  if (action?.is === 'inspect') return action;
+  const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
+  if (answer !== null || action !== null) return answer ?? action!;
 
-  const feedback = roundForComments(state, observation) ?? roundForPullRequest(state, observation, verdict);
+  const feedback = comments ?? roundForPullRequest(state, observation, verdict);
   // Once there is a pull request, feedback rounds are limited.
   if (feedback?.is === 'round' && pull !== null)
     return state.feedbackRounds < rules.rounds
@@ -70,7 +72,8 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
     return state.isRetried
       ? { is: 'round', cause: '/skein retry', reply: { text: 'Try again.', by: 'skein' }, handles: {} }
       : wait({ state: 'not-done', limitUsd: state.budgetUsd ?? rules.maxCostUsd });
-  if (pull === null ? lastReply(state) !== null : openQuestion(state, observation) !== null)
+  // Without a change, there is nothing to review, so any last message waits for a reply.
+  if (pull === null || verdict.commit === null ? lastReply(state) !== null : openQuestion(state, observation) !== null)
     return wait({ state: 'needs-input' });
   if (pull === null || rules.merge === false) return wait({ state: 'in-review', obstacle: '' });
   return mergeAction(state, { ...observation, pull, withheld }, verdict, rules, now);
@@ -93,14 +96,12 @@ function catchUp({ handled }: TicketState, { runVersion, pull, branch }: Observa
   };
 }
 
-/** Posts the agent's answer wherever it was asked. A question is left to the status, which posts it as a request. */
-function postAnswer(state: TicketState, observation: Observation): Action | null {
-  const { answer, listeners = [], place } = state;
+/** Posts the agent's answer wherever it was asked. `isAskedNext` means that it is a question, which the status posts at `place`. */
+function postAnswer({ answer, listeners = [], place }: TicketState, isAskedNext: boolean): Action | null {
   if (answer == null) return null;
-  const isQuestion = openQuestion(state, observation) !== null;
   const posts = [...new Map(listeners.map((one) => [`${one.place} ${one.thread}`, one])).values()]
     .filter(({ isQuiet }) => isQuiet !== true || answer.commit === null)
-    .filter(({ thread, place: where }) => !isQuestion || thread !== place?.thread || where !== place?.place)
+    .filter(({ thread, place: where }) => !isAskedNext || thread !== place?.thread || where !== place?.place)
     .map(({ label, isQuiet: _isQuiet, ...where }) => ({
       ...where,
       key: commentKey('answer', [answer.key, where]),

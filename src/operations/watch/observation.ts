@@ -23,7 +23,7 @@ export interface Place {
   readonly thread?: string;
 }
 
-/** A comment or review from a named person. A comment with a command is two remarks, of which the command's has no text. */
+/** A comment or review from a named person. Each command in a comment is a further remark, which has no text. */
 export interface Remark extends Omit<Comment, 'authors'>, Place {
   readonly by: string;
   readonly command?: Command;
@@ -184,12 +184,17 @@ function isForSkein({ command, address }: ParsedComment): boolean {
   return command !== null || address === 'prefix';
 }
 
-/** Splits a comment into a remark for its `/skein` command, if it has one, and a remark for the remaining text. */
+/** Splits a comment into a remark for each of its `/skein` commands, and a remark for the remaining text. */
 function toRemarks({ authors, text: whole, ...comment }: PlacedComment, account: string, unread: number): Remark[] {
   const { id, at, place, thread } = comment;
   const by = authors[0]!;
-  const { command, text, address } = parseComment(whole, account);
-  const rest = { ...comment, by, text, address, ...(unread === 0 ? {} : { unread }) };
-  if (command === null) return [rest];
-  return [{ id: `${id}/command`, at, by, text: '', command, place, ...(thread === undefined ? {} : { thread }) }, rest];
+  const commands: Remark[] = [];
+  let { command, text, address } = parseComment(whole, account);
+  while (command !== null) {
+    const commandId = `${id}${commands.length === 0 ? '' : `/${commands.length}`}/command`;
+    commands.push({ id: commandId, at, by, text: '', command, place, ...(thread === undefined ? {} : { thread }) });
+    const rest = parseComment(text, account);
+    [command, text, address] = [rest.command, rest.text, address ?? rest.address];
+  }
+  return [...commands, { ...comment, by, text, address, ...(unread === 0 ? {} : { unread }) }];
 }

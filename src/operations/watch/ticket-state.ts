@@ -174,7 +174,8 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
   // If the agent said nothing, the verdict repeats its earlier message.
   const text = verdict.state === 'landed' && verdict.message === before?.message ? '' : verdict.message;
   return {
-    ...withHandled(state, round.handles),
+    // If people go back to the earlier commit, its update is due again.
+    ...withHandled(state, { ...round.handles, ...(isNewCommit && { update: null }) }),
     round: null,
     isInterrupted: false,
     verdict,

@@ -123,12 +123,17 @@ export class TicketTurn {
   }
 
   async #wait({ status, handles = {}, keepsPlace, until }: WaitAction): Promise<void> {
-    this.#state = { ...withHandled(this.#state, handles), isRetried: false };
+    this.#state = { ...withHandled(this.#state, handles), isRetried: this.#keepsRetry(this.#state.round) };
     if (keepsPlace !== true) await this.#leaveQueue();
     const { shown } = this.#state;
     await this.#show(status);
     if (until !== undefined && (this.#state.shown !== shown || this.#state.seen?.since === this.#ctx.now))
       this.#scheduleTurn(until - this.#ctx.now);
+  }
+
+  /** A round that only takes in people's pushes does not use up the retry of unfinished work. */
+  #keepsRetry(round: Pick<Round, 'isSync'> | null): boolean {
+    return this.#state.isRetried && round?.isSync === true && this.#state.verdict?.state === 'not-done';
   }
 
   async #publish(content: string, observation: Observation): Promise<Observation | null> {
@@ -155,9 +160,11 @@ export class TicketTurn {
     const { task, handles, failed, remarks = [], listeners = [], cause, approve, discard, update, post } = action;
     const isUpdate = update === true && handles.update !== undefined;
     if (!isUpdate) await this.#leaveQueue();
-    this.#update({ task: task ?? this.#state.task, isRetried: false, images: withNewImages(this.#id, this.#state, action) });
+    const isRetried = this.#keepsRetry(action);
+    this.#update({ task: task ?? this.#state.task, isRetried, images: withNewImages(this.#id, this.#state, action) });
     // The first round's inputs are part of the stored task, so they count as handled however the round ends.
-    if (task !== undefined) this.#state = withHandled(this.#state, handles);
+    // So does a command, which is answered now, and must not apply to a later change.
+    if (task !== undefined || post !== undefined) this.#state = withHandled(this.#state, handles);
     if (post !== undefined) await this.#writer.post(this.#state, post);
     const { reply, files } =
       failed === undefined
@@ -177,7 +184,9 @@ export class TicketTurn {
     });
     const kind = { isUpdate: update === true, isSync: action.isSync === true, ...(seen && { base: seen.base }) };
     const askedAt = reply === undefined ? {} : { askedAt: remarks.at(-1)?.at ?? this.#ctx.now };
-    const { place = this.#state.pull === null ? 'ticket' : 'pull', thread }: Partial<Place> = listeners.at(-1) ?? {};
+    // A round that gives the agent nothing new may end with the same request, which must not be posted in a second place.
+    const asker = listeners.at(-1) ?? (reply === undefined && update !== true ? this.#state.place : null);
+    const { place = this.#state.pull === null ? 'ticket' : 'pull', thread }: Partial<Place> = asker ?? {};
     this.#update({
       round: { ...sent, ...askedAt, handles, cause, listeners, ...kind, startedAt: this.#ctx.now },
       work: sent.message,

@@ -29,7 +29,9 @@ export class TicketWriter {
     // Each round is reported. A request is posted again if it is repeated after a reply, or for another held change.
     const occasion = status.state === 'working' ? state.work : text.next === '' ? 0 : state.handled.remarks?.length;
     const change = status.state === 'held' ? [state.verdict!.heldChange] : [];
-    const key = `${status.state}-${sha256Hex(JSON.stringify([comment, text.detail, occasion, ...change])).slice(0, 12)}`;
+    // A wait in review may turn into a request without a change of the status comment.
+    const remedy = status.state === 'in-review' && text.next !== '' ? [text.next] : [];
+    const key = `${status.state}-${sha256Hex(JSON.stringify([comment, text.detail, occasion, ...change, ...remedy])).slice(0, 12)}`;
     if (key === state.shown) return state;
     // The status comment has a fixed key, so it is edited in place. If a person has to act, a separate comment asks for that.
     // A stranger's label gets no comment at all.
