@@ -104,6 +104,7 @@ export const SEEDED: readonly string[] = [
   'test/features/run/routing/properties.test.ts',
   'test/features/run/simulation/work.test.ts',
   'test/features/shards/storm.test.ts',
+  'test/operations/watch/invariants.test.ts',
   'test/core/governance/cedar.test.ts',
   'test/core/host/moves.test.ts',
   'test/core/protocol/{hostile-frames,verdicts}.test.ts',

@@ -1,99 +1,386 @@
 import { expect, test } from 'vitest';
 import { nextAction } from './next-action.ts';
 import { observe } from './observation.ts';
-import { NEW_TICKET } from './ticket-state.ts';
-import { failureText } from './ticket-text.ts';
+import { remember } from './remember.ts';
+import { NEW_TICKET, withHandled, withVerdict } from './ticket-state.ts';
 
-const HEAD = 'a'.repeat(40);
+const [HEAD, OLD, HELD] = ['a', 'c', 'b'].map((digit) => digit.repeat(40));
+const NOW = 100 * 60_000;
 const description = { title: 'Fix it', text: 'Soon', by: 'owner' };
-const verdict = { state: 'landed', run: '1', commit: HEAD, heldChange: null, message: '', description: '', version: 'v' };
-const green = { name: 'ci', state: 'passed', summary: '', url: '' };
+const verdict = {
+  state: 'landed',
+  run: '1',
+  commit: HEAD,
+  heldChange: null,
+  message: '',
+  description: '',
+  version: 'v',
+  costUsd: 1,
+  bases: [],
+};
+const held = { verdict: { ...verdict, state: 'held', heldChange: HELD } };
+const check = (state, name = 'ci') => ({ name, state, summary: '', url: '' });
 const said = (id, text, more = {}) => ({ id, at: Number(id), text, authors: ['Owner'], ...more });
-const edited = said('1', 'Wait', { authors: ['owner', ''] });
-const approved = said('5', 'Fine', { review: 'approved' });
+const inThread = (id, thread, text = 'Why', more = {}) => said(id, text, { path: 'a.ts', line: 3, thread, ...more });
+const edited = said('1', '@bot wait', { authors: ['owner', ''] });
+const approved = said('5', 'Fine', { review: 'approved', commit: HEAD });
+const objected = (by, more = {}) => said('1', '', { review: 'changes-requested', authors: [by], ...more });
+const seen = { head: HEAD, base: 'main', since: NOW, checks: [], expected: [], approvals: {}, approvalsOfEarlierBase: [] };
+const expectsCi = (minutes) => ({ seen: { ...seen, since: NOW - minutes * 60_000, expected: ['ci'] } });
 
-/** The action for a published ticket with green CI, after these changes. */
-async function decide({ ticket = {}, pull = {}, state = {}, merge = true, handled = {} }) {
+/** The action for a published ticket with green CI, after these changes. It is first in the queue, and git has no objection. */
+async function decide({ ticket = {}, pull = {}, state = {}, handled = {}, branch = {}, ahead = null, ...settings }) {
   const read = { ...description, authors: ['owner'], labelledBy: 'owner', isActive: true, blockers: [], comments: [], ...ticket };
+  const open = {
+    number: 2,
+    state: 'open',
+    head: HEAD,
+    base: 'main',
+    hasConflict: false,
+    checks: [check('passed')],
+    comments: [],
+  };
   const sources = {
     tracker: { read: async () => read },
-    forge: {
-      read: async () => ({ number: 2, state: 'open', head: HEAD, hasConflict: false, checks: [green], comments: [], ...pull }),
-    },
+    forge: { read: async () => ({ ...open, ...pull }), account: async () => 'bot' },
     people: new Set(['owner', 'second']),
     runVersions: async () => new Map(),
   };
-  const [seen, rules] = [await observe(sources, '1', 2), { merge, rounds: 2, hasForge: true }];
-  const stored = { ...NEW_TICKET, task: description, verdict, heads: [HEAD], handled: { description, ...handled }, ...state };
-  const first = nextAction(stored, seen, rules);
-  return first.is === 'publish' ? nextAction({ ...stored, published: first.content }, seen, rules) : first;
+  const rules = { base: 'main', merge: true, comments: 'addressed', rounds: 2, maxCostUsd: 5, hasForge: true, ...settings };
+  const facts = { head: HEAD, baseHead: 'base', isBehind: false, carriedFrom: [], stillApproved: [HEAD], ...branch };
+  let observation = await observe(sources, '1', 2);
+  const before = { ...NEW_TICKET, task: description, verdict, handled: { description, ...handled }, ...state };
+  let stored = remember(before, observation, rules, NOW);
+  for (;;) {
+    const action = nextAction(stored, observation, rules, NOW);
+    if (action.is === 'publish') stored = { ...stored, published: action.content };
+    else if (action.is === 'inspect') observation = { ...observation, branch: facts };
+    else if (action.is === 'queue') observation = { ...observation, ahead };
+    else return action;
+  }
 }
+
+function summary({ is, status, cause, posts }) {
+  const detail = cause ?? posts?.[0]?.markdown ?? (status?.obstacle || status?.state);
+  return detail === undefined ? is : `${is}: ${detail.replace('**Skein:** ', '')}`;
+}
+
+const comments = (...list) => ({ pull: { comments: list } });
+const checks = (...list) => ({ pull: { checks: list } });
 
 test.for([
   ['green CI', {}, 'merge'],
+  ['merging switched off', { merge: false }, 'wait: in-review'],
+  ['a new blocker', { ticket: { blockers: ['9'] } }, 'wait: the tickets that block it: 9'],
+  ['a draft', { pull: { isDraft: true } }, 'wait: the pull request to be marked as ready'],
+  ['a merge by a person', { pull: { state: 'merged' }, ticket: { isActive: false } }, 'finish'],
+  ['a closed pull request', { pull: { state: 'closed' } }, 'wait: declined'],
+  ['a closed pull request during a round', { pull: { state: 'closed' }, state: { round: {} } }, 'cancel-round'],
+  ['a pull request that a stranger reopened', { pull: { reopenedBy: 'stranger' } }, 'wait: declined'],
+  ['a ticket that a stranger reopened', { ticket: { reopenedBy: 'stranger' } }, 'stop'],
+  ["a stranger's label on a reopened ticket", { ticket: { labelledBy: 'stranger', reopenedBy: 'owner' } }, 'stop'],
+  ['a ticket that a named person reopened', { ticket: { reopenedBy: 'Second' } }, 'merge'],
+
+  ['CI that has not reported', checks(), 'wait: a passing CI check or an approving review'],
+  ['skipped CI', checks(check('skipped')), 'wait: a passing CI check or an approving review, because CI was skipped'],
   ['an approval without CI', { pull: { checks: [], comments: [approved] } }, 'merge'],
+  ['an approval with skipped CI', { pull: { checks: [check('skipped')], comments: [approved] } }, 'merge'],
   [
-    'a request for changes that was withdrawn',
-    { pull: { comments: [said('1', '', { review: 'changes-requested' }), approved] } },
-    'merge',
+    'one pending check',
+    { pull: { checks: [check('passed'), check('pending', 'b')], comments: [approved] } },
+    'wait: CI to pass: b',
   ],
-  ['merging switched off', { merge: false }, 'wait'],
-  ['CI that has not reported', { pull: { checks: [] } }, 'wait'],
-  ['one pending check', { pull: { checks: [green, { ...green, state: 'pending' }], comments: [approved] } }, 'wait'],
+  ['a cancelled check', checks(check('passed'), check('cancelled', 'b')), 'wait: CI to run again'],
+  ['a failure among cancelled checks', checks(check('cancelled', 'a'), check('failed', 'b')), 'round: failed CI: b'],
   [
     'a failure that the agent has seen',
-    { pull: { checks: [{ ...green, state: 'failed' }] }, handled: { failedHead: HEAD } },
-    'wait',
+    { ...checks(check('failed')), handled: { failedHead: HEAD } },
+    'wait: CI to pass: ci failed',
   ],
-  ['an undecided conflict', { pull: { hasConflict: null } }, 'wait'],
-  ['a conflict that stayed', { pull: { hasConflict: true }, handled: { conflictHead: HEAD } }, 'wait'],
-  ['a new blocker', { ticket: { blockers: ['9'] } }, 'wait'],
-  ['an earlier commit on the forge', { pull: { head: 'old' }, state: { heads: ['old', HEAD] } }, 'wait'],
-  ["a person's commit", { pull: { head: 'theirs' } }, 'round'],
   [
-    "another person's request for changes",
-    { pull: { comments: [said('1', '', { review: 'changes-requested', authors: ['second'] }), approved] } },
-    'wait',
+    'a further failure on the same commit',
+    { ...checks(check('failed'), check('failed', 'b')), handled: { failedHead: HEAD, failedChecks: ['ci'] } },
+    'round: failed CI: b',
   ],
-  ["a stranger's approval", { merge: 'approved', pull: { comments: [{ ...approved, authors: ['stranger'] }] } }, 'wait'],
-  ['an approval of an earlier push', { merge: 'approved', pull: { comments: [approved] }, handled: { remarks: ['5'] } }, 'wait'],
-  ['commits that someone else pushed', { state: { verdict: { ...verdict, hasPushes: true } } }, 'wait'],
-  ['an answer without a change', { state: { verdict: { ...verdict, state: 'needs-input' } } }, 'wait'],
-  ['a held follow-up', { state: { verdict: { ...verdict, state: 'held' } }, pull: { comments: [approved] } }, 'wait'],
-  ['an unread comment', { pull: { comments: [said('1', 'Wait')] } }, 'round'],
-  ['an unread comment after the last round', { pull: { comments: [said('1', 'Wait')] }, state: { feedbackRounds: 2 } }, 'wait'],
-  ['a comment that a stranger edited', { pull: { comments: [said('1', 'Wait', { authors: ['owner', 'stranger'] })] } }, 'report'],
-  ['an edited comment that was reported', { pull: { comments: [edited] }, handled: { remarks: ['1/withheld'] } }, 'wait'],
-  ['an approval after that', { pull: { comments: [edited, approved] }, handled: { remarks: ['1/withheld'] } }, 'merge'],
-  ['an edit of a comment that the agent has', { pull: { comments: [edited] }, handled: { remarks: ['1'] } }, 'merge'],
+  ['CI that is late', { pull: { checks: [], comments: [approved] }, state: expectsCi(99) }, 'wait: CI to report'],
+  ['one check that is late', { ...checks(check('passed', 'b')), state: expectsCi(9) }, 'wait: CI to report'],
+  ['one check that no longer runs', { ...checks(check('passed', 'b')), state: expectsCi(10) }, 'merge'],
+
+  ['an undecided conflict', { pull: { hasConflict: null } }, 'wait: the forge to examine'],
+  ['a new conflict', { pull: { hasConflict: true } }, 'round: a conflict with main'],
+  ['a conflict that stayed', { pull: { hasConflict: true }, handled: { conflictHead: HEAD } }, 'wait: a conflict'],
+  ['an earlier commit on the forge', { pull: { head: OLD } }, 'wait: the forge to show'],
+  ["a person's commit", { pull: { head: 'theirs' }, branch: { head: 'theirs' } }, 'round: a push by someone else'],
+  ["a person's commit that the forge does not show yet", { branch: { head: 'theirs' } }, 'round: a push by someone else'],
+  ['a base that has moved', { branch: { isBehind: true } }, 'round: an update from main'],
+  ['a new base that has moved', { pull: { base: 'release' }, branch: { isBehind: true } }, 'round: an update from release'],
+  ['a base that has moved, with a ticket ahead', { branch: { isBehind: true }, ahead: '7' }, 'wait: its turn, after ticket 7'],
+  [
+    'an update that changed nothing',
+    { branch: { isBehind: true }, handled: { update: `${HEAD} ${HEAD} base` } },
+    'wait: an update from main, which did not succeed',
+  ],
+  ['a verdict of an earlier release', { state: { verdict: { ...verdict, bases: undefined } } }, 'round: an update from main'],
+  [
+    'a new base during an update',
+    { pull: { base: 'release' }, state: { round: { isUpdate: true, base: 'main' } } },
+    'cancel-round',
+  ],
+  ['a deleted base', { branch: { baseHead: null } }, 'wait: its base main, which no longer exists'],
+  ['a rewritten base', { ...comments(approved), branch: { carriedFrom: ['main'] } }, 'wait: a rebase'],
+  [
+    'commits of an earlier base',
+    { pull: { base: 'release', comments: [approved] }, branch: { carriedFrom: ['main'] } },
+    'wait: a new approving review',
+  ],
+  [
+    'commits of an earlier base that were approved since',
+    {
+      pull: { base: 'release', comments: [approved] },
+      branch: { carriedFrom: ['main'] },
+      state: { seen: { ...seen, base: 'release' } },
+    },
+    'merge',
+  ],
+
+  ['a request for changes that was withdrawn', comments(objected('Owner'), approved), 'merge'],
+  ["another person's request for changes", comments(objected('second'), approved), 'wait: the approval of everyone'],
+  [
+    "another writer's request for changes",
+    comments(objected('writer', { isFromWriter: true })),
+    'wait: the approval of everyone',
+  ],
+  ["a stranger's request for changes", comments(objected('stranger', { isFromWriter: false })), 'merge'],
+  [
+    "a stranger's approval",
+    { merge: 'approved', ...comments({ ...approved, authors: ['stranger'] }) },
+    'wait: an approving review',
+  ],
+  [
+    'an approval of an earlier push',
+    { merge: 'approved', ...comments({ ...approved, commit: OLD }) },
+    'wait: an approving review of the latest commit',
+  ],
+  [
+    'an approval before an update from the base',
+    { merge: 'approved', ...comments({ ...approved, commit: OLD }), branch: { stillApproved: [OLD] } },
+    'merge',
+  ],
+  [
+    'an approval that an earlier release had used up',
+    { merge: 'approved', ...comments({ ...approved, commit: undefined }), handled: { remarks: ['5'] } },
+    'wait: an approving review of the latest commit',
+  ],
+  [
+    'an approval without a commit, seen together with a push',
+    { merge: 'approved', ...comments({ ...approved, commit: undefined }), state: { seen: { ...seen, head: OLD } } },
+    'wait: an approving review of the latest commit',
+  ],
+  ['commits that someone else pushed', { state: { verdict: { ...verdict, hasPushes: true } } }, 'wait: an approving review'],
+  [
+    'such commits, approved but not checked against the base',
+    { ...comments(approved), state: { verdict: { ...verdict, hasPushes: true, isUnchecked: true } } },
+    'round: an update from main',
+  ],
+  ['an answer without a change', { state: { verdict: { ...verdict, state: 'needs-input' } } }, 'wait: an approving review'],
+  ['an approved answer without a change', { ...comments(approved), state: { reply: { text: 'No need.', askedAt: 9 } } }, 'merge'],
+  [
+    'a question after an approval',
+    { ...comments(approved), state: { reply: { text: 'Which?', askedAt: 9 } } },
+    'wait: needs-input',
+  ],
+  ['an approval after a question', { ...comments(approved), state: { reply: { text: 'Which?', askedAt: 1 } } }, 'merge'],
+  [
+    'an answer after people have emptied the branch',
+    { ...comments(approved), state: { verdict: { ...verdict, state: 'needs-input', commit: null, branchHead: HEAD } } },
+    'wait: needs-input',
+  ],
+  [
+    'failed CI after people have emptied the branch',
+    { ...checks(check('failed')), state: { verdict: { ...verdict, state: 'needs-input', commit: null, branchHead: HEAD } } },
+    'wait: needs-input',
+  ],
+  ['a held follow-up', { state: held, ...comments(approved) }, 'wait: held'],
+
+  ['a required merge queue', { pull: { mergeQueue: 'required' } }, 'merge'],
+  ["a pull request in the forge's queue", { pull: { mergeQueue: 'queued' }, state: { enqueuedHead: HEAD } }, "wait: the forge's"],
+  ['one that was removed from it', { pull: { mergeQueue: 'required' }, state: { enqueuedHead: HEAD } }, 'wait: a person'],
+  [
+    'an objection in it',
+    { pull: { mergeQueue: 'queued', comments: [objected('owner')] }, state: { enqueuedHead: HEAD } },
+    'dequeue',
+  ],
+  [
+    'a comment on one that a person added',
+    { pull: { mergeQueue: 'queued', comments: [inThread('1', 't')] } },
+    "wait: the forge's",
+  ],
+
+  ['thanks and an approval', { merge: 'approved', ...comments(said('1', 'Thanks, looks good!'), approved) }, 'merge'],
+  ['a plain comment, if all are sent', { comments: 'all', ...comments(said('1', 'Wait')) }, 'round: a comment by Owner'],
+  ['a plain comment after a question', { ...comments(said('1', 'B')), state: { shown: 'needs-input-1' } }, 'round: a comment'],
+  ['a comment on the ticket', { ticket: { comments: [said('1', 'Wait')] } }, 'round: a comment'],
+  ['a mention', comments(said('1', 'Wait, @Bot')), 'round: a comment'],
+  ['a mention in an approval', comments({ ...approved, text: 'Thanks @bot' }), 'merge'],
+  ['a line comment', comments(inThread('1', 't')), 'round: a line comment'],
+  ['an edit of the ticket', { ticket: { text: 'Now' } }, 'round: an edit of the ticket'],
+  [
+    'an unread comment after the last round',
+    { ...comments(said('1', '@bot wait')), state: { feedbackRounds: 2 } },
+    'wait: paused',
+  ],
+  ['a comment that a stranger edited', comments({ ...edited, authors: ['owner', 'stranger'] }), 'post: the comment of `owner`'],
+  ['chat that a stranger edited', comments({ ...edited, text: 'Thanks' }), 'merge'],
+  ['an edited comment that was reported', { ...comments(edited), handled: { remarks: ['1/withheld'] } }, 'wait: a new comment'],
+  ['an approval after that', { ...comments(edited, approved), handled: { remarks: ['1/withheld'] } }, 'merge'],
+  ['an edit of a comment that the agent has', { ...comments(edited), handled: { remarks: ['1'] } }, 'merge'],
   [
     'an edited request for changes',
-    { pull: { comments: [{ ...edited, review: 'changes-requested' }] }, handled: { remarks: ['1'] } },
-    'wait',
+    { ...comments({ ...edited, review: 'changes-requested' }), handled: { remarks: ['1'] } },
+    'wait: the approval of everyone',
   ],
-  ["a stranger's edited comment", { pull: { comments: [{ ...edited, authors: ['stranger', ''] }] } }, 'merge'],
-  ['a description that a stranger edited', { ticket: { text: 'Other', authors: ['owner', ''] } }, 'report'],
+  ["a stranger's edited comment", comments({ ...edited, authors: ['stranger', ''] }), 'merge'],
+  ['a description that a stranger edited', { ticket: { text: 'Other', authors: ['owner', ''] } }, 'post: the current title'],
   ['an unchanged description that a stranger could edit', { ticket: { authors: ['owner', 'stranger'] } }, 'merge'],
-  ['a comment that is too long', { pull: { comments: [said('1', 'x'.repeat(8000))] } }, 'refuse'],
+  ['a comment that is too long', comments(said('1', `@bot ${'x'.repeat(8000)}`)), 'post: a message of `Owner` was not given'],
+
+  [
+    'an approval that names no change',
+    { state: held, ...comments(said('1', '/skein approve')) },
+    'post: an approval has to name',
+  ],
+  [
+    'an approval of another change',
+    { state: held, ...comments(said('1', '/skein approve ccccccc')) },
+    'post: an approval has to',
+  ],
+  ['an approval when nothing is held', comments(said('1', '/skein approve bbbbbbb')), 'post: no change is held'],
+  ['a rejection', { state: held, ...comments(said('1', '/skein reject')) }, 'round: a rejection by Owner'],
+  [
+    'a rejection after a failure',
+    { state: { ...held, failure: 'the disk is full' }, ...comments(said('1', '/skein reject')) },
+    'post: this command has no effect now, because the ticket has failed',
+  ],
+  [
+    'an approval while the pull request is closed',
+    { state: held, pull: { state: 'closed', comments: [said('1', '/skein approve bbbbbbb')] } },
+    'post: this command has no effect now, because the pull request is closed',
+  ],
+  ['a command during a round', { state: { round: {} }, ...comments(said('1', '/skein status')) }, 'post: the status is'],
+  ['a mistyped command', comments(said('1', '/skein retyr')), 'post: `retyr` is not a command'],
+  [
+    "a stranger's command",
+    comments(said('1', '/skein retry', { authors: ['stranger'] })),
+    'post: commands of `stranger` are ignored',
+  ],
 ])('%s', async ([, changes, expected]) => {
-  expect((await decide(changes)).is).toBe(expected);
+  expect(summary(await decide(changes)).slice(0, expected.length)).toBe(expected);
 });
 
 test('comments that do not fit into one reply follow in the next, in order', async () => {
-  const pull = { comments: [said('1', 'a'.repeat(5000)), said('2', 'b'.repeat(5000)), said('3', 'c')] };
-  expect((await decide({ pull })).handles.remarks).toEqual(['1']);
-  expect((await decide({ pull, handled: { remarks: ['1'] } })).handles.remarks).toEqual(['2', '3']);
+  const ticket = { comments: [said('1', 'a'.repeat(5000)), said('2', 'b'.repeat(5000)), said('3', 'c')] };
+  expect((await decide({ ticket })).handles.remarks).toEqual(['1']);
+  expect((await decide({ ticket, handled: { remarks: ['1'] } })).handles.remarks).toEqual(['2', '3']);
 });
 
-test('an approval has to name the change that is held', async () => {
-  const state = { verdict: { ...verdict, state: 'held', heldChange: 'b'.repeat(40) } };
-  const after = async (text) => (await decide({ state, ticket: { comments: [said('1', text)] } })).approve;
-  expect([await after('/skein approve'), await after('/skein approve ccccccc')]).toEqual([undefined, undefined]);
-  expect(await after('`/skein approve BBBBBBB`')).toEqual({ by: 'Owner', change: 'b'.repeat(40) });
+test('an approval that names the held change approves it', async () => {
+  const action = await decide({ state: held, ticket: { comments: [said('1', '`/skein approve BBBBBBB`')] } });
+  expect(action.approve).toEqual({ by: 'Owner', change: HELD });
 });
 
-test.for([1, 4])('%i logs of any size fit into one reply, and cannot leave their blocks', (count) => {
-  const failed = Array.from({ length: 9 }, () => ({ ...green, name: '`'.repeat(999), summary: 's'.repeat(9000) }));
-  const text = failureText(failed, Array(count).fill(`${'```\n'.repeat(9000)}the end`));
-  expect([text.length <= 8000, text.match(/^`{3,}$/gm).length, text.match(/the end/g).length]).toEqual([true, count, count]);
+test('each command of a comment is answered, and only the remaining text goes to the agent', async () => {
+  const changes = comments(said('1', '/skein budget 10\n/skein status\n/skein use a map'));
+  const budget = await decide(changes);
+  const status = await decide({ ...changes, handled: budget.handles });
+  const round = await decide({ ...changes, handled: { noted: [...budget.handles.noted, ...status.handles.noted] } });
+  expect(budget.changes).toEqual({ budgetUsd: 10 });
+  expect(summary(status)).toMatch(/^post: the status is/);
+  expect(round.reply.text).toBe('Comment by Owner:\nuse a map');
+});
+
+test('a higher budget continues a ticket that has reached its limit', async () => {
+  const state = { verdict: { ...verdict, state: 'not-done', isOverBudget: true, costUsd: 5 } };
+  const after = async (text) => (await decide({ state, ...comments(said('1', text)) })).changes;
+  expect(await after('/skein budget 4')).toEqual({ budgetUsd: 4 });
+  const round = await decide({ state: { ...state, ...(await after('/skein budget 8')) } });
+  expect(summary(round)).toBe('round: /skein retry');
+});
+
+test('a retry gives up on CI only after it has had time to start', async () => {
+  const afterRetry = async (minutes) => {
+    const pull = { checks: [], comments: [approved, said('6', '/skein retry')] };
+    const { changes, handles } = await decide({ pull, state: expectsCi(minutes) });
+    return (await decide({ pull, state: { ...expectsCi(minutes), ...changes }, handled: handles })).is;
+  };
+  expect([await afterRetry(1), await afterRetry(10)]).toEqual(['wait', 'merge']);
+});
+
+test('a conflict that Skein leaves to a person is a request', async () => {
+  const { status } = await decide({ pull: { hasConflict: true }, branch: { carriedFrom: ['main'] } });
+  expect(status.remedy).toContain('Rebase it');
+});
+
+test('an update is due again if people go back to the commit before it', async () => {
+  const { handles } = await decide({ branch: { isBehind: true } });
+  const updated = withVerdict({ ...NEW_TICKET, verdict }, { handles, isUpdate: true }, { ...verdict, commit: OLD });
+  expect(summary(await decide({ branch: { isBehind: true }, handled: updated.handled }))).toMatch(/^round: an update/);
+});
+
+const THREADS = [
+  inThread('1', 'first', 'Rename it', { hunk: '@@ -1 +1 @@\n+let x' }),
+  inThread('2', 'second', 'A secret', { authors: ['stranger'] }),
+  inThread('3', 'second', 'Why'),
+];
+
+/** What is posted after rounds with these results, of which the first was for `THREADS`: pairs of a thread and a text. */
+async function answers(results, later = []) {
+  const { handles, listeners } = await decide(comments(...THREADS));
+  let state = withHandled(
+    { ...NEW_TICKET, task: description, verdict, place: { place: 'pull', thread: 'second' } },
+    { description },
+  );
+  for (const [i, result] of results.entries())
+    state = withVerdict(state, i === 0 ? { message: 'm', handles, listeners, askedAt: 3 } : { message: 'n', handles: {} }, {
+      ...verdict,
+      ...result,
+    });
+  const head = state.verdict.commit;
+  const { posts = [] } = await decide({ state, pull: { head, comments: [...THREADS, ...later] } });
+  return posts.map(({ thread, markdown }) => [thread, markdown.replaceAll(/\*\*Skein:\*\* |\n```(?:text\n)?/g, '')]);
+}
+
+test("the agent gets each thread with its number and hunk, but without a stranger's text", async () => {
+  const { text } = (await decide(comments(...THREADS))).reply;
+  expect(text).toMatch(
+    /^\[1\] Comment by Owner on "a.ts", line 3:\nRename it\n[^]*\+let x[^]*\[2\] Comment by Owner[^]*left out/,
+  );
+  expect(text).not.toContain('secret');
+});
+
+test('each thread gets its part of the answer', async () => {
+  expect(await answers([{ commit: OLD, message: 'Done.\n[2] It is faster.\n- **[1]** Renamed.' }])).toEqual([
+    ['first', `changed in ${OLD}.\nRenamed.`],
+    ['second', `changed in ${OLD}.\nIt is faster.`],
+  ]);
+});
+
+test('an answer without numbers goes to every thread', async () => {
+  const answer = 'the agent changed nothing.\nIt is right.';
+  expect(await answers([{ state: 'needs-input', message: 'It is right.' }])).toEqual([
+    ['first', answer],
+    ['second', answer],
+  ]);
+});
+
+test('threads are answered only when a held change has landed, and an unchanged commit is no change', async () => {
+  expect(await answers([held.verdict])).toEqual([]);
+  expect((await answers([held.verdict, { commit: HELD }]))[0]).toEqual(['first', `changed in ${HELD}.`]);
+  expect((await answers([held.verdict, {}]))[0]).toEqual(['first', 'the agent changed nothing.']);
+});
+
+test('a question is left to the status in the last thread, unless another comment comes first', async () => {
+  const threads = async (later) =>
+    (await answers([{ state: 'needs-input', message: 'Which?' }], later)).map(([thread]) => thread);
+  expect(await threads([])).toEqual(['first']);
+  expect(await threads([said('4', '@bot also this')])).toEqual(['first', 'second']);
 });
