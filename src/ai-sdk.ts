@@ -2,6 +2,7 @@
 
 // # AI SDK
 export { durable, type ModelSettings } from './features/llm/ai-sdk/durable.ts';
+export type { CallSettings, DurableCallOptions } from './features/llm/ai-sdk/settings.ts';
 export { chatAgent } from './features/llm/ai-sdk/chat.ts';
 export { learnFacts, type LearnFactsOptions } from './features/llm/ai-sdk/facts.ts';
 

@@ -48,6 +48,7 @@ import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
+import { storedMarkers } from './markers.ts';
 import { Publisher } from './publisher.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
@@ -360,6 +361,7 @@ class HandlerRun implements SuspendedRun {
       runtime,
     } as Omit<AgentContext, 'signal'>;
     const ctx: AgentContext = withSignal(fields, signal);
+    storedMarkers.set(ctx.message, this.#execution.log.patches);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;
@@ -407,6 +409,7 @@ class HandlerRun implements SuspendedRun {
     const { spends = 0, compensating } = this.#payload;
     const [{ scope }, { outputTokens }] = [this.#operations.steps, report];
     if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
+    if (scope !== null) scope.tokens = (scope.tokens ?? 0) + (spend.tokens === 0 && spend.usd > 0 ? Infinity : spend.tokens);
     void this.#execution.send({
       do: 'spend',
       spend,

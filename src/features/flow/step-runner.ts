@@ -44,6 +44,8 @@ export interface StepScope {
   readonly output: StepOutput;
   /** How many deterministic random values the step has drawn. */
   draws: number;
+  /** The tokens that the step has reported with `ctx.spend`. Infinity after a cost without tokens, which may cover any. */
+  tokens?: number;
 }
 
 export interface StepRunnerOptions {
@@ -82,6 +84,10 @@ export function noteStepInput(input: (() => unknown) | undefined, model?: ModelN
 export function failRunningStep(error: Error): void {
   const scope = stepScopes.getStore();
   scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
+}
+
+export function tokensSpentInStep(): number {
+  return stepScopes.getStore()?.tokens ?? 0;
 }
 
 export class StepRunner {

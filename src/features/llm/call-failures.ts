@@ -32,18 +32,22 @@ interface Detail {
   /** Whether the stored error is a `NonRetryableError` around the original one. */
   readonly isWrapped: boolean;
   readonly changes?: ContextChanges | undefined;
+  /** Whether the caller's own signal had aborted the call. */
+  readonly wasAborted?: boolean | undefined;
 }
+
+type Circumstances = Pick<Detail, 'changes' | 'wasAborted'>;
 
 /**
  * The error for a call's step to throw. `changes` are those that a tool made to the context before it failed.
  *
  * @throws PayloadTooLargeError if the changes are too large.
  */
-export function failedCall(thrown: unknown, isRetryable: boolean, changes?: ContextChanges): Error {
+export function failedCall(thrown: unknown, isRetryable: boolean, { changes, wasAborted }: Circumstances = {}): Error {
   const isWrapped = !isRetryable || !(thrown instanceof Error);
   const room = { chars: ERROR_CHARS_MAX };
   const what = thrown instanceof Error ? { shape: describe(thrown, room, CAUSES_MAX) } : { value: ifStorable(thrown, room) };
-  const detail = JSON.stringify(encodeValue({ ...what, isWrapped, changes } satisfies Detail, 'the changes'));
+  const detail = JSON.stringify(encodeValue({ ...what, isWrapped, changes, wasAborted } satisfies Detail, 'the changes'));
   if (changes !== undefined && detail.length > DETAIL_CHARS_MAX)
     throw new PayloadTooLargeError('the changes of a tool that throws', DETAIL_CHARS_MAX);
   const Wrapper = isRetryable ? Error : NonRetryableError;
@@ -54,14 +58,11 @@ export function failedCall(thrown: unknown, isRetryable: boolean, changes?: Cont
  * Reverses `failedCall` on the error of a step. The error is changed in place, because the handler's run recognizes a step's
  * failure by its identity. `sdk` has the SDK's error classes by name.
  */
-export function restoreFailure(
-  error: unknown,
-  sdk: object,
-): { readonly thrown: unknown; readonly changes?: ContextChanges | undefined } {
+export function restoreFailure(error: unknown, sdk: object): Circumstances & { readonly thrown: unknown } {
   const text = takeDetail(error);
   if (text === undefined || !(error instanceof Error)) return { thrown: error };
-  const { shape, value, isWrapped, changes } = decodeValue(JSON.parse(text) as Json) as Detail;
-  if (shape === undefined) return { thrown: value ?? error, changes };
+  const { shape, value, isWrapped, ...circumstances } = decodeValue(JSON.parse(text) as Json) as Detail;
+  if (shape === undefined) return { thrown: value ?? error, ...circumstances };
   if (isWrapped && error.cause instanceof Error) {
     const original = error.cause;
     const { stack } = original;
@@ -69,7 +70,7 @@ export function restoreFailure(
     Object.assign(error, original, { stack }, original.cause !== undefined && { cause: original.cause });
   }
   reshape(error, shape, { ...BUILT_IN, ...sdk, NonRetryableError });
-  return { thrown: error, changes };
+  return { thrown: error, ...circumstances };
 }
 
 function describe(error: Error, room: { chars: number }, causes: number): ErrorShape {

@@ -20,7 +20,7 @@ export interface ContextChanges {
 interface Edit {
   readonly is: 'edit';
   /** Set if the object is new. New objects are numbered in the order in which they occur. */
-  readonly create?: keyof typeof CREATE;
+  readonly create?: ContainerKind;
   readonly fields: Readonly<Record<string, Change>>;
   readonly deleted?: readonly string[];
 }
@@ -31,11 +31,17 @@ type Change =
   | { readonly is: 'existing'; readonly path: readonly string[]; readonly edit?: Edit }
   | { readonly is: 'created'; readonly number: number };
 
+type ContainerKind = 'object' | 'array' | 'map' | 'set';
 type Fields = Map<string, unknown>;
 /** For each object of a context: where it was found, and a shallow copy if its contents are tracked. */
 type Snapshot = Map<unknown, { readonly path: readonly string[]; readonly fields: Fields | null }>;
 
-const CREATE = { object: () => ({}), array: () => [], map: () => new Map(), set: () => new Set() };
+const CREATE: Readonly<Record<ContainerKind, () => object>> = {
+  object: () => ({}),
+  array: () => [],
+  map: () => new Map(),
+  set: () => new Set(),
+};
 const SHARED = Symbol('shared');
 /** The id of the message in whose context an object was seen. */
 const owners = new WeakMap<object, string | typeof SHARED>();
@@ -190,7 +196,7 @@ function rebase(fields: Fields, before: Fields, after: Fields): Fields {
   return result;
 }
 
-function containerKind(value: unknown): keyof typeof CREATE | undefined {
+function containerKind(value: unknown): ContainerKind | undefined {
   if (Array.isArray(value)) return 'array';
   if (types.isMap(value)) return 'map';
   if (types.isSet(value)) return 'set';
@@ -221,10 +227,12 @@ function writeFields(one: object, fields: Fields): void {
   const list = [...fields.values()];
   if (types.isUint8Array(one)) one.set(Buffer.from(list[0] as string, 'base64'));
   else if (types.isDate(one)) one.setTime(list[0] as number);
-  else if (types.isMap(one) || types.isSet(one)) {
+  else if (types.isSet(one)) {
     one.clear();
-    if (types.isSet(one)) for (const value of list) one.add(value);
-    else for (let index = 0; index < list.length; index += 2) one.set(list[index], list[index + 1]);
+    for (const value of list) one.add(value);
+  } else if (one instanceof Map) {
+    one.clear();
+    for (let index = 0; index < list.length; index += 2) one.set(list[index], list[index + 1]);
   } else {
     const now = readFields(one);
     if (Array.isArray(one) && one.length !== list.length) one.length = list.length;

@@ -5,41 +5,31 @@
  * The calls also write to the output stream of the message being handled. The answer's text is written as strings, and everything
  * else as chunks of the AI SDK's UI message protocol.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import {
-  checkArgument,
-  checkOptions,
-  getField,
-  is,
-  type Json,
-  errorMessage,
-  type OptionRule,
-  SkeinError,
-} from '../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
-import { parseToolValue } from '../flow/model-messages.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
 import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
-import { encodeValue } from '../flow/values.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
-import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
 import { PromptLog } from './prompt-log.ts';
-import { isModelRetryable, isToolRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
+import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
+import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
+
+export { currentStep, type ToolCall } from './tool-step.ts';
 
 const CHARS_PER_TOKEN = 4;
 const REASON_CHARS_MAX = 400;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
-/** The field of a tool's stored result that holds its changes to the context. The output is then in `output`. */
-const CHANGES_FIELD = '$skein:context';
-const NAME_CHARS_MAX = 100; // a step's name combines a tool name and a call id, each cut to this length
 
 /** How model and tool calls run. */
 export interface DurableOptions {
   /** The model's prices, or a function that finds them by its id. A budget in dollars needs them. Default: only tokens are counted. */
   readonly price?: TokenPrice | ((model: string) => TokenPrice | undefined);
-  /** Whether to stream from the model and write to the message's stream. Default: true. */
+  /**
+   * With `true` the model is asked to stream, and with `false` it is not, and nothing is written to the message's stream. Default:
+   * `durable` streams if the SDK's call does, and everything else streams.
+   */
   readonly stream?: boolean;
   /** Whether the journal keeps the new messages of each prompt, which the console shows to viewers. Default: true. */
   readonly recordPrompts?: boolean;
@@ -69,6 +59,10 @@ export interface ModelAttempt {
 }
 
 export interface ModelCall<T> {
+  /** Set for a model that is not a language model. It names the step, which writes nothing to the stream. */
+  readonly kind?: 'embedding' | 'image';
+  /** In US dollars. */
+  readonly pricePerImage?: number | undefined;
   readonly model: string;
   readonly provider?: string;
   /** Used only to estimate the tokens if the provider reports no usage. */
@@ -76,17 +70,9 @@ export interface ModelCall<T> {
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
-  run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage }>;
-}
-
-export interface ToolCall {
-  readonly id: string;
-  readonly name: string;
-  readonly input: unknown;
-  /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
-  readonly isDynamic?: boolean;
-  /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */
-  readonly context?: unknown;
+  /** Called before the error of a call that `signal` has aborted, also on a replay, where the signal is not aborted. */
+  readonly onAborted?: (() => void) | undefined;
+  run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage; readonly images?: number }>;
 }
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
@@ -106,23 +92,9 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
   toolSteps: anObject,
 };
 
-const toolSteps = new AsyncLocalStorage<Step>();
 /** By handler context: how many tool calls have asked for authorization. This numbers their approval ids. */
 const authorizations = new WeakMap<object, number>();
 const warned = new Set<string>();
-
-/**
- * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call.
- *
- * @throws SkeinError with the code `not-in-step` outside a tool that an adapter runs.
- * @example
- * execute: ({ order }) => payments.refund(order, { idempotencyKey: currentStep().idempotencyKey })
- */
-export function currentStep(): Step {
-  const step = toolSteps.getStore();
-  if (step !== undefined) return step;
-  throw new SkeinError('not-in-step', 'currentStep() works only in a tool that runs as a step of a durable agent');
-}
 
 /**
  * Whether a stored approval request is the one that the user sees as `approvalId`. They are matched by the tool call's number,
@@ -145,10 +117,8 @@ export class DurableCalls {
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
   readonly #prompts: PromptLog;
-  readonly #trackers = new WeakMap<object, ContextTracker>();
   readonly #sdk: () => object;
-  /** Ends the run at its next call. It was thrown from a tool, where the SDK would only pass it to the model. */
-  #failure: Error | undefined;
+  readonly #tools: ToolSteps;
 
   /** `sdk` returns the exports of the SDK, among which a stored error finds its class again. */
   constructor(owner: string, ctx: DurableContext, options: DurableOptions, sdk: () => object = () => ({})) {
@@ -157,54 +127,97 @@ export class DurableCalls {
     this.#ctx = ctx;
     this.#options = options;
     this.#sdk = sdk;
+    this.#tools = new ToolSteps(ctx, sdk);
     this.#prompts = new PromptLog(ctx);
     this.streams = options.stream !== false;
   }
 
-  /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
+  /**
+   * Runs a model call as a step. Resolves with the call's output, which is all that the step stores. Inside a tool's step, the
+   * call is a part of that step.
+   */
   async model<T>(call: ModelCall<T>): Promise<T> {
-    if (this.#failure !== undefined) throw this.#failure;
-    const price = this.#findPrice(call.model);
-    const promptRecord = this.#prompts.next(call.model, call.messages);
+    if (this.#tools.failure !== undefined) throw this.#tools.failure;
+    const price = this.#findPrice(call);
+    const tool = enclosingTool(this.#ctx);
+    if (tool !== undefined) return await this.#callModel(call, price, tool.step.signal, false);
+    const promptRecord = call.kind === undefined ? this.#prompts.next(call.model, call.messages) : undefined;
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
-      noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
-      let chars = 0;
-      let hasBegun = false;
-      let reported: ModelUsage = {};
-      const received = (more = 0): void => {
-        hasBegun = true;
-        chars += more;
-      };
-      const report = (usage: ModelUsage): void => {
-        hasBegun = true;
-        reported = usage;
-      };
-      const write = (chunk: string | object): Promise<void> => {
-        chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
-        return this.#write(chunk);
-      };
-      const spend = (usage: ModelUsage): void =>
-        this.#ctx.spend({ ...aiUsage(usage, price), model: call.model, provider: call.provider });
+      if (promptRecord)
+        noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
       try {
-        await write({ type: 'start-step' });
-        const { output, usage } = await call.run({ signal: combineSignals(signal, call.signal), write, received, report });
-        const isReported = hasTokens(usage);
-        if (!isReported)
-          warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
-        spend(isReported ? usage : estimateUsage(call.prompt, JSON.stringify(output).length));
-        return output;
+        return await this.#callModel(call, price, signal, call.kind === undefined);
       } catch (error) {
-        // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
-        if (hasTokens(reported)) spend(reported);
-        else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
-        throw failedCall(error, call.signal?.aborted !== true && isModelRetryable(error));
+        const wasAborted = call.signal?.aborted === true;
+        throw failedCall(error, !wasAborted && isModelRetryable(error), { wasAborted });
       }
     };
     try {
-      return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
     } catch (error) {
-      throw restoreFailure(error, this.#sdk()).thrown;
+      const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
+      if (wasAborted === true) call.onAborted?.();
+      throw thrown;
+    }
+  }
+
+  /** Makes every further model or tool call of this run throw the error. */
+  failNextCall(error: Error): void {
+    this.#tools.failure = error;
+  }
+
+  /** Charges a model call that a tool has made by itself. */
+  charge(model: string, provider: string, usage: ModelUsage): void {
+    let price: TokenPrice | undefined;
+    try {
+      price = this.#findPrice({ model });
+    } finally {
+      this.#ctx.spend({ ...aiUsage(usage, price), model, provider });
+    }
+  }
+
+  /** Makes one attempt at a model call, and charges it whether or not it succeeds. `isShown`: it writes to the stream. */
+  async #callModel<T>(call: ModelCall<T>, price: TokenPrice | undefined, stepSignal: AbortSignal, isShown: boolean): Promise<T> {
+    let chars = 0;
+    let hasBegun = false;
+    let reported: ModelUsage = {};
+    const received = (more = 0): void => {
+      hasBegun = true;
+      chars += more;
+    };
+    const report = (usage: ModelUsage): void => {
+      hasBegun = true;
+      reported = usage;
+    };
+    const write = (chunk: string | object): Promise<void> => {
+      chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
+      return isShown ? this.#write(chunk) : Promise.resolve();
+    };
+    const spend = (usage: ModelUsage, images = 0): void => {
+      const cost = aiUsage(usage, price);
+      this.#ctx.spend({
+        ...cost,
+        usd: cost.usd + images * (call.pricePerImage ?? 0),
+        model: call.model,
+        provider: call.provider,
+      });
+    };
+    const signal = combineSignals(stepSignal, call.signal);
+    signal.throwIfAborted();
+    try {
+      await write({ type: 'start-step' });
+      const { output, usage, images } = await call.run({ signal, write, received, report });
+      const isReported = hasTokens(usage) || call.kind === 'image';
+      if (!isReported)
+        warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
+      spend(isReported ? usage : estimateUsage(call.prompt, call.kind === undefined ? answerChars(output) : 0), images);
+      return output;
+    } catch (error) {
+      // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
+      if (hasTokens(reported)) spend(reported);
+      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
+      throw error;
     }
   }
 
@@ -215,6 +228,8 @@ export class DurableCalls {
    */
   async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
     const { id: toolCallId, name } = call;
+    const outer = enclosingTool(this.#ctx)?.name;
+    if (outer !== undefined) throw refuseInToolStep(outer, `the tool ${name} cannot be called inside the tool ${outer}`);
     const input = toJson(call.input);
     const number = (authorizations.get(this.#ctx) ?? 0) + 1;
     authorizations.set(this.#ctx, number);
@@ -236,19 +251,18 @@ export class DurableCalls {
   }
 
   /** Runs a tool call that has been authorized. */
-  async tool(
-    call: ToolCall,
-    callerSignal: AbortSignal | undefined,
-    run: (signal: AbortSignal | undefined) => unknown,
-  ): Promise<unknown> {
+  async tool(call: ToolCall, callerSignal: AbortSignal | undefined, run: RunTool): Promise<unknown> {
     const { id: toolCallId, name } = call;
-    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#tools.failure !== undefined) throw this.#tools.failure;
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
-    const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
+    const show = (output: unknown): void =>
+      void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null, preliminary: true });
     let output: unknown;
     try {
-      output = await (options === false ? run(callerSignal) : this.#toolStep(stepName, options, call, callerSignal, run));
+      output = await (options === false
+        ? run(callerSignal, (one) => call.onProgress?.([one]))
+        : this.#tools.run(call, options, callerSignal, run, show));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
@@ -261,79 +275,6 @@ export class DurableCalls {
     return output;
   }
 
-  /** Runs a tool as a step, which stores its output or error together with its changes to the context. */
-  async #toolStep(
-    stepName: string,
-    options: StepOptions | undefined,
-    call: ToolCall,
-    callerSignal: AbortSignal | undefined,
-    run: (signal: AbortSignal | undefined) => unknown,
-  ): Promise<unknown> {
-    const tracker = this.#trackerFor(call.context);
-    const attempt = async (step: Step): Promise<unknown> => {
-      noteStepInput(() => parseToolValue(toJson(call.input)));
-      let hasEnded = false;
-      const end = <T>(mayRepeat: boolean, store: (changes: ContextChanges | undefined) => T): T => {
-        try {
-          const changes = hasEnded ? undefined : tracker?.end(mayRepeat);
-          hasEnded = true;
-          return store(changes);
-        } catch (cause) {
-          hasEnded = true;
-          const problem = `the tool ${call.name} changed the run's context in a way that a replay cannot restore: ${errorMessage(cause)}`;
-          failRunningStep(new NonRetryableError(problem, { cause }));
-          throw cause;
-        }
-      };
-      // A tool that has timed out may never return.
-      const abandon = (): void => {
-        if (hasEnded) return;
-        hasEnded = true;
-        tracker?.abandon();
-      };
-      tracker?.begin();
-      step.signal.addEventListener('abort', abandon);
-      let output: unknown;
-      try {
-        output = toStorable(await toolSteps.run(step, run, combineSignals(step.signal, callerSignal)));
-      } catch (error) {
-        const isRetryable = callerSignal?.aborted !== true && isToolRetryable(error);
-        throw end(isRetryable, (changes) => failedCall(error, isRetryable, changes));
-      } finally {
-        step.signal.removeEventListener('abort', abandon);
-      }
-      const isAmbiguous = getField(output, CHANGES_FIELD) !== undefined;
-      return end(false, (changes) => (changes || isAmbiguous ? { [CHANGES_FIELD]: changes ?? null, output } : output));
-    };
-    let stored: unknown;
-    try {
-      stored = await this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options });
-    } catch (error) {
-      const { thrown, changes } = restoreFailure(error, this.#sdk());
-      this.#restore(call, changes);
-      throw thrown;
-    }
-    const changes = getField(stored, CHANGES_FIELD) as ContextChanges | null | undefined;
-    this.#restore(call, changes ?? undefined);
-    return changes === undefined ? stored : getField(stored, 'output');
-  }
-
-  #trackerFor(context: unknown): ContextTracker | undefined {
-    if (!isReference(context)) return undefined;
-    const tracker = this.#trackers.get(context) ?? new ContextTracker(context, this.#ctx.message.id);
-    this.#trackers.set(context, tracker);
-    return tracker;
-  }
-
-  #restore({ name, context }: ToolCall, changes: ContextChanges | undefined): void {
-    try {
-      if (changes !== undefined) this.#trackerFor(context)?.restore(changes);
-    } catch (cause) {
-      const problem = `the changes of the tool ${name} to the run's context cannot be restored: ${errorMessage(cause)}`;
-      throw (this.#failure = new NonRetryableError(problem, { cause }));
-    }
-  }
-
   /**
    * Writes to the message's stream. `ctx.write` throws synchronously instead of rejecting, so the promise need not be awaited.
    */
@@ -341,41 +282,31 @@ export class DurableCalls {
     return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
   }
 
-  #findPrice(model: string): TokenPrice | undefined {
+  #findPrice({
+    model,
+    kind,
+    pricePerImage,
+  }: Pick<ModelCall<unknown>, 'model' | 'kind' | 'pricePerImage'>): TokenPrice | undefined {
     const { price } = this.#options;
     const found = typeof price === 'function' ? price(model) : price;
     if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, aPrice);
-    else if (this.#ctx.runtime.hasDollarBudget)
-      throw new NonRetryableError(
-        `the model ${model} has no price, so the budget in dollars cannot limit it: pass "price", with 0 for a free model`,
-      );
-    return found;
-  }
-}
-
-function toJson(value: unknown): Json {
-  return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
-}
-
-/**
- * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
- */
-function toStorable(output: unknown): unknown {
-  try {
-    if (output !== undefined) encodeValue(output, 'the output');
-    return output;
-  } catch {
-    try {
-      return toJson(output);
-    } catch {
-      // The step cannot store this, so the message becomes a dead letter; it is not retried, because the tool did run.
-      return output;
-    }
+    const [option, given] = kind === 'image' ? ['pricePerImage', pricePerImage] : ['price', found];
+    if (given !== undefined || !this.#ctx.runtime.hasDollarBudget) return found;
+    const error = new NonRetryableError(
+      `the model ${model} has no price, so the budget in dollars cannot limit it: pass "${option}", with 0 for a free model`,
+    );
+    if (enclosingTool(this.#ctx) !== undefined) failRunningStep(error);
+    throw error;
   }
 }
 
 function hasTokens({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage): boolean {
   return inputTokens + outputTokens + totalTokens > 0;
+}
+
+/** The length of a stored response, without the parts that only describe how it was sent. */
+function answerChars(output: unknown): number {
+  return JSON.stringify((output as { readonly content?: unknown } | null)?.content ?? output).length;
 }
 
 function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {
@@ -384,11 +315,7 @@ function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {
   return { inputTokens: tokens(JSON.stringify(prompt, withoutFiles).length), outputTokens: tokens(outputChars) };
 }
 
-function combineSignals(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
-  return other === undefined ? signal : AbortSignal.any([signal, other]);
-}
-
-function warnOnce(message: string): void {
+export function warnOnce(message: string): void {
   if (warned.has(message)) return;
   warned.add(message);
   process.emitWarning(message, 'SkeinWarning');

@@ -4,8 +4,9 @@ import { checkArgument, InvalidOptionError } from '../../../core/kernel/index.ts
 import { asFinal } from '../../flow/failures.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
-import { durable, someSettings } from './durable.ts';
+import { durableTurn, someSettings } from './durable.ts';
 import { sdk } from './sdk.ts';
+import { checkToolSteps, type DurableCallOptions } from './settings.ts';
 
 /**
  * Defines an agent that holds conversations, from the settings of the AI SDK's `ToolLoopAgent`. In each turn, every model call
@@ -19,16 +20,17 @@ import { sdk } from './sdk.ts';
 export function chatAgent<Tools extends ToolSet = {}>(
   name: string,
   settings: PerTurn<ToolLoopAgentSettings<never, Tools>>,
-  options: DurableOptions & ChatLimits = {},
+  options: Omit<DurableCallOptions<NoInfer<Tools>>, 'pricePerImage'> & ChatLimits = {},
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
+  if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
   const { ToolLoopAgent } = sdk();
-  return defineChat<ModelMessage, DurableOptions>(name, options, {
+  return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,
     item: (role, content) => ({ role, content }),
     async answer(messages, message, ctx, durableOptions) {
       const given: unknown = typeof settings === 'function' ? await settings(message, ctx) : settings;
-      const agent = new ToolLoopAgent(durable(ctx, given as ToolLoopAgentSettings, durableOptions));
+      const agent = new ToolLoopAgent(durableTurn(ctx, given as ToolLoopAgentSettings, durableOptions));
       const { text, responseMessages: items } = await agent.generate({ messages });
       const unanswered = findUnanswered(items);
       if (unanswered === undefined) return { text, items };

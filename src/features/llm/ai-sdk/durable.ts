@@ -2,19 +2,29 @@
  * Adapts the AI SDK to a fleet's handlers: wraps the models, tools and approvals in a call's settings, so that each model or tool
  * call is a durable step whose result is stored and not repeated.
  */
-import type { LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
+import { isDeepStrictEqual, types } from 'node:util';
+import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
-import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall } from '../durable-calls.ts';
-import { durableModel } from './model.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall, warnOnce } from '../durable-calls.ts';
+import { enclosingTool } from '../tool-step.ts';
+import { durableModel, type ResponseSettings, unsupportedModel } from './model.ts';
+import { durableEmbeddingModel, durableImageModel } from './other-models.ts';
+import { countPlainCalls } from './plain-calls.ts';
+import { findLostChange, type StepQuery } from './prepared-steps.ts';
 import { sdk } from './sdk.ts';
+import {
+  type CallSettings,
+  checkToolSteps,
+  type DurableCallOptions,
+  findUnknownTool,
+  type ModelSettings,
+  type OnlySettings,
+  type SettingName,
+  type TypedSettings,
+} from './settings.ts';
 
-/** The settings of `generateText`, `streamText` or a `ToolLoopAgent`. */
-export interface ModelSettings {
-  /** The model, or its id for the AI SDK's default provider. */
-  readonly model: LanguageModel;
-  /** The tools, which may come from an MCP client. */
-  readonly tools?: ToolSet | undefined;
-}
+export type { ModelSettings } from './settings.ts';
 
 interface ApprovalQuery {
   readonly toolCall: { toolCallId: string; toolName: string; input: unknown; providerExecuted?: boolean; dynamic?: boolean };
@@ -29,9 +39,15 @@ type ToolApproval =
   | MaybeAsyncFunction<[ApprovalQuery], ToolApprovalStatus>
   | Readonly<Record<string, ToolApprovalStatus | MaybeAsyncFunction<[unknown, object], ToolApprovalStatus>>>;
 
-interface Settings extends Partial<ModelSettings> {
+interface ExecuteOptions {
+  readonly toolCallId: string;
+  readonly abortSignal?: AbortSignal;
+  readonly context?: unknown;
+}
+
+interface Settings extends Partial<ModelSettings>, ResponseSettings {
   readonly toolApproval?: ToolApproval;
-  readonly prepareStep?: MaybeAsyncFunction<[unknown], Settings | undefined>;
+  readonly prepareStep?: MaybeAsyncFunction<[StepQuery], Settings | undefined>;
   readonly prepareCall?: MaybeAsyncFunction<[unknown], Settings | undefined>;
 }
 
@@ -39,24 +55,75 @@ export const someSettings: ReturnType<typeof is.rule> = is.rule(
   'the settings of generateText or of a ToolLoopAgent, with a model',
   (value) => {
     const model = (value as Settings | null)?.model;
-    return typeof model === 'string' || typeof model?.doGenerate === 'function';
+    return typeof model === 'string' || typeof model?.doGenerate === 'function' || hasMethod(model, 'doEmbed');
   },
 );
 
 /**
  * Returns the settings with each model call and each tool call as a step. Tokens go to the message's stream and usage to its budgets.
- * A tool call passes the fleet's policy, and waits for Skein's approval if `needsApproval` or `toolApproval` asks for one.
+ * A tool call passes the fleet's policy, and waits for Skein's approval if `needsApproval` or `toolApproval` asks for one. The
+ * settings may also be those of `embed`, `embedMany` or `generateImage`.
  *
- * @throws InvalidOptionError if the settings have no model, or an option is unknown or invalid.
+ * @throws InvalidOptionError if the settings have no model, an option is unknown or invalid, or `toolSteps` names no tool.
  * @example
  * const { text } = await new ToolLoopAgent(durable(ctx, { model, tools }, { price })).generate({ prompt });
  */
-export function durable<S extends ModelSettings>(ctx: DurableContext, settings: S, options: DurableOptions = {}): S {
-  const calls = new DurableCalls('durable', ctx, options, sdk);
-  checkArgument('durable', 'settings', settings, someSettings);
+export function durable<
+  S extends CallSettings,
+  Tools extends ToolSet = ToolSet,
+  Context extends Record<string, unknown> = Record<string, unknown>,
+>(
+  ctx: DurableContext,
+  settings: S & TypedSettings<Tools, Context> & NoInfer<OnlySettings<S>>,
+  options?: DurableCallOptions<NoInfer<Tools>>,
+): S;
+/** For settings in a variable, which may be generic or have properties of the application's own. */
+export function durable<S extends CallSettings = ModelSettings, Tools extends ToolSet = ToolSet>(
+  ctx: DurableContext,
+  settings: CallSettings & { readonly tools?: Tools | undefined } & {
+    readonly [Name in Exclude<SettingName, keyof CallSettings>]?: unknown;
+  },
+  options?: DurableCallOptions<NoInfer<Tools>>,
+): S;
+export function durable(ctx: DurableContext, given: CallSettings, allOptions: DurableCallOptions = {}): unknown {
+  checkArgument('durable', 'options', allOptions, is.object);
+  const { pricePerImage, ...options } = allOptions;
+  checkArgument('durable', 'pricePerImage', pricePerImage, is.optional(is.number(0)));
+  const calls = new DurableCalls('durable', ctx, options as DurableOptions, sdk);
+  const model: unknown = (given as CallSettings | null)?.model;
+  if (hasMethod(model, 'doRerank')) throw unsupportedModel((model as { modelId: string }).modelId);
+  checkArgument('durable', 'settings', given, someSettings);
+  if (hasMethod(model, 'doEmbed') || (typeof model === 'string' && ('value' in given || 'values' in given)))
+    return { ...given, model: durableEmbeddingModel(calls, model as EmbeddingModel), maxRetries: 0 };
+  if (typeof model === 'object' && 'maxImagesPerCall' in model!)
+    return { ...given, model: durableImageModel(calls, model as ImageModel, pricePerImage), maxRetries: 0 };
+  const settings = given as Settings;
+  if (settings.prepareCall === undefined) checkToolSteps('durable', options.toolSteps, settings.tools);
+  return durableSettings(ctx, calls, settings, options as DurableOptions);
+}
+
+/** `durable` for a turn of a chat. It streams, and only warns of an unknown tool, which other turns or users may have. */
+export function durableTurn<S extends ModelSettings>(ctx: DurableContext, settings: S, given: DurableOptions): S {
+  const options = { ...given, stream: given.stream ?? true };
+  checkArgument('chatAgent', 'settings', settings, someSettings);
+  const problem = 'prepareCall' in settings ? null : findUnknownTool('chatAgent', options.toolSteps, settings.tools);
+  if (problem !== null) warnOnce(problem);
+  return durableSettings(ctx, new DurableCalls('chatAgent', ctx, options, sdk), settings, options) as S;
+}
+
+/** Wraps the settings of a language model. */
+function durableSettings(ctx: DurableContext, calls: DurableCalls, settings: Settings, options: DurableOptions): Settings {
   const wrapped = new WeakSet<object>();
-  // The tool calls that the approval hook has allowed and that have not run yet.
-  const authorized = new Set<string>();
+  // The tool calls that the approval hook has allowed and that have not run yet, each with the contexts of its run.
+  const authorized = new Map<string, object>();
+  // Parallel tools get one object that holds both contexts, so that their changes are tracked together.
+  const contexts = new WeakMap<object, Pick<ApprovalQuery, 'toolsContext' | 'runtimeContext'>>();
+  const findContexts = ({ toolsContext, runtimeContext }: ApprovalQuery): object => {
+    const key = toolsContext ?? settings;
+    const known = contexts.get(key);
+    if (known === undefined || known.runtimeContext !== runtimeContext) contexts.set(key, { toolsContext, runtimeContext });
+    return contexts.get(key)!;
+  };
   const wrapOnce = <T>(value: T, wrap: (value: T) => T): T => {
     if (wrapped.has(value as object)) return value;
     const result = wrap(value);
@@ -67,19 +134,38 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
   const wrapTool = (name: string, tool: ToolSet[string]): ToolSet[string] => {
     const execute = tool.execute as MaybeAsyncFunction<[unknown, object], unknown> | undefined;
     if (execute === undefined) return tool;
-    const run = async (input: unknown, executeOptions: { toolCallId: string; abortSignal?: AbortSignal }): Promise<unknown> => {
-      const call: ToolCall = { id: executeOptions.toolCallId, name, input, isDynamic: tool.type === 'dynamic' };
+    const run = async (
+      input: unknown,
+      given: ExecuteOptions,
+      onProgress?: (outputs: readonly unknown[]) => void,
+    ): Promise<unknown> => {
+      const { toolCallId: id, abortSignal: callerSignal } = given;
+      const context = authorized.get(id + name) ?? given.context;
+      const call: ToolCall = { id, name, input, isDynamic: tool.type === 'dynamic', context, ...(onProgress && { onProgress }) };
       // Authorize the call here if the approval hook has not done so. That happens if the caller has replaced `toolApproval`, or
       // if another tool calls this tool.
-      if (!authorized.delete(call.id + name)) {
+      if (!authorized.delete(id + name)) {
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
       }
-      return await calls.tool(call, executeOptions.abortSignal, (abortSignal) =>
-        finalOutput(execute.call(tool, input, { ...executeOptions, abortSignal })),
-      );
+      return await calls.tool(call, callerSignal, (abortSignal, progress) => {
+        const invoke = (): Promise<unknown> => finalOutput(execute.call(tool, input, { ...given, abortSignal }), progress);
+        return enclosingTool(ctx) === undefined ? invoke() : countPlainCalls(calls, invoke);
+      });
     };
-    return { ...tool, execute: run } as ToolSet[string];
+    // The SDK reports the outputs of a generator as preliminary, so only a generator is wrapped in one.
+    async function* runGenerator(input: unknown, given: ExecuteOptions): AsyncGenerator {
+      const progress: unknown[] = [];
+      const output = await run(input, given, (outputs) => outputs.forEach((one) => progress.push(one)));
+      // The last preliminary output is the final one, unless it was too large to store twice.
+      yield* isDeepStrictEqual(progress.at(-1), output) ? progress.slice(0, -1) : progress;
+      yield output;
+    }
+    const isGenerator = types.isGeneratorFunction(execute) && types.isAsyncFunction(execute);
+    return {
+      ...tool,
+      execute: isGenerator ? runGenerator : (input: unknown, given: ExecuteOptions) => run(input, given),
+    } as ToolSet[string];
   };
 
   // Replaces the SDK's approval hook. It evaluates the application's own settings, and then lets Skein decide and wait for a
@@ -98,32 +184,50 @@ export function durable<S extends ModelSettings>(ctx: DurableContext, settings: 
           : { approval: type === 'user-approval' ? (reason ?? `The tool ${name} needs approval`) : undefined },
       );
       if (!verdict.allowed) return { type: 'denied', reason: verdict.reason };
-      authorized.add(id + name);
+      authorized.set(id + name, findContexts(query));
       return 'not-applicable';
     };
 
-  const wrapModel = (given: Settings | undefined): object | undefined => {
+  const wrapModel = (given: Settings | undefined, outer: Settings): object | undefined => {
     const givenModel: unknown = given?.model;
     return givenModel === undefined
       ? given
-      : { ...given, model: wrapOnce(givenModel, (model) => durableModel(calls, model as LanguageModel)) };
+      : { ...given, model: wrapOnce(givenModel, (model) => durableModel(calls, model as LanguageModel, outer, options.stream)) };
   };
 
   const wrap = (given: Settings): Settings => {
     const { tools, toolApproval = {}, prepareStep, prepareCall } = given;
     const entries = Object.entries(tools ?? {}).map(([name, tool]) => [name, wrapOnce(tool, (one) => wrapTool(name, one))]);
     const result: Record<string, unknown> = {
-      ...wrapModel(given),
+      ...wrapModel(given, given),
       toolApproval: wrapOnce(toolApproval, wrapApproval),
       // The step retries a failed model call, so the SDK must not.
       maxRetries: 0,
     };
     if (tools) result.tools = Object.fromEntries(entries);
-    if (prepareStep) result.prepareStep = async (step: unknown) => wrapModel(await prepareStep(step));
-    if (prepareCall) result.prepareCall = async (call: Settings) => wrap((await prepareCall(call)) ?? call);
+    if (prepareStep)
+      result.prepareStep = wrapOnce(prepareStep, () => async (step: StepQuery) => {
+        const prepared = await prepareStep(step);
+        const problem = enclosingTool(ctx) === undefined ? findLostChange(ctx, step, prepared) : null;
+        // The model call throws the error, because `streamText` would only report one from here.
+        if (problem !== null) calls.failNextCall(new NonRetryableError(problem));
+        return wrapModel(prepared, given);
+      });
+    if (prepareCall)
+      result.prepareCall = async (call: Settings) => {
+        const prepared = (await prepareCall(call)) ?? call;
+        // Another call may have the tool.
+        const problem = findUnknownTool('durable', options.toolSteps, { ...tools, ...prepared.tools });
+        if (problem !== null) warnOnce(problem);
+        return wrap(prepared);
+      };
     return result;
   };
-  return wrap(settings) as S;
+  return wrap(settings);
+}
+
+function hasMethod(value: unknown, name: string): boolean {
+  return typeof (value as Record<string, unknown> | null | undefined)?.[name] === 'function';
 }
 
 /** Evaluates the application's own approval settings, as the AI SDK would without Skein. */
@@ -142,9 +246,9 @@ async function evaluateAppApproval(appApproval: ToolApproval, query: ApprovalQue
 }
 
 /** Returns a tool's final output. A tool may yield preliminary outputs first. */
-async function finalOutput(returned: unknown): Promise<unknown> {
+async function finalOutput(returned: unknown, progress: (output: unknown) => void): Promise<unknown> {
   if (typeof (returned as Partial<AsyncIterable<unknown>> | null)?.[Symbol.asyncIterator] !== 'function') return returned;
   let output: unknown;
-  for await (output of returned as AsyncIterable<unknown>);
+  for await (output of returned as AsyncIterable<unknown>) progress(output);
   return output;
 }

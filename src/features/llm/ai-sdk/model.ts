@@ -1,135 +1,124 @@
 /**
- * Wraps an AI SDK model so that each call is a durable step. The step streams from the provider, and stores the whole response
- * without its request. `calls.model` runs the step, and `attempt.write` forwards output live to the stream of the message being
- * handled.
+ * Wraps an AI SDK language model so that each call is a durable step. The SDK gets a response once the step has stored it, while
+ * `attempt.write` forwards its text live to the stream of the message being handled.
  */
-import type { LanguageModel, wrapLanguageModel } from 'ai';
-import { errorMessage } from '../../../core/kernel/index.ts';
-import type { DurableCalls, ModelAttempt } from '../durable-calls.ts';
-import { brokenResponse } from '../retries.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { LanguageModel, wrapProvider } from 'ai';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { asFinal } from '../../flow/failures.ts';
+import type { DurableCalls } from '../durable-calls.ts';
+import {
+  type ChunkTimeouts,
+  type Model,
+  type Params,
+  type Part,
+  readStream,
+  readWhole,
+  type Response,
+  toModelUsage,
+  toParts,
+} from './responses.ts';
 import { sdk } from './sdk.ts';
 
-type Model = ReturnType<typeof wrapLanguageModel>;
-type Params = Parameters<Model['doGenerate']>[0];
-type Output = Awaited<ReturnType<Model['doGenerate']>>;
-type Content = Output['content'][number];
-type Block = Extract<Content, { type: 'text' | 'reasoning' }>;
+/** The settings that decide how a response is read and what is stored of it. */
+export interface ResponseSettings {
+  readonly include?: { readonly requestBody?: boolean; readonly responseBody?: boolean } | undefined;
+  readonly timeout?: number | ChunkTimeouts | undefined;
+}
 
-export function durableModel(calls: DurableCalls, given: LanguageModel): LanguageModel {
-  const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Output> =>
-    calls.model({
+/** `stream` is the option of that name. Without it, the provider gets the kind of request that the SDK makes. */
+export function durableModel(
+  calls: DurableCalls,
+  given: LanguageModel,
+  { include, timeout }: ResponseSettings,
+  stream: boolean | undefined,
+): LanguageModel {
+  const respond = async (model: Model, params: Params, isStreamed: boolean, onAborted?: () => void): Promise<Response> => {
+    if (!Array.isArray(params.prompt)) throw unsupportedModel(model.modelId);
+    // Structured output is read whole for a caller that does not stream: only then is it clear which text is that output.
+    const streams = isStreamed ? stream !== false : stream === true && params.responseFormat?.type !== 'json';
+    return await calls.model({
       model: model.modelId,
       provider: model.provider,
       prompt: [params.prompt, params.tools],
       messages: params.prompt,
       signal: params.abortSignal,
+      onAborted,
       async run(attempt) {
-        // Structured output is not streamed, because only a whole response shows which part of its text is that output.
-        const read = calls.streams && params.responseFormat?.type !== 'json' ? readStream : readWhole;
-        const { request: _, response = {}, ...output } = await read(model, { ...params, abortSignal: attempt.signal }, attempt);
-        const { body: _body, headers: _headers, ...metadata } = response;
-        const { inputTokens: input, outputTokens } = output.usage;
-        const inputTokenDetails = { cacheReadTokens: input.cacheRead, cacheWriteTokens: input.cacheWrite };
-        return {
-          output: { ...output, response: metadata },
-          usage: { inputTokens: input.total, outputTokens: outputTokens.total, inputTokenDetails },
+        const timeouts = isStreamed && typeof timeout === 'object' ? timeout : {};
+        const { request, response, parts, ...rest } = await (streams
+          ? readStream(model, params, attempt, timeouts)
+          : readWhole(model, params, attempt));
+        const output = {
+          ...rest,
+          // A request repeats the whole conversation.
+          ...(include?.requestBody === true && request && { request }),
+          response: storedMetadata(response, include?.responseBody === true),
+          ...(isStreamed && parts && { parts }),
         };
+        return { output, usage: toModelUsage(output.usage) };
       },
     });
-  const model = typeof given === 'string' ? (globalThis.AI_SDK_DEFAULT_PROVIDER ?? sdk().gateway).languageModel(given) : given;
-  return sdk().wrapLanguageModel({ model, middleware: [sdk().simulateStreamingMiddleware(), { wrapGenerate }] });
-}
-
-async function readWhole(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {
-  const output = await model.doGenerate(params);
-  await Promise.all(output.content.flatMap(toStreamChunks).map((chunk) => attempt.write(chunk)));
-  return output;
-}
-
-/** Streams a response, forwarding its text as it arrives, and assembles the same result that `doGenerate` would return. */
-async function readStream(model: Model, params: Params, attempt: ModelAttempt): Promise<Output> {
-  const { stream } = await model.doStream(params);
-  const content: Content[] = [];
-  const blocks = new Map<string, Block>();
-  const getBlock = (type: Block['type'], id: string, providerMetadata: Block['providerMetadata'], isNew = false): Block => {
-    let block = isNew ? undefined : blocks.get(type + id);
-    if (block === undefined) {
-      block = { type, text: '' } as Block;
-      content.push(block);
-      blocks.set(type + id, block);
-    }
-    if (providerMetadata !== undefined) block.providerMetadata = providerMetadata;
-    return block;
   };
-  let warnings: Output['warnings'] = [];
-  let response: Output['response'] = {};
-  let end: Pick<Output, 'finishReason' | 'usage' | 'providerMetadata'> | undefined;
-  for await (const part of stream) {
-    switch (part.type) {
-      case 'text-start':
-      case 'reasoning-start':
-        getBlock(part.type === 'text-start' ? 'text' : 'reasoning', part.id, part.providerMetadata, true);
-        break;
-      case 'text-delta':
-        getBlock('text', part.id, part.providerMetadata).text += part.delta;
-        await attempt.write(part.delta);
-        break;
-      case 'reasoning-delta':
-        getBlock('reasoning', part.id, part.providerMetadata).text += part.delta;
-        await attempt.write({ type: 'reasoning-delta', delta: part.delta });
-        break;
-      case 'text-end':
-        Object.assign(getBlock('text', part.id, part.providerMetadata), part.citations && { citations: part.citations });
-        break;
-      case 'reasoning-end':
-        getBlock('reasoning', part.id, part.providerMetadata);
-        break;
-      case 'stream-start':
-        ({ warnings } = part);
-        break;
-      case 'response-metadata':
-        response = { ...response, ...withoutType(part) };
-        break;
-      case 'finish':
-        end = withoutType(part);
-        break;
-      case 'error':
-        if (sdk().InvalidResponseDataError.isInstance(part.error) && part.error.data === undefined)
-          throw brokenResponse(model.modelId);
-        throw part.error instanceof Error ? part.error : new Error(describeStreamError(part.error), { cause: part.error });
-      case 'tool-input-start':
-      case 'tool-input-delta':
-      case 'tool-input-end':
-      case 'ping':
-      case 'raw':
-        break;
-      default:
-        content.push(part);
-        await Promise.all(toStreamChunks(part).map((chunk) => attempt.write(chunk)));
+  const wrapStream = async ({
+    model,
+    params,
+  }: {
+    model: Model;
+    params: Params;
+  }): Promise<Awaited<ReturnType<Model['doStream']>>> => {
+    let stored: Response;
+    let wasAborted = false;
+    try {
+      stored = await respond(model, params, true, () => (wasAborted = true));
+    } catch (error) {
+      // The application has stopped the run itself, so it ends as it would without Skein.
+      if (wasAborted || params.abortSignal?.aborted === true) throw error;
+      return { stream: failingStream(error) };
     }
-  }
-  const isCutOff = end === undefined || end.finishReason.unified === 'error';
-  if (isCutOff) throw brokenResponse(model.modelId);
-  return { content, warnings, response, ...end! };
+    if (stored.parts === undefined)
+      return await sdk().simulateStreamingMiddleware().wrapStream!({ doGenerate: async () => stored } as never);
+    const { request = {}, response = {} } = stored;
+    return { stream: ReadableStream.from(toParts(stored)), request, response };
+  };
+  const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Response> => respond(model, params, false);
+  const model = typeof given === 'string' ? defaultProvider().languageModel(given) : given;
+  return sdk().wrapLanguageModel({ model, middleware: { wrapGenerate, wrapStream } });
+}
+
+export function defaultProvider(): ReturnType<typeof wrapProvider> {
+  return sdk().wrapProvider({
+    provider: globalThis.AI_SDK_DEFAULT_PROVIDER ?? sdk().gateway,
+    languageModelMiddleware: [],
+  } as never);
+}
+
+export function unsupportedModel(id: string): Error {
+  const problem = `durable: ${id} is not a language model, an embedding model or the object of an image model; call it in ctx.step, and report its cost with ctx.spend`;
+  return asFinal(new InvalidOptionError(problem));
+}
+
+/** A response's metadata without its cookies, and by default without its body. */
+export function storedMetadata<R extends { headers?: object | undefined; body?: unknown }>(
+  response: R | undefined,
+  hasBody = false,
+): R {
+  const { body, headers, ...metadata } = response ?? ({} as R);
+  const kept = headers && Object.fromEntries(Object.entries(headers).filter(([name]) => name.toLowerCase() !== 'set-cookie'));
+  return { ...metadata, ...(kept && { headers: kept }), ...(hasBody && { body }) } as R;
 }
 
 /**
- * The stream chunks for a part of a response. Tool calls are written later, when they are authorized, because only then has their
- * input been validated.
+ * A stream that reports an error to `onError` and then fails with it. After a mere report, the SDK would end the run as if the
+ * model had answered, and the message would complete.
  */
-function toStreamChunks(part: Content): (string | object)[] {
-  if (part.type === 'text') return [part.text];
-  if (part.type === 'reasoning') return [{ type: 'reasoning-delta', delta: part.text }];
-  if (part.type === 'source' && part.sourceType === 'url')
-    return [{ type: 'source-url', sourceId: part.id, url: part.url, title: part.title }];
-  return [];
-}
-
-function withoutType<T extends { type: string }>(part: T): Omit<T, 'type'> {
-  const { type: _, ...fields } = part;
-  return fields;
-}
-
-function describeStreamError(error: unknown): string {
-  return `the model reported an error: ${errorMessage((error as { message?: unknown } | null)?.message ?? error)}`;
+function failingStream(error: unknown): ReadableStream<Part> {
+  return new ReadableStream({
+    start: (controller) => controller.enqueue({ type: 'error', error }),
+    async pull() {
+      // A failing stream drops its queued parts, so let the SDK pass the report on first.
+      await nextTurn();
+      throw error;
+    },
+  });
 }

@@ -58,7 +58,7 @@ export class UiChunks {
       if (previous !== null) this.#finishedParts.add(previous);
     }
     if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
-    if (type.startsWith('tool-output-')) this.#openCalls.delete(toolCallId);
+    if (type.startsWith('tool-output-') && chunk.preliminary !== true) this.#openCalls.delete(toolCallId);
     if (type === 'tool-approval-request') {
       this.#openCalls.set(toolCallId, true);
       before.push(...this.#approveOtherCalls());
@@ -143,7 +143,8 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
       });
     else if (type === 'tool-approval-request') approvals.set(id, call());
     else if (type === 'tool-approval-response') Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
-    else if (type.startsWith('tool-output-')) Object.assign(call(), fields, { state: type.slice('tool-'.length) });
+    else if (type.startsWith('tool-output-') && fields.preliminary !== true)
+      Object.assign(call(), fields, { state: type.slice('tool-'.length) });
   }
   return parts;
 }

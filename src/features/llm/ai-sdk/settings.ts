@@ -1,0 +1,73 @@
+/** The types of the settings that `durable` takes, and the check that its options name only their tools. */
+import type {
+  embed,
+  embedMany,
+  EmbeddingModel,
+  generateImage,
+  generateText,
+  ImageModel,
+  LanguageModel,
+  streamText,
+  ToolLoopAgentSettings,
+  ToolSet,
+} from 'ai';
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { StepOptions } from '../../flow/context.ts';
+import { asFinal } from '../../flow/failures.ts';
+import type { DurableOptions } from '../durable-calls.ts';
+
+/** The settings of `generateText`, `streamText` or a `ToolLoopAgent`. */
+export interface ModelSettings {
+  /** The model, or its id for the AI SDK's default provider. */
+  readonly model: LanguageModel;
+  /** The tools, which may come from an MCP client. */
+  readonly tools?: ToolSet | undefined;
+}
+
+/** The settings of any call that `durable` supports. */
+export interface CallSettings {
+  readonly model: LanguageModel | EmbeddingModel | ImageModel;
+  readonly tools?: ToolSet | undefined;
+}
+
+/** The options of `durable`. */
+export interface DurableCallOptions<Tools extends ToolSet = ToolSet> extends Omit<DurableOptions, 'toolSteps'> {
+  /** As in `DurableOptions`, for the tools of the settings. */
+  readonly toolSteps?: { readonly [Name in keyof Tools]?: StepOptions | false };
+  /** US dollars for each generated image, on top of `price`. An image model needs it under a budget in dollars. */
+  readonly pricePerImage?: number;
+}
+
+type KeysOf<T> = T extends unknown ? keyof T : never;
+type Call = typeof generateText | typeof streamText | typeof embed | typeof embedMany | typeof generateImage;
+export type SettingName =
+  | KeysOf<Parameters<Call>[0] | ToolLoopAgentSettings>
+  | 'schema'
+  | 'schemaName'
+  | 'schemaDescription'
+  | 'enum';
+
+/** Makes a property that is no setting of the SDK a type error. */
+export type OnlySettings<S> = { readonly [Name in Exclude<keyof S, SettingName>]: 'is not a setting of the AI SDK' };
+
+/** Gives the callbacks among the settings the types of the tools and of the runtime context. */
+export type TypedSettings<Tools extends ToolSet, Context extends Record<string, unknown>> = {
+  readonly tools?: Tools | undefined;
+  readonly runtimeContext?: Context;
+} & Pick<
+  ToolLoopAgentSettings<never, NoInfer<Tools>, NoInfer<Context>>,
+  'prepareStep' | 'activeTools' | 'toolChoice' | 'toolApproval' | 'onStepEnd' | 'onStepFinish' | 'onEnd' | 'onFinish'
+>;
+
+/** Describes the first name in `toolSteps` that is not a tool, or returns null. */
+export function findUnknownTool(owner: string, toolSteps: object | undefined, tools: ToolSet | undefined): string | null {
+  const names = Object.keys(tools ?? {});
+  const unknown = Object.keys(toolSteps ?? {}).find((name) => !names.includes(name));
+  if (unknown === undefined) return null;
+  return `${owner}: toolSteps names "${unknown}", but ${names.length === 0 ? 'there are no tools' : `the tools are ${names.join(', ')}`}`;
+}
+
+export function checkToolSteps(owner: string, toolSteps: object | undefined, tools: ToolSet | undefined): void {
+  const problem = findUnknownTool(owner, toolSteps, tools);
+  if (problem !== null) throw asFinal(new InvalidOptionError(problem));
+}

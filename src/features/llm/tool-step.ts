@@ -1,0 +1,196 @@
+/** Runs a tool as a step, which stores its output or error together with its progress and its changes to the run's context. */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { errorMessage, getField, InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
+import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
+import { isFinal } from '../flow/failures.ts';
+import { parseToolValue } from '../flow/model-messages.ts';
+import { NonRetryableError } from '../flow/open.ts';
+import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
+import { decodeValue, encodeValue } from '../flow/values.ts';
+import { failedCall, restoreFailure } from './call-failures.ts';
+import { type ContextChanges, ContextTracker, isReference } from './context-changes.ts';
+import { isToolRetryable, STEP_DEFAULTS } from './retries.ts';
+
+/** A stored result with this field holds the changes to the context, or null. Its other fields are `output` and `progress`. */
+const CHANGES_FIELD = '$skein:context';
+const NAME_CHARS_MAX = 100; // a step's name combines a tool name and a call id, each cut to this length
+const PROGRESS_CHARS_MAX = 1_000_000;
+
+export interface ToolCall {
+  readonly id: string;
+  readonly name: string;
+  readonly input: unknown;
+  /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
+  readonly isDynamic?: boolean;
+  /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */
+  readonly context?: unknown;
+  /** Receives the tool's preliminary outputs once they are stored. */
+  readonly onProgress?: (outputs: readonly unknown[]) => void;
+}
+
+/** Calls a tool. It passes each preliminary output to `progress`. */
+export type RunTool = (signal: AbortSignal | undefined, progress: (output: unknown) => void) => unknown;
+
+type ToolContext = Pick<AgentContext, 'step' | 'message'>;
+
+const runningTools = new AsyncLocalStorage<{ readonly step: Step; readonly name: string; readonly message: object }>();
+
+/**
+ * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call.
+ *
+ * @throws SkeinError with the code `not-in-step` outside a tool that an adapter runs.
+ * @example
+ * execute: ({ order }) => payments.refund(order, { idempotencyKey: currentStep().idempotencyKey })
+ */
+export function currentStep(): Step {
+  const step = runningTools.getStore()?.step;
+  if (step !== undefined) return step;
+  throw new SkeinError('not-in-step', 'currentStep() works only in a tool that runs as a step of a durable agent');
+}
+
+/** The tool of this handler in whose step the caller runs. */
+export function enclosingTool({ message }: ToolContext): { readonly step: Step; readonly name: string } | undefined {
+  const running = runningTools.getStore();
+  return running?.message === message ? running : undefined;
+}
+
+/** Makes the message a dead letter, because a tool needs operations of its own. The SDK would pass an error to the model. */
+export function refuseInToolStep(name: string, problem: string): Error {
+  const error = new NonRetryableError(
+    `${problem}; the tool ${name} runs as one step, unless you pass toolSteps: { ${name}: false }`,
+  );
+  failRunningStep(error);
+  return error;
+}
+
+export class ToolSteps {
+  /** Set if a context could not be restored. The run must end at its next call, because the SDK passes a tool's error on. */
+  failure: Error | undefined;
+  readonly #ctx: ToolContext;
+  readonly #sdk: () => object;
+  readonly #trackers = new WeakMap<object, ContextTracker>();
+
+  constructor(ctx: ToolContext, sdk: () => object) {
+    this.#ctx = ctx;
+    this.#sdk = sdk;
+  }
+
+  /** `show` receives each preliminary output while the tool runs. */
+  async run(
+    call: ToolCall,
+    options: StepOptions | undefined,
+    callerSignal: AbortSignal | undefined,
+    run: RunTool,
+    show: (output: unknown) => void,
+  ): Promise<unknown> {
+    const name = `${call.name.slice(0, NAME_CHARS_MAX)} ${call.id.slice(1 - NAME_CHARS_MAX)}`;
+    const attempt = (step: Step): Promise<unknown> => this.#attempt(call, step, callerSignal, run, show);
+    let stored: unknown;
+    try {
+      stored = await this.#ctx.step(name, attempt, { ...STEP_DEFAULTS, ...options });
+    } catch (error) {
+      const { thrown, changes } = restoreFailure(error, this.#sdk());
+      this.#restore(call, changes);
+      throw thrown;
+    }
+    const changes = getField(stored, CHANGES_FIELD) as ContextChanges | null | undefined;
+    if (changes === undefined) return stored;
+    this.#restore(call, changes ?? undefined);
+    call.onProgress?.((getField(stored, 'progress') as unknown[] | undefined) ?? []);
+    return getField(stored, 'output');
+  }
+
+  async #attempt(
+    { name, input, context }: ToolCall,
+    step: Step,
+    callerSignal: AbortSignal | undefined,
+    run: RunTool,
+    show: (output: unknown) => void,
+  ): Promise<unknown> {
+    noteStepInput(() => parseToolValue(toJson(input)));
+    let tracker = this.#trackerFor(context);
+    const end = <T>(mayRepeat: boolean, store: (changes: ContextChanges | undefined) => T): T => {
+      const ending = tracker;
+      tracker = undefined;
+      try {
+        return store(ending?.end(mayRepeat));
+      } catch (cause) {
+        const problem = `the tool ${name} changed the run's context in a way that a replay cannot restore: ${errorMessage(cause)}`;
+        failRunningStep(new NonRetryableError(problem, { cause }));
+        throw cause;
+      }
+    };
+    // A tool that has timed out may never return.
+    const abandon = (): void => {
+      tracker?.abandon();
+      tracker = undefined;
+    };
+    const progress: unknown[] = [];
+    let charsLeft = PROGRESS_CHARS_MAX;
+    // A later output replaces the earlier ones, so those beyond the limit can be left out. The tool may change one that it yielded.
+    const noteProgress = (output: unknown): void => {
+      if (charsLeft < 0 || (charsLeft -= JSON.stringify(toJson(output)).length) < 0) return;
+      progress.push(output === undefined ? null : decodeValue(encodeValue(toStorable(output), `an output of the tool ${name}`)));
+      show(output);
+    };
+    tracker?.begin();
+    step.signal.addEventListener('abort', abandon);
+    let output: unknown;
+    try {
+      const running = { step, name, message: this.#ctx.message };
+      output = toStorable(await runningTools.run(running, run, combineSignals(step.signal, callerSignal), noteProgress));
+    } catch (error) {
+      if (error instanceof InvalidOptionError && isFinal(error)) refuseInToolStep(name, error.message);
+      const isRetryable = callerSignal?.aborted !== true && isToolRetryable(error);
+      throw end(isRetryable, (changes) => failedCall(error, isRetryable, { changes }));
+    } finally {
+      step.signal.removeEventListener('abort', abandon);
+    }
+    return end(false, (changes) =>
+      changes === undefined && progress.length === 0 && getField(output, CHANGES_FIELD) === undefined
+        ? output
+        : { [CHANGES_FIELD]: changes ?? null, output, ...(progress.length > 0 && { progress }) },
+    );
+  }
+
+  #trackerFor(context: unknown): ContextTracker | undefined {
+    if (!isReference(context)) return undefined;
+    const tracker = this.#trackers.get(context) ?? new ContextTracker(context, this.#ctx.message.id);
+    this.#trackers.set(context, tracker);
+    return tracker;
+  }
+
+  #restore({ name, context }: ToolCall, changes: ContextChanges | undefined): void {
+    try {
+      if (changes !== undefined) this.#trackerFor(context)?.restore(changes);
+    } catch (cause) {
+      const problem = `the changes of the tool ${name} to the run's context cannot be restored: ${errorMessage(cause)}`;
+      throw (this.failure = new NonRetryableError(problem, { cause }));
+    }
+  }
+}
+
+export function toJson(value: unknown): Json {
+  return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
+}
+
+/**
+ * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
+ */
+function toStorable(output: unknown): unknown {
+  try {
+    if (output !== undefined) encodeValue(output, 'the output');
+    return output;
+  } catch {
+    try {
+      return toJson(output);
+    } catch {
+      // The step cannot store this, so the message becomes a dead letter; it is not retried, because the tool did run.
+      return output;
+    }
+  }
+}
+
+export function combineSignals(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
+  return other === undefined ? signal : AbortSignal.any([signal, other]);
+}

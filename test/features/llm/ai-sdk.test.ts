@@ -1,0 +1,267 @@
+import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
+import * as ai from 'ai';
+import { chatAgent, durable } from 'skein/ai-sdk';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { describe, expect, it } from 'vitest';
+import { z } from 'zod';
+import { opened } from '../fleet/running-fleets.ts';
+import { modelServer, shop } from './model-server.ts';
+import { aiModel, PRICE, QUICK } from './sdks.ts';
+
+const Ask = defineContract('ask', Type.String(), { result: Type.Any() });
+const tool = (execute, more) => ai.tool({ inputSchema: z.looseObject({}), execute, ...more });
+const stopWhen = ai.isStepCount(9);
+const options = { price: PRICE, modelStep: { ...QUICK, maxAttempts: 3 } };
+/** A model that calls the given tools in each turn, and then answers. */
+const script = (...turns) =>
+  modelServer((_, number) => (turns[number - 1] ? { calls: turns[number - 1].map((name) => [name, {}]) } : { text: 'Done' }));
+
+/** Runs the handler to its end, and then again as a replay. Both runs must give the same result. */
+async function run(handler, more = {}) {
+  const results = [];
+  const twice = async (_, ctx) => {
+    results.push(await handler(ctx));
+    for (const ms of [1, 1, 1]) await ctx.sleep(ms);
+    return results.at(-1);
+  };
+  const app = await opened(fleet({ name: 'shop', agents: [agent('support', { offers: [Ask] }, twice)], ...more }));
+  const outcome = await app.call(Ask, '').then(
+    (result) => ({ result }),
+    (error) => ({ error: error.message }),
+  );
+  for (const one of results) expect(one).toEqual(results[0]);
+  return { ...outcome, app, isReplayed: results.length > 1, spent: (await app.status()).budget?.total };
+}
+
+const streamOf = (parts) => ({
+  specificationVersion: 'v4',
+  provider: 'test',
+  modelId: 'scripted',
+  doGenerate: () => Promise.reject(new Error('only streams')),
+  doStream: async (params) => ({ stream: ReadableStream.from(parts(params)) }),
+});
+
+describe("the run's context", () => {
+  it('keeps the changes of parallel tools and of one that throws', async () => {
+    const { url } = await script(['slow', 'quick'], ['fails']);
+    let calls = 0;
+    const { result, isReplayed } = await run(async (ctx) => {
+      const shared = { log: [], draft: { id: 1 }, client: new AbortController(), format: String };
+      const quickIsDone = Promise.withResolvers();
+      const tools = {
+        slow: tool(async (_, { context }) => (calls++, await quickIsDone.promise, context.log.push('slow'))),
+        quick: tool((_, { context }) => (calls++, context.log.push('quick'), quickIsDone.resolve())),
+        fails: tool(() => {
+          calls++;
+          delete shared.draft.id;
+          throw new Error('declined');
+        }),
+      };
+      const contexts = { toolsContext: { slow: shared, quick: shared }, runtimeContext: { shared } };
+      await ai.generateText(durable(ctx, { model: aiModel(url), tools, prompt: 'Go', stopWhen, ...contexts }));
+      return [shared.log, shared.draft];
+    });
+    expect([result, calls, isReplayed]).toEqual([[['quick', 'slow'], {}], 3, true]);
+  });
+
+  it('has the changes of a retried tool once', async () => {
+    const { url } = await script(['count']);
+    let attempts = 0;
+    const { result } = await run(async (ctx) => {
+      const runtimeContext = { count: 0 };
+      const count = tool(() => {
+        runtimeContext.count += 1;
+        if (++attempts < 3) throw Object.assign(new Error('down'), { status: 503 });
+      });
+      const settings = { model: aiModel(url), tools: { count }, prompt: 'Go', runtimeContext };
+      await ai.generateText(durable(ctx, settings, { toolSteps: { count: QUICK } }));
+      return runtimeContext.count;
+    });
+    expect([result, attempts]).toEqual([1, 3]);
+  });
+
+  it('fails before the next tool if a change cannot be stored', async () => {
+    const { url, requests } = await script(['connect'], ['pay']);
+    const { error } = await run(async (ctx) => {
+      const runtimeContext = {};
+      const tools = { connect: tool(() => void (runtimeContext.close = () => {})), pay: tool(() => 'paid') };
+      await ai.generateText(durable(ctx, { model: aiModel(url), tools, prompt: 'Go', stopWhen, runtimeContext }));
+    });
+    expect([error, requests.length]).toEqual([expect.stringContaining('runtimeContext.close cannot be stored'), 1]);
+  });
+
+  it('fails if prepareStep depends on a variable that a tool has set', async () => {
+    const { url } = await script(['transfer']);
+    const { error } = await run(async (ctx) => {
+      let instructions = 'Sell.';
+      const tools = { transfer: tool(() => (instructions = 'Refund.')) };
+      const prepareStep = () => ({ instructions });
+      return (await ai.generateText(durable(ctx, { model: aiModel(url), tools, prompt: 'Go', stopWhen, prepareStep }))).text;
+    });
+    expect(error).toContain('after the tool transfer, but does not on this replay');
+  });
+});
+
+describe('errors', () => {
+  it.each([
+    [400, 1],
+    [409, 3],
+  ])('the status %i is an APICallError after %i requests', async (status, count) => {
+    const { url, requests } = await modelServer(() => ({ status }));
+    const { result } = await run((ctx) =>
+      ai
+        .generateText(durable(ctx, { model: aiModel(url), prompt: 'Go' }, options))
+        .catch((error) => [ai.APICallError.isInstance(error), error instanceof ai.APICallError, error.data.error.message]),
+    );
+    expect([result, requests.length]).toEqual([[true, true, `status ${status} for key sk-secret`], count]);
+  });
+
+  it.each([new TypeError('no such order'), 'no such order', { code: 404 }])(
+    'the model reads %o as without Skein',
+    async (thrown) => {
+      const { url, requests } = await modelServer();
+      const settings = {
+        model: aiModel(url),
+        tools: { refund: tool(() => Promise.reject(thrown)) },
+        prompt: 'refund A',
+        stopWhen,
+      };
+      const { text } = await ai.generateText(settings);
+      const { result } = await run(async (ctx) => (await ai.generateText(durable(ctx, settings))).text);
+      expect([result, requests.length]).toEqual([text, 4]);
+    },
+  );
+
+  it.each([
+    ['context_length_exceeded', 1],
+    ['server_error', 3],
+  ])('a response that fails with %s is counted, and requested %i times', async (code, count) => {
+    const usage = { inputTokens: { total: 1000, cacheWrite: 1000 }, outputTokens: { total: 0 } };
+    const model = streamOf(() => [
+      { type: 'error', error: { code, message: 'It failed' } },
+      { type: 'finish', finishReason: { unified: 'error' }, usage },
+    ]);
+    const price = { ...PRICE, cacheWritePerMillion: 1000 };
+    const { error, spent } = await run(
+      (ctx) => ai.streamText(durable(ctx, { model, prompt: 'Go', onError() {} }, { ...options, price })).text,
+    );
+    expect([error, spent]).toEqual([expect.stringContaining('It failed'), { tokens: 1000 * count, usd: count }]);
+  });
+
+  it.each(['text', 'textStream'])('reading %s fails if the model is down after a tool', async (way) => {
+    const { url } = await modelServer((body, number) => (number === 1 ? shop(body) : { status: 503 }));
+    const reported = [];
+    const { error, app } = await run(async (ctx) => {
+      const settings = { model: aiModel(url), tools: { refund: tool(() => 'done') }, prompt: 'refund A', stopWhen };
+      const result = ai.streamText(
+        durable(ctx, { ...settings, onError: (event) => reported.push(event.error.statusCode) }, options),
+      );
+      return way === 'text' ? await result.text : await Array.fromAsync(result.textStream);
+    });
+    expect([error, reported, (await app.deadLetters()).length]).toEqual([expect.stringContaining('status 503'), [503], 1]);
+  });
+
+  it('a stream that the application has aborted does not fail, nor does its replay', async () => {
+    let controller;
+    const { url } = await modelServer(() => (controller.abort(), { text: 'a b c', hold: new Promise(() => {}) }));
+    const { result, isReplayed } = await run((ctx) => {
+      controller = new AbortController();
+      const settings = { model: aiModel(url), prompt: 'Go', abortSignal: controller.signal, onError() {} };
+      return Array.fromAsync(ai.streamText(durable(ctx, settings)).textStream);
+    });
+    expect([result, isReplayed]).toEqual([[], true]);
+  });
+
+  it('a stream that stalls ends at its chunk timeout', async () => {
+    const { url } = await modelServer(() => ({ text: 'a b c', hold: new Promise(() => {}) }));
+    const settings = { model: aiModel(url), prompt: 'Go', timeout: { chunkMs: 5 }, onError() {} };
+    expect((await run((ctx) => ai.streamText(durable(ctx, settings)).text)).error).toContain('Chunk timeout of 5ms');
+  });
+
+  it('refuses an unknown tool in toolSteps', async () => {
+    const settings = { model: aiModel((await modelServer()).url), tools: { refund: tool(() => '') } };
+    const problem = 'toolSteps names "refnud", but the tools are refund';
+    expect((await run((ctx) => durable(ctx, settings, { toolSteps: { refnud: false } }))).error).toContain(problem);
+    expect(() => chatAgent('support', settings, { toolSteps: { refnud: false } })).toThrow(problem);
+  });
+});
+
+describe('responses', () => {
+  it('a stream has the same deltas, raw chunks and tool progress as without Skein', async () => {
+    const { url } = await modelServer(({ messages }) =>
+      messages.length === 1 ? { calls: [['work', {}, 'call']] } : { text: '{"a": 1, "b": "two words"}' },
+    );
+    const work = tool(async function* () {
+      yield { done: 0 };
+      yield { done: 1 };
+    });
+    const read = async (wrap) => {
+      const output = ai.Output.json();
+      const result = ai.streamText(
+        wrap({ model: aiModel(url), tools: { work }, prompt: 'Go', stopWhen, output, include: { rawChunks: true } }),
+      );
+      const parts = await Array.fromAsync(result.stream, (part) => [part.type, part.text, part.output, part.rawValue?.choices]);
+      return JSON.stringify([parts, await Array.fromAsync(result.partialOutputStream)]);
+    };
+    const expected = await read((settings) => settings);
+    expect(expected).toContain('"b":"two "');
+    expect((await run((ctx) => read((settings) => durable(ctx, settings)))).result).toBe(expected);
+  });
+
+  it.each([undefined, true])('generateText streams only if asked to (stream: %s)', async (stream) => {
+    const { url, requests } = await modelServer();
+    const model = createOpenAICompatible({ name: 'mock', baseURL: url })('small');
+    await run(async (ctx) => (await ai.generateText(durable(ctx, { model, prompt: 'Go' }, { stream }))).text);
+    expect(requests.map((body) => body.stream)).toEqual([stream]);
+  });
+});
+
+describe('other models', () => {
+  it('stores and counts embeddings and images', async () => {
+    const sizes = [];
+    const head = { specificationVersion: 'v4', provider: 'test', modelId: 'other' };
+    const doEmbed = async ({ values }) => {
+      sizes.push(values.length);
+      return { embeddings: values.map((one) => [Number(one)]), usage: { tokens: values.length }, warnings: [] };
+    };
+    const doGenerate = async () => (
+      sizes.push(1),
+      { images: [Uint8Array.of(7)], warnings: [], response: { timestamp: new Date(0) } }
+    );
+    const values = Array.from({ length: 200 }, (_, i) => String(i));
+    const { result, spent } = await run(async (ctx) => {
+      const { embeddings } = await ai.embedMany(
+        durable(ctx, { model: { ...head, doEmbed, supportsParallelCalls: true }, values }),
+      );
+      const painter = { ...head, doGenerate, maxImagesPerCall: 1 };
+      const { images } = await ai.generateImage(durable(ctx, { model: painter, prompt: 'A cat', n: 2 }, { pricePerImage: 0.25 }));
+      return [embeddings.flat(), images.map(({ base64 }) => base64)];
+    });
+    expect([result, sizes, spent]).toEqual([[values.map(Number), ['Bw==', 'Bw==']], [128, 72, 1, 1], { tokens: 200, usd: 0.5 }]);
+  });
+
+  it.each(['plain', 'streamed', 'durable', 'self-reported'])('counts a %s model call in a tool once', async (kind) => {
+    const { url, requests } = await modelServer();
+    const { result, spent } = await run(async (ctx) => {
+      const inner = { model: aiModel(url), prompt: 'check' };
+      const refund = tool(async () => {
+        if (kind === 'self-reported') ctx.spend({ tokens: 120 });
+        return await (
+          await (kind === 'streamed' ? ai.streamText(inner) : ai.generateText(kind === 'durable' ? durable(ctx, inner) : inner))
+        ).text;
+      });
+      return (await ai.generateText(durable(ctx, { model: aiModel(url), tools: { refund }, prompt: 'refund A', stopWhen }))).text;
+    });
+    expect([result, requests.length, spent.tokens]).toEqual(['The tool said: You said: check', 3, 360]);
+  });
+
+  it.each(['a sub-agent with tools', 'a sleep'])('refuses %s in the step of a tool', async (what) => {
+    const { url } = await modelServer();
+    const { error } = await run(async (ctx) => {
+      const ask = (execute) =>
+        ai.generateText(durable(ctx, { model: aiModel(url), tools: { refund: tool(execute) }, prompt: 'refund A' }));
+      await ask(() => (what === 'a sleep' ? ctx.sleep(1) : ask(() => 'done')));
+    });
+    expect(error).toContain('toolSteps: { refund: false }');
+  });
+});
