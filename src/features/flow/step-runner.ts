@@ -44,6 +44,10 @@ export interface StepScope {
   readonly output: StepOutput;
   /** How many deterministic random values the step has drawn. */
   draws: number;
+  /** The tokens that the step has reported with `ctx.spend`. Infinity after a cost without tokens, which may cover any. */
+  tokens?: number;
+  /** What the calls that Skein has observed in the step were charged, and the step has not reported itself. */
+  observed?: Required<Spend>;
 }
 
 export interface StepRunnerOptions {
@@ -95,6 +99,10 @@ const refusingSteps = new WeakSet<Step>();
 /** Whether the step's function has tried an operation that cannot be used inside a step, even if it caught the error. */
 export function hasRefusedOperation(step: Step): boolean {
   return refusingSteps.has(step);
+}
+
+export function tokensSpentInStep(): number {
+  return stepScopes.getStore()?.tokens ?? 0;
 }
 
 export class StepRunner {

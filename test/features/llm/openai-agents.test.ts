@@ -284,13 +284,27 @@ describe('a sub-agent', () => {
     ]);
   });
 
+  it('is not counted twice if the tool reports it too', async () => {
+    const { url } = await modelServer(delegating);
+    const runner = openaiRunner(url);
+    const app = await open(async (prompt, ctx) => {
+      const clerk = tool('clerk', async () => {
+        const { state } = await new sdk.Runner(runner).run(support(), 'hello');
+        ctx.spend({ tokens: state.usage.totalTokens + 5 });
+      });
+      await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner });
+    });
+    await app.call(Ask, 'go');
+    expect((await spent(app)).tokens).toBe(365);
+  });
+
   it('that is durable needs a tool that is not a step', async () => {
     const { url } = await modelServer(delegating);
     const app = await open((prompt, ctx) => {
       const clerk = tool('clerk', () => durableRun(ctx, support(), 'hello'));
       return durableRun(ctx, support({ tools: [clerk] }), prompt, { runner: openaiRunner(url) });
     });
-    await expect(app.call(Ask, 'go')).rejects.toThrow('set toolSteps: { clerk: false }');
+    await expect(app.call(Ask, 'go')).rejects.toThrow('pass toolSteps: { clerk: false }');
   });
 });
 

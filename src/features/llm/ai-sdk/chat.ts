@@ -8,8 +8,9 @@ import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
 import { HISTORY, toProviderMessage, userMessage } from './chat-history.ts';
-import { durable, someSettings } from './durable.ts';
+import { durableTurn, someSettings } from './durable.ts';
 import { sdk } from './sdk.ts';
+import { checkToolSteps, type DurableCallOptions } from './settings.ts';
 
 /**
  * Defines an agent that holds conversations, from the settings of the AI SDK's `ToolLoopAgent`. In each turn, every model call
@@ -23,11 +24,12 @@ import { sdk } from './sdk.ts';
 export function chatAgent<Tools extends ToolSet = {}>(
   name: string,
   settings: PerTurn<ToolLoopAgentSettings<never, Tools>>,
-  options: DurableOptions & ChatLimits & ChatOptions<ModelMessage> = {},
+  options: Omit<DurableCallOptions<NoInfer<Tools>>, 'pricePerImage'> & ChatLimits & ChatOptions<ModelMessage> = {},
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
+  if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
   const { ToolLoopAgent } = sdk();
-  return defineChat<ModelMessage, DurableOptions>(name, options, {
+  return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,
     format: HISTORY,
     userItem: userMessage,
@@ -43,7 +45,7 @@ export function chatAgent<Tools extends ToolSet = {}>(
         ...(client && { toolSteps: client.toolSteps(own.toolSteps) }),
         [TURN_HOOKS]: { ...hooks, callModel },
       };
-      const agent = new ToolLoopAgent(durable(ctx, complete, durableOptions));
+      const agent = new ToolLoopAgent(durableTurn(ctx, complete, durableOptions));
       const { text, responseMessages: items, totalUsage } = await agent.generate({ messages });
       const { inputTokens, outputTokens, totalTokens } = totalUsage;
       const unanswered = findUnanswered(items);

@@ -208,8 +208,8 @@ export function buildUiParts(chunks: readonly UiChunk[]): UiPart[] {
       });
     else if (type === 'tool-approval-request') approvals.set(id, call());
     else if (type === 'tool-approval-response') Object.assign(approvals.get(id) ?? {}, { approval: { id, approved, reason } });
-    else if (type.startsWith('tool-output-'))
-      Object.assign(call(), { output: undefined, preliminary: undefined }, fields, { state: type.slice('tool-'.length) });
+    else if (type.startsWith('tool-output-') && fields.preliminary !== true)
+      Object.assign(call(), fields, { state: type.slice('tool-'.length) });
   }
   return parts;
 }

@@ -2,12 +2,20 @@
 import type { RunContext } from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
+import { warnOnce } from '../durable-calls.ts';
 import { reachableAgents } from './agents.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 import { isAgentTool } from './tools.ts';
 
 /** By handler context: the tools of its runs so far. A run that starts at `lastAgent` may no longer reach all of them. */
 const toolNames = new WeakMap<object, Set<string>>();
+
+const varyingTools = new WeakSet<object>();
+
+/** Turns the refusal into a warning for a handler whose agent is made for each message, and so may lack a tool that others have. */
+export function allowMissingTools(ctx: object): void {
+  varyingTools.add(ctx);
+}
 
 /** The SDK does not reveal the agent behind `asTool`, so a name is refused only once all such agents have started. */
 export class ToolNameCheck {
@@ -38,6 +46,8 @@ export class ToolNameCheck {
     const unknown = findUnknown();
     if (unknown === undefined) return;
     const known = [...names].join(', ') || 'none';
-    throw asFinal(new InvalidOptionError(`durableRun: "toolSteps" names the unknown tool ${unknown}; the tools are: ${known}`));
+    const problem = `durableRun: "toolSteps" names the unknown tool ${unknown}; the tools are: ${known}`;
+    if (!varyingTools.has(ctx)) throw asFinal(new InvalidOptionError(problem));
+    warnOnce(problem);
   }
 }

@@ -3,8 +3,9 @@ import type { FunctionTool, RunContext, RunState, RunToolApprovalItem, Tool } fr
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { Authorization } from '../../flow/context.ts';
 import { asFinal } from '../../flow/failures.ts';
-import { failRunningStep, hasRefusedOperation, runningStep } from '../../flow/step-runner.ts';
+import { hasRefusedOperation, runningStep } from '../../flow/step-runner.ts';
 import type { DurableCalls, ToolCall } from '../durable-calls.ts';
+import { refuseInToolStep } from '../tool-step.ts';
 import { askGuardrail } from './guardrails.ts';
 import type { HookChanges } from './hooks.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
@@ -163,8 +164,7 @@ export class DurableTools {
 function failIfRefused(name: string): void {
   const step = runningStep()?.step;
   if (step === undefined || !hasRefusedOperation(step)) return;
-  const problem = `the tool ${name} runs as a step, so it cannot use ctx or durableRun; set toolSteps: { ${name}: false }`;
-  failRunningStep(new InvalidOptionError(problem));
+  refuseInToolStep(name, 'a step cannot use ctx or durableRun');
 }
 
 /** A copy that keeps the fields that are not enumerable, in which the SDK has its own data. */
