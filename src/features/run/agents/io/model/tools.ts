@@ -52,7 +52,8 @@ export function createModelTools(context: ToolContext): Readonly<Record<string, 
   const root = realpathSync(context.root);
   const resolvePath = (path: string): string => resolveInside(root, path);
   const attachments = context.env['SKEIN_ATTACHMENTS'];
-  const isAttached = (path: string): boolean => attachments !== undefined && `${resolve(root, path)}/`.startsWith(`${attachments}/`);
+  const isAttached = (path: string): boolean =>
+    attachments !== undefined && `${resolve(root, path)}/`.startsWith(`${attachments}/`);
   const resolveReadable = (path: string): string =>
     isAttached(path) ? resolveInside(realpathSync(attachments!), resolve(root, path)) : resolvePath(path);
   // An attached log may be larger than a source file.
