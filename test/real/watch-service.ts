@@ -45,8 +45,8 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
     jsonLines(readFileSync(join(project.directory, '../log'), { encoding: 'utf8', flag: 'a+' }).replace(/[^\n]*$/, ''));
   const statuses = (ticket: number) => events().filter((one) => one.ticket === String(ticket));
   const states = (ticket: number) => statuses(ticket).flatMap(({ state }, i, all) => (state === all[i - 1]?.state ? [] : state));
-  const file = async (ticket: number, name: string) =>
-    atob((await site.maintainer.api('GET', `${site.repository.path}/contents/${name}?ref=skein/ticket-${ticket}`)).content);
+  const file = async (ticket: number, path: string) =>
+    atob((await site.maintainer.api('GET', `${site.repository.path}/contents/${path}?ref=skein/ticket-${ticket}`)).content);
   return Object.assign(site, {
     project,
     running,
@@ -56,7 +56,7 @@ agents: { script: { command: 'sh agent.sh {prompt} ${tokenFile}', price: 1 } }\n
     reaches: (ticket: number, state: string) => expect.poll(() => states(ticket).at(-1), SLOWLY).toBe(state),
     open: (title: string) => site.repository.issue(site.maintainer, title, '', ['skein']),
     file,
-    turns: async (ticket: number, name: string) => (await file(ticket, `${name}.txt`)).split('\n').length - 1,
+    turns: async (ticket: number, stem: string) => (await file(ticket, `${stem}.txt`)).split('\n').length - 1,
     /** Why each of the ticket's rounds was started. */
     causes: (ticket: number) => [
       ...new Map(

@@ -22,7 +22,7 @@ async function started(yaml = '', options = {}) {
     head: (branch = 'work') => git(origin, 'rev-parse', branch),
     history: () => git(origin, 'rev-list', '--all').split('\n'),
     /** A person runs git commands on a branch, and pushes the result with force. */
-    rewrite(branch, ...commands) {
+    rewrite: (branch, ...commands) => {
       const copy = clone();
       git(copy, 'checkout', '-q', branch);
       for (const command of commands) git(copy, ...command.split(' '));
