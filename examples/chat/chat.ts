@@ -27,7 +27,7 @@ const refund = tool({
 
 const settings = { model, instructions: 'Help customers with their orders.', tools: { refund } };
 const support = chatAgent('support', settings, { price, budget: { usd: 5, perMs: DAY_MS } });
-const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS }).open();
+const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS, strictReplay: true }).open();
 
 // Everybody on this machine is one user. Before you serve others, return the signed-in user's id here, or null.
 const chat = chatHandler(app, support, { user: () => 'local' });

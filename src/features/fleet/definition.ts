@@ -49,6 +49,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     slo: DEFINITION_RULES.slo,
     keepOutputs: DEFINITION_RULES.keepOutputs,
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
+    strictReplay: DEFINITION_RULES.strictReplay,
     retention: retentionRule,
     embeddings: anEmbeddings,
     memory: aFleetMemory,

@@ -33,7 +33,8 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   const { extendContext, systemOutputs = [] } = internals;
   try {
     await memory.openIfStored();
-    return await replayWith({ ...how, home, name: options.name, agents }, { extendContext, systemOutputs });
+    const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };
+    return await replayWith({ ...how, home, name: options.name, agents }, services);
   } finally {
     await memory.close();
   }
@@ -55,10 +56,11 @@ export async function checkFleet(
   });
   const { extendContext, systemOutputs = [] } = internals;
   const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
+  const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };
   const checked = { open: 0, failing: [] as OpenDifference[] };
   for (const partition of partitions) {
     // oxlint-disable-next-line no-await-in-loop -- one handler at a time
-    const { open, failing } = await checkOpenMessages(partition, agents, { extendContext, systemOutputs }, true);
+    const { open, failing } = await checkOpenMessages(partition, agents, services, true);
     checked.open += open;
     for (const one of failing)
       checked.failing.push(

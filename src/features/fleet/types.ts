@@ -24,7 +24,7 @@ import type { HandlerMesh } from './mesh/handler-methods.ts';
 /** The options that a fleet shares with `openFlow`. */
 export type SharedFlowOptions = Pick<
   FlowOptions,
-  'budget' | 'keepOutputs' | 'keepResultsMs' | 'slo' | 'rules' | 'onOutput' | 'onApproval' | 'onAlert'
+  'budget' | 'keepOutputs' | 'keepResultsMs' | 'strictReplay' | 'slo' | 'rules' | 'onOutput' | 'onApproval' | 'onAlert'
 >;
 
 /** The options of `fleet`. */

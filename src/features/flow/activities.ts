@@ -68,7 +68,7 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
+interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext' | 'replayRules'> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
@@ -139,6 +139,7 @@ export class FlowActivities {
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
+      replayRules: hooks.replayRules,
       extendContext: hooks.extendContext,
       blobs: port.blobs,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),

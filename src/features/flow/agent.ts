@@ -181,6 +181,8 @@ export interface Agent<I extends Contracts = Contracts, O extends Contracts = Co
   readonly offers: F;
   /** @internal The `idempotent` option. */
   readonly isIdempotent: boolean;
+  /** @internal Its handler, and that of its canary. */
+  readonly handlers?: readonly AnyHandler[];
   /** @internal Set for an acting agent. */
   readonly acting?: Acting;
   /** @internal Inspects a cluster node, and returns the labels that the node gets as a result. */
@@ -380,7 +382,8 @@ function handlingAgent(name: string, options: AnyOptions, handler: AnyHandler, r
     return runHandler({ plan, handler: chosen, initialState }, payload, io, flow);
   };
   const lists = { inputs: [...(inputs ?? [])], outputs: plan.says, offers: plan.offers ?? [] };
-  return { ...lists, isIdempotent: options.idempotent === true, plan, run: run as Agent['run'] };
+  const handlers = canary === undefined ? [handler] : [handler, canary.handler];
+  return { ...lists, isIdempotent: options.idempotent === true, handlers, plan, run: run as Agent['run'] };
 }
 
 /** Why the agent's `perKey` or `debounce` does not fit its contracts, or null. */

@@ -3,7 +3,7 @@
  * each parallel step is working on the same item as before. Only V8's inspector can read closures. The inspector session stays in
  * this process and opens no port.
  */
-import type { Runtime, Session } from 'node:inspector';
+import type { Debugger, Runtime, Session } from 'node:inspector';
 import { types } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { errorMessage } from '../../core/kernel/index.ts';
@@ -87,6 +87,16 @@ export function capturedValues(
   return captured;
 }
 
+/** False under Node's permission model, and in a Node that was built without the inspector. */
+export function isInspectorAvailable(): boolean {
+  return process.features.inspector && process.permission === undefined;
+}
+
+/** Where a function is defined. A bound or built-in function has no position. */
+export function functionPosition(fn: Function): Debugger.Location | undefined {
+  return inspectFunction(fn, false).position;
+}
+
 /** Looks up `key` in an object or a `Map` without running a getter or a proxy trap. */
 function readEntry(value: unknown, key: unknown): unknown {
   if (typeof value !== 'object' || value === null || types.isProxy(value)) return undefined;
@@ -111,7 +121,11 @@ function readFields(name: string, value: unknown, keys: Iterable<string> | null)
  * Reads a function's closure scopes, bound arguments and bound `this`. The inspector returns only ids of objects, so each object
  * is fetched by having the inspector assign it to `box`.
  */
-function inspectFunction(fn: Function): {
+function inspectFunction(
+  fn: Function,
+  readsValues = true,
+): {
+  readonly position?: Debugger.Location | undefined;
   readonly scopes: ArrayLike<Scope>;
   readonly bound: ArrayLike<unknown>;
   readonly receiver?: unknown;
@@ -126,6 +140,8 @@ function inspectFunction(fn: Function): {
     box.value = fn;
     const { objectId } = onBox('function () { return this.value }');
     const { internalProperties = [] } = post(session, 'Runtime.getProperties', { objectId, ownProperties: true });
+    const position = internalProperties.find(({ name }) => name === '[[FunctionLocation]]')?.value?.value as Debugger.Location;
+    if (!readsValues) return { scopes: [], bound: [], position };
     const read = (name: string): never[] | undefined => {
       const id = internalProperties.find((property) => property.name === name)?.value?.objectId;
       if (id === undefined) return undefined;
@@ -162,9 +178,9 @@ function connect(): Connection | null {
 type Reply = { result: Runtime.RemoteObject; internalProperties?: Runtime.InternalPropertyDescriptor[] };
 
 /** Sends an inspector command synchronously: a session in the same thread replies at once. */
-function post(session: Session, method: string, parameters: object): Reply {
+export function post<T = Reply>(session: Session, method: string, parameters: object): T {
   const outcome: { error?: Error | null; reply?: unknown } = {};
   session.post(method, parameters, (error, reply) => void Object.assign(outcome, { error, reply }));
   if (outcome.error != null) throw outcome.error;
-  return outcome.reply as Reply;
+  return outcome.reply as T;
 }

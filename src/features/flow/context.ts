@@ -140,6 +140,16 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
    */
   readonly onAbort: (name: string, run: (step: Step) => unknown, options?: StepOptions) => void;
   /**
+   * Registers clean-up for this run of the handler. Unlike a `finally` block, it also runs when the handler is suspended, times
+   * out or is cancelled, and when the fleet closes. The functions run in reverse order, and each is awaited for up to 5 s. They
+   * cannot use steps or other operations, and their errors become process warnings.
+   *
+   * @example
+   * const client = await connect(url);
+   * ctx.onExit(() => client.close());
+   */
+  readonly onExit: (cleanup: () => unknown) => void;
+  /**
    * Guards a change to the handler's code, so that messages in progress keep the old behaviour. Returns false for a message that
    * passed this point under the earlier code, and true for all others.
    *

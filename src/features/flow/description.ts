@@ -34,6 +34,8 @@ import { findAmbiguity, offerersByType } from './core/plan.ts';
 import type { FlowDefinition } from './flow.ts';
 import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
+import type { ReplayObserver } from './replay-check.ts';
+import { lintHandlers } from './replay-lint.ts';
 import type { FlowServices } from './run-services.ts';
 
 const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
@@ -51,6 +53,8 @@ export interface FlowInternals {
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
+  /** In a simulation: compares the replays of handlers with their earlier runs. */
+  readonly replayObserver?: ReplayObserver | undefined;
   /** The machine's clock. A simulation has none. */
   readonly wallClock?: (() => number) | undefined;
   /**
@@ -107,6 +111,7 @@ export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
   budget: aBudget,
   keepOutputs: aLimit,
   keepResultsMs: aLimit,
+  strictReplay: is.boolean,
   onOutput: is.function,
   takes: contracts,
   says: contracts,
@@ -114,7 +119,7 @@ export const DEFINITION_RULES: OptionRules<FlowDefinition> = {
 };
 
 /**
- * Validates a flow's definition and builds its description, without I/O. `address` is the address of the flow's host. Options
+ * Validates a flow's definition and builds its description, and lints its handlers. `address` is the address of the flow's host. Options
  * that belong to the host are ignored.
  *
  * @throws InvalidOptionError for an invalid option, and CannotStart if the agents' contracts do not connect.
@@ -146,6 +151,13 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
       details: problems,
       next: 'list each contract in the outputs of its producer and the inputs of its consumer',
     });
+  lintHandlers(options.agents);
+  const allContracts = [...plan.takes, ...plan.says, ...plan.agents.flatMap((one) => [...one.takes, ...one.says])];
+  const replayRules = {
+    isStrict: options.strictReplay === true,
+    encryptedFields: [...new Set(allContracts.flatMap(({ encrypted }) => encrypted ?? []))],
+    observer: options.replayObserver,
+  };
   // Lets the actor tell a reload from its first load. After a reload, the handlers that were running did not crash the process.
   let hasLoaded = false;
   const actorOptions: FlowActorOptions = {
@@ -179,6 +191,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         confirmReservation: confirm && confirmReservation,
         holds,
         extendContext,
+        replayRules,
         isolate: options.isolate,
         isHeld: options.isHeld,
       });

@@ -4,6 +4,7 @@
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Ending, LoggedOperation, Operation } from './core/index.ts';
+import type { ReplayCheck } from './replay-check.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
 export type Pause = (ms: number, callback: () => void) => () => void;
@@ -19,6 +20,7 @@ export interface ExecutionOptions {
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
+  readonly replayCheck: ReplayCheck;
   /** Called when a result or a pause has arrived. */
   readonly onProgress: () => void;
 }
@@ -49,6 +51,7 @@ export interface StartedOperation extends Operation {
   readonly promise: Promise<unknown>;
   /** The hashes of the values that it uses, if they are to be stored before it starts. */
   inputs?: readonly string[] | undefined;
+  dataHash?: string;
   isUncertain: boolean;
   /** Whether an earlier run has stored its result. */
   readonly isStored: boolean;

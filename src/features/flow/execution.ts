@@ -312,6 +312,11 @@ export class Execution {
       this.#failIfSwapped(started, this.#inputs.check(started, subject));
       if (this.isOver) return started;
     }
+    const difference = this.#options.replayCheck.check(started, logged, subject);
+    if (difference !== null) {
+      this.fail(difference, started);
+      return started;
+    }
     if (logged !== undefined) this.#restartHoldBackTimer();
     if (logged === undefined || logged.state === 'void') this.#begin(started);
     else if (logged.kind !== kind || logged.name !== name) this.#failOnMismatch(logged, `starts ${describeOperation(started)}`);

@@ -79,6 +79,11 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
   /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
   readonly keepResultsMs?: number;
   /**
+   * Makes a message a dead letter if its handler replays a call with other data than it was stored with, and makes
+   * `simulateFleet` fail on any difference between a run and its replay. Default: false, which gives a warning.
+   */
+  readonly strictReplay?: boolean;
+  /**
    * Called for each output once it is durable, in order. A call that threw, or was missed because of a restart, is not repeated:
    * use `outputs()` to read what you missed. Errors of the callback become process warnings.
    */

@@ -56,7 +56,7 @@ export interface OpenMessagesChecked {
   readonly failing: readonly OpenDifference[];
 }
 
-type Services = Pick<RunIo, 'extendContext' | 'systemOutputs'>;
+type Services = Pick<RunIo, 'extendContext' | 'systemOutputs' | 'strictReplay'>;
 
 /**
  * Checks every open (unfinished) message. `hasAllAgents` decides what happens to a message for an agent that is not in `agents`.

@@ -19,6 +19,7 @@ import {
   CancelledError,
   InvalidDataError,
   InvalidOptionError,
+  is,
   type Json,
   errorMessage,
   sha256Hex,
@@ -49,6 +50,8 @@ import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { Publisher } from './publisher.ts';
+import { ReplayCheck } from './replay-check.ts';
+import { RunCleanup } from './run-cleanup.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
@@ -130,6 +133,11 @@ class HandlerRun implements SuspendedRun {
   readonly #publisher: Publisher;
   readonly #emitted: { readonly contract: Contract; readonly data: Json }[] = [];
   readonly #beforeCommit: (() => Promise<void>)[] = [];
+  readonly #replayCheck: ReplayCheck;
+  /** The functions of `ctx.onExit`. Once they have run, the handler cannot continue in memory. */
+  #cleanup: RunCleanup | null = null;
+  /** The environment of the last run that has ended. */
+  #endedEnvironment: RunEnvironment | null = null;
   #payload: AgentPayload;
   #environment: RunEnvironment;
   #link: StepLink;
@@ -165,12 +173,15 @@ class HandlerRun implements SuspendedRun {
       this.#environment.renew();
     };
     const pause: Pause = (ms, then) => this.#environment.pause(ms, then);
+    const replayRules = flow?.replayRules ?? { isStrict: io.strictReplay === true, encryptedFields: [] };
+    this.#replayCheck = new ReplayCheck({ plan: agent.plan, handler: agent.handler, payload, idempotencyKey }, replayRules);
     const execution: Execution = new Execution(this.#link, io.signal, {
       handler: agent.handler,
       canSuspend,
       isNamed: payload.named === true,
       idempotencyKey,
       pause,
+      replayCheck: this.#replayCheck,
       onProgress,
     });
     this.#execution = execution;
@@ -202,6 +213,7 @@ class HandlerRun implements SuspendedRun {
     if (referencedBlob(message.data) !== null || io.isCheck === true) this.#checkInput(data);
     const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
+    this.#replayCheck.observer?.onContext(ctx);
     const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
     return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
   }
@@ -221,6 +233,7 @@ class HandlerRun implements SuspendedRun {
   }
 
   get #canContinue(): boolean {
+    if (this.#cleanup !== null) return false;
     return !this.#hasReadAbortSignal && !this.#execution.isSpoiled && this.#payload.compensating === undefined;
   }
 
@@ -229,6 +242,8 @@ class HandlerRun implements SuspendedRun {
     const environment = this.#environment;
     const { flow, io, signal } = environment;
     if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
+    this.#endedEnvironment = environment;
+    if (this.#cleanup !== null) await this.#cleanup.finish();
     const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
     if (pendingWrites !== null) await pendingWrites;
     if (end.is === 'threw') throw toActivityError(end);
@@ -239,11 +254,21 @@ class HandlerRun implements SuspendedRun {
       return { ...end.outcome, spends: this.#spendCount };
     }
     if (this.#payload.compensating === true || io.isCheck === true) return { said: [], steps: this.#stepNames(COMPENSATIONS) };
+    if (this.#wantsReplay(end.value)) return { waiting: [], seen: -1, spends: this.#spendCount }; // `seen: -1`: run again at once
     const outcome = await this.#complete(end.value);
     if (this.#beforeCommit.length === 0 || flow === undefined) return outcome;
     io.signal.throwIfAborted();
     await Promise.all(this.#beforeCommit.map((task) => environment.retryOnStorageFailure(task)));
     return outcome;
+  }
+
+  /** Whether a simulation wants to compare the handler's outcome with that of a replay. That needs every operation's result. */
+  #wantsReplay(returned: unknown): boolean {
+    const [{ observer }, { started }] = [this.#replayCheck, this.#execution];
+    if (observer === undefined || started.size === 0 || [...started.values()].some(({ state }) => state !== 'ended'))
+      return false;
+    const outputs = this.#emitted.map(({ contract, data }) => [contract.type, data]);
+    return observer.wantsReplay({ outputs, state: this.#newState, result: this.#acceptResult(returned) });
   }
 
   /**
@@ -325,6 +350,11 @@ class HandlerRun implements SuspendedRun {
         if (this.#plan.kind === 'once')
           throw asFinal(new InvalidOptionError('onAbort cannot be used with atMostOnce: it runs the handler again'));
         operations.onAbort(name, run, options);
+      },
+      onExit: (cleanup) => {
+        checkArgument('onExit', 'cleanup', cleanup, is.function);
+        this.#cleanup ??= new RunCleanup(runtime, this.#environment, () => operations.steps.running > 0);
+        this.#cleanup.add(cleanup, this.#endedEnvironment === this.#environment);
       },
       patched: (name) => operations.patched(name, isReplay && io.isCheck !== true),
       // Use `bind` instead of an arrow function. `captured-values.ts` inspects the values that a step's function captures, and

@@ -9,6 +9,7 @@ import type { AgentContext, AgentRuntime } from './context.ts';
 import type { AgentPayload, FlowAgent, Reservation, RunOutcome, StatePart } from './core/index.ts';
 import type { StepLink } from './execution.ts';
 import type { WriterSource } from './publisher.ts';
+import type { ReplayRules } from './replay-check.ts';
 import type { RunTrace } from './tracing.ts';
 
 export interface RunIo {
@@ -25,6 +26,8 @@ export interface RunIo {
   /** Without a host: replaces `FlowServices.extendContext`. */
   readonly extendContext?: FlowServices['extendContext'];
   readonly systemOutputs?: readonly Contract[];
+  /** Without a host: the flow's option `strictReplay`. */
+  readonly strictReplay?: boolean | undefined;
 }
 
 /** What a flow provides for one run. */
@@ -48,6 +51,7 @@ export interface FlowServices {
   readonly isFleet: boolean;
   /** Whether any contract of the flow has encrypted fields. */
   readonly hasEncrypted: boolean;
+  readonly replayRules: ReplayRules;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;
   /** The amount of budget that a running step of this message has reserved. */

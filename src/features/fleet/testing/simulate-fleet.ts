@@ -2,7 +2,7 @@
  * Runs a user's scenario against their own fleet, in virtual time and under seeded faults. A `World` is the simulation for one
  * seed: it holds the fleet's process, and crashes and restarts it.
  */
-import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage, NonDeterminismError, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { flagValueRule } from '../../flow/flag.ts';
 import { acceptSendOptions, toSendOptions } from '../../flow/send-options.ts';
@@ -22,7 +22,8 @@ const someFaults = is.shape({ crashes: is.integer(0), duplicates: is.boolean, de
  * duplicates and delays are drawn from the seed. Handlers really run, so replace their calls to outside services.
  *
  * @returns One entry for each seed.
- * @throws SkeinError with the code `scenario-failed` if the scenario throws. Its message names the seed, and `cause` is the error.
+ * @throws SkeinError with the code `scenario-failed` if the scenario throws, or if a replay of a handler differs and the fleet
+ * has `strictReplay`. Its message names the seed, and `cause` is the error.
  * @example
  * await simulateFleet(support, { seeds: 50 }, async (app) => {
  *   await app.send(Ticket, { id: 't1', text: 'the kettle leaks' });
@@ -55,7 +56,10 @@ export async function simulateFleet<T>(
     try {
       const scenarioResult = Promise.resolve(createSimulatedFleet(world)).then(scenario);
       const value = await world.scheduler.run(Promise.race([scenarioResult, world.failure]));
-      runs.push({ seed, value, crashes: world.crashes, duplicates: world.duplicates, elapsedMs: world.scheduler.timeline.now });
+      const replayDifferences = [...world.replays.differences];
+      if (replayDifferences.length > 0 && world.replays.isStrict) throw new NonDeterminismError(replayDifferences.join('\n'));
+      const run = { seed, value, crashes: world.crashes, duplicates: world.duplicates, elapsedMs: world.scheduler.timeline.now };
+      runs.push(replayDifferences.length === 0 ? run : { ...run, replayDifferences });
     } catch (cause) {
       const faults = `crashes: ${world.crashes}, duplicates: ${world.duplicates}`;
       throw new SkeinError('scenario-failed', `seed ${seed} failed (${faults}): ${errorMessage(cause)}`, { cause });

@@ -24,6 +24,7 @@ import { localProbe } from '../compose.ts';
 import type { FleetDefinition } from '../types.ts';
 import { SimulatedMemories } from './memories.ts';
 import { CRASHED, type Machine, SimulatedProcess } from './process.ts';
+import { ReplayComparison } from './replay-comparison.ts';
 import { Scheduler } from './scheduler.ts';
 import type { SimulateOptions } from './types.ts';
 import type { HandlerMesh } from '../mesh/handler-methods.ts';
@@ -42,6 +43,7 @@ export class World {
   readonly scheduler: Scheduler = new Scheduler();
   crashes = 0;
   duplicates = 0;
+  readonly replays: ReplayComparison;
   readonly #machine: Machine;
   readonly #definition: FleetDefinition;
   readonly #faults: Random;
@@ -78,7 +80,8 @@ export class World {
     };
     const { options, internals } = definition.compose({ ...services, mesh, shards });
     const address = hostAddress(FLOW_REALM, options.name);
-    const description = describeFlow({ ...options, ...internals }, address);
+    this.replays = new ReplayComparison(options.strictReplay === true);
+    const description = describeFlow({ ...options, ...internals, replayObserver: this.replays }, address);
     const { agents, takes: inputs, says: outputs } = description.plan;
     const { restriction } = internals as HostInternals;
     const { name, onApproval, rules = [] } = options;

@@ -33,6 +33,8 @@ export interface LoggedOperation {
    * inputs.
    */
   inputs?: readonly string[];
+  /** The hash of the data with which it was last sent. Absent if an older release sent it. */
+  dataHash?: string;
   /** The results of a `callAll`, by index. */
   parts?: Json[];
   /**
@@ -111,6 +113,7 @@ export class StepLog {
     if (entry.is === 'resumed') return this.#resume();
     const logged = 'kind' in entry ? this.#getOrCreateOperation(entry) : this.operations.get(entry.at);
     if (logged === undefined) return;
+    if ((entry.is === 'begun' || entry.is === 'ended') && entry.dataHash !== undefined) logged.dataHash = entry.dataHash;
     switch (entry.is) {
       case 'begun':
         logged.until = entry.until;

@@ -27,6 +27,8 @@ export interface Operation {
    * `operation-order.ts`.
    */
   readonly branch?: string;
+  /** The hash of its data, for an operation that has some. See `data-hash.ts`. */
+  readonly dataHash?: string;
 }
 
 export interface StoredError {
@@ -247,8 +249,9 @@ export function isNumbered({ branch = '' }: Operation): boolean {
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationIdentity({ at, kind, name, branch }: Operation): Operation {
-  return branch === undefined ? { at, kind, name } : { at, kind, name, branch };
+export function operationIdentity({ at, kind, name, branch, dataHash }: Operation): Operation {
+  const identity = branch === undefined ? { at, kind, name } : { at, kind, name, branch };
+  return dataHash === undefined ? identity : { ...identity, dataHash };
 }
 
 /** How a step's error is shown to people. */

@@ -31,7 +31,8 @@ const assistant = agent('assistant', { offers: [Ask] }, async ({ question }, ctx
   return { answer, remembered };
 });
 
-export default fleet({ name: 'app', agents: [assistant] });
+// With strictReplay, a handler that runs again with other data fails instead of getting a stale result.
+export default fleet({ name: 'app', agents: [assistant], strictReplay: true });
 `;
 
 export async function writeStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {

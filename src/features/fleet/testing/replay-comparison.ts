@@ -1,0 +1,155 @@
+/**
+ * Compares the replays of handlers in one simulation with their earlier runs. That finds a clock, a random number or I/O in code
+ * that the lint rule cannot see, such as an imported function.
+ *
+ * - The variables that a stored step uses must have the values that they had when it ran.
+ * - Under `strictReplay`, a handler that returns is replayed once more, and must commit the same. Other fleets get no extra run,
+ * because their tests may count the runs.
+ */
+import { types } from 'node:util';
+import { capturedValues, isInspectorAvailable } from '../../flow/captured-values.ts';
+import type { AgentContext } from '../../flow/context.ts';
+import { isSystemAgent } from '../../flow/core/index.ts';
+import type { StartedOperation } from '../../flow/execution-types.ts';
+import { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from '../../flow/replay-check.ts';
+import { type SourceLocation, sourceText, withLocator } from '../../flow/source-location.ts';
+
+/** Reading variables is slow, so each seed samples the first steps and replays of each step function in the source. */
+const SAMPLES_MAX = { steps: 8, replays: 16 } as const;
+const NODES_MAX = 10_000;
+const ADVICE = 'take it only from the message, the state, ctx and the results of steps';
+
+interface ObservedRun extends CheckedRun {
+  hasReadAttempt: boolean;
+}
+
+/** What a run had at some point. `values` has the text of each value, by name. */
+interface Snapshot {
+  readonly run: ObservedRun;
+  readonly values: ReadonlyMap<string, string>;
+}
+
+/** The contexts of handlers, which differ between runs by design. */
+const contexts = new WeakSet<object>();
+/** By handler and function text, for all seeds. */
+const locations = new WeakMap<Function, Map<string, SourceLocation>>();
+
+export class ReplayComparison implements ReplayObserver {
+  readonly differences: Set<string> = new Set();
+  readonly isStrict: boolean;
+  /** By message and position: the sampled steps, as they were started by the run that executed them. */
+  readonly #steps = new Map<string, Snapshot & { readonly name: string; readonly fn: Function }>();
+  /** By message: what its handler was about to commit before its extra replay. */
+  readonly #outcomes = new Map<string, Snapshot>();
+  readonly #samples = new Map<string, { steps: number; replays: number }>();
+
+  constructor(isStrict: boolean) {
+    this.isStrict = isStrict;
+  }
+
+  onDifference(description: string): void {
+    this.differences.add(description);
+  }
+
+  startRun(checked: CheckedRun): RunObserver | undefined {
+    const { plan, payload } = checked;
+    if (plan.kind === 'once' || plan.isMetered === true || isSystemAgent(plan.name) || payload.compensating === true)
+      return undefined;
+    const run: ObservedRun = { ...checked, hasReadAttempt: false };
+    return {
+      onContext: (ctx) => watchContext(run, ctx),
+      onStep: (started, fn) => this.#compareStep(run, started, fn),
+      wantsReplay: (outcome) => this.isStrict && this.#compareOutcome(run, outcome),
+    };
+  }
+
+  #compareStep(run: ObservedRun, { at, name, isStored }: StartedOperation, fn: Function): void {
+    if (!isInspectorAvailable()) return;
+    const [key, site] = [`${run.idempotencyKey} ${at}`, `${run.plan.name} ${sourceText(fn)}`];
+    const samples = this.#samples.get(site) ?? { steps: 0, replays: 0 };
+    this.#samples.set(site, samples);
+    if (!isStored) {
+      this.#steps.delete(key);
+      if (samples.steps++ < SAMPLES_MAX.steps) this.#steps.set(key, { run, name, fn, values: readVariables(fn) });
+      return;
+    }
+    const first = this.#steps.get(key);
+    if (first?.name !== name || !isComparable(first.run, run) || samples.replays++ >= SAMPLES_MAX.replays) return;
+    const values = readVariables(fn);
+    const changed = findChanged(first.values, values);
+    if (changed.length === 0) return;
+    // A variable from outside the handler, such as a test's counter, may change. The earlier function then sees the new value too.
+    const unshared = findChanged(readVariables(first.fn), values);
+    const variable = changed.find((one) => unshared.includes(one));
+    if (variable !== undefined)
+      this.#report(run, fn, `replays step ${JSON.stringify(name)} with another value of ${variable} than the step ran with`);
+  }
+
+  /** Returns true the first time that the handler returns, and compares at the second. */
+  #compareOutcome(run: ObservedRun, outcome: Readonly<Record<string, unknown>>): boolean {
+    const values = new Map(Object.entries(outcome).map(([name, value]) => [name, describeData(value, new Set())]));
+    const first = this.#outcomes.get(run.idempotencyKey);
+    if (first === undefined) this.#outcomes.set(run.idempotencyKey, { run, values });
+    else if (isComparable(first.run, run))
+      for (const name of findChanged(first.values, values))
+        this.#report(run, run.handler, `changes its ${name} when it is replayed`);
+    return first === undefined;
+  }
+
+  #report({ plan, handler }: ObservedRun, fn: Function, problem: string): void {
+    const known = locations.get(handler) ?? new Map<string, SourceLocation>();
+    const location = known.get(sourceText(fn)) ?? withLocator((locate) => locate(fn, 0));
+    locations.set(handler, known.set(sourceText(fn), location));
+    if (location.isIgnored) return;
+    const description = `${location.text}: agent ${plan.name} ${problem}; ${ADVICE}, or add the comment // skein-ignore`;
+    this.differences.add(description);
+    if (!this.isStrict) warnOnce(handler, location.text, description);
+  }
+}
+
+function watchContext(run: ObservedRun, ctx: AgentContext): void {
+  const { attempt } = ctx;
+  contexts.add(ctx);
+  const get = (): number => {
+    run.hasReadAttempt = true;
+    return attempt;
+  };
+  Object.defineProperty(ctx, 'attempt', { get });
+}
+
+/** Whether both runs had the same code and were given the same, so that they have to do the same. */
+function isComparable(first: ObservedRun, later: ObservedRun): boolean {
+  const [a, b] = [first.payload, later.payload];
+  const sawOtherAttempt = a.attempt !== b.attempt && (first.hasReadAttempt || later.hasReadAttempt);
+  return first.handler === later.handler && a.now === b.now && a.repeat === b.repeat && !sawOtherAttempt;
+}
+
+function findChanged(before: ReadonlyMap<string, string>, after: ReadonlyMap<string, string>): string[] {
+  return [...before].flatMap(([name, text]) => (after.has(name) && after.get(name) !== text ? [name] : []));
+}
+
+/** The variables that a function has captured. Their fields, which `capturedValues` lists too, are left to `describeData`. */
+function readVariables(fn: Function): Map<string, string> {
+  const { values } = capturedValues(fn);
+  const variables = [...values].filter(([path]) => !values.has(/^(.*)[.[]/.exec(path)?.[1] ?? ''));
+  return new Map(variables.map(([path, value]) => [path, describeData(value, new Set())]));
+}
+
+/**
+ * Serializes plain data, without calling a getter. Other objects all look alike: a client or a promise is made anew in each run,
+ * and that breaks no rule.
+ */
+function describeData(value: unknown, seen: Set<unknown>): string {
+  if (typeof value === 'string') return JSON.stringify(value);
+  if (typeof value !== 'object' || value === null) return typeof value === 'function' ? '?' : String(value);
+  if (types.isProxy(value) || contexts.has(value) || seen.size >= NODES_MAX || seen.has(value)) return '?';
+  if (types.isDate(value)) return String(value.getTime());
+  if (types.isUint8Array(value)) return Buffer.from(value).toString('base64');
+  const isCollection = types.isMap(value) || types.isSet(value);
+  if (!isCollection && !Array.isArray(value) && (Object.getPrototypeOf(value) ?? Object.prototype) !== Object.prototype)
+    return '?';
+  seen.add(value);
+  if (isCollection) return describeData([...value], seen);
+  const fields = Object.entries(Object.getOwnPropertyDescriptors(value)).toSorted(([a], [b]) => (a < b ? -1 : 1));
+  return `{${fields.map(([key, field]) => `${key}:${describeData(field.value, seen)}`).join()}}`;
+}

@@ -1,0 +1,146 @@
+/**
+ * Finds the file and line of the user's code, for warnings. This is slow, so call it only once there is something to report. No
+ * behaviour of a message depends on the result.
+ */
+import { readFileSync } from 'node:fs';
+import type { Debugger, Session } from 'node:inspector';
+import { findSourceMap, SourceMap, type SourceMapping } from 'node:module';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { functionPosition, isInspectorAvailable, post } from './captured-values.ts';
+
+const FRAMES_MAX = 64;
+const FRAME = /^\s*at (?:.*? \()?(.+):(\d+):\d+\)?$/;
+const IGNORE_COMMENT = /(?:\/\/|\/\*)\s*skein-ignore\b/;
+/** V8's `sourceMapURL` is empty for a module that Vitest has wrapped, so the comment is read from the text. */
+const INLINE_MAP = /^\/\/# sourceMappingURL=data:application\/json[^,\n]*;base64,(\S*)/gm;
+const OWN_FILE = toPath(import.meta.url ?? '');
+/** Skein's own code, compiled or not. If Skein is bundled with the user's code, they cannot be told apart. */
+const OWN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
+  const root = /^(.*)\/(?:src|dist)\/features\/flow\/[^/]+$/.exec(OWN_FILE)?.[1];
+  return root === undefined ? [] : [`${root}/${directory}/`];
+});
+
+/** A place in a function's source. */
+export interface SourceLocation {
+  /** `file:line`, or the line within the function if its file is unknown. */
+  readonly text: string;
+  /** Whether it is in Skein's own code, or has a `skein-ignore` comment. */
+  readonly isIgnored: boolean;
+}
+
+/** Locates an offset in the text of a function. */
+export type Locate = (fn: Function, offset: number) => SourceLocation;
+
+/** The innermost frame of the stack that is not Skein's or Node's, as `file:line`. Null if there is none. */
+export function callerLocation(): string | null {
+  const { stackTraceLimit } = Error;
+  Reflect.set(Error, 'stackTraceLimit', FRAMES_MAX);
+  // Unlike V8's call sites, the text has the source maps of Node or of a test runner applied.
+  const { stack } = new Error();
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  for (const frame of String(stack).split('\n')) {
+    const [, url, line] = FRAME.exec(frame.replace('at async ', 'at ')) ?? [];
+    const file = toPath(url ?? '');
+    if (line !== undefined && !file.startsWith('node:') && !isOwn(file)) return `${file}:${line}`;
+  }
+  return null;
+}
+
+/**
+ * Calls `use` with a function that locates code. Only V8's debugger knows the file of a function. It is enabled on first use and
+ * until `use` returns, in this process and without a port.
+ */
+export function withLocator<T>(use: (locate: Locate) => T): T {
+  const scripts = new Map<string, Debugger.ScriptParsedEventDataType>();
+  const opened: { session?: Session } = {};
+  const findInFile = (fn: Function, offset: number): FileLine | null => {
+    const position = isInspectorAvailable() ? functionPosition(fn) : undefined;
+    if (position === undefined) return null;
+    if (opened.session === undefined) {
+      const session = (opened.session = new (process.getBuiltinModule('node:inspector').Session)());
+      session.connect();
+      session.on('Debugger.scriptParsed', ({ params }) => scripts.set(params.scriptId, params));
+      post(session, 'Debugger.enable', {});
+    }
+    const script = scripts.get(position.scriptId);
+    if (script === undefined || script.url === '') return null;
+    const { scriptSource } = post<Debugger.GetScriptSourceReturnType>(opened.session, 'Debugger.getScriptSource', {
+      scriptId: position.scriptId,
+    });
+    // V8's position is that of the parameters, so the function's text starts there or shortly before.
+    const start = scriptSource.lastIndexOf(sourceText(fn), scriptOffset(script, scriptSource, position));
+    return start < 0 ? null : originalLine(script, scriptSource, start + offset);
+  };
+  try {
+    return use((fn, offset) => {
+      const text = sourceText(fn);
+      const line = text.slice(0, offset).split('\n').length;
+      const found = findInFile(fn, offset);
+      const isIgnored = hasIgnoreComment(text, line);
+      if (found === null) return { text: `line ${line} of the function`, isIgnored };
+      // Compilers remove comments, so look in the file too.
+      return {
+        text: `${found.file}:${found.line}`,
+        isIgnored: isIgnored || isOwn(found.file) || hasIgnoreComment(readSource(found.file), found.line),
+      };
+    });
+  } finally {
+    opened.session?.disconnect();
+  }
+}
+
+export function sourceText(fn: Function): string {
+  return Function.prototype.toString.call(fn);
+}
+
+interface FileLine {
+  readonly file: string;
+  /** From 1. */
+  readonly line: number;
+}
+
+type Script = Pick<Debugger.ScriptParsedEventDataType, 'url' | 'startLine' | 'startColumn'>;
+
+function scriptOffset(script: Script, source: string, { lineNumber, columnNumber = 0 }: Debugger.Location): number {
+  const linesBefore = source.split('\n', lineNumber - script.startLine);
+  const column = linesBefore.length === 0 ? columnNumber - script.startColumn : columnNumber;
+  return linesBefore.reduce((sum, line) => sum + line.length + 1, column);
+}
+
+/** Applies the script's source map if that is inline, or known to Node. */
+function originalLine({ url, startLine, startColumn }: Script, source: string, offset: number): FileLine {
+  const lines = source.slice(0, offset).split('\n');
+  const [line, column] = [startLine + lines.length - 1, lines.at(-1)!.length + (lines.length === 1 ? startColumn : 0)];
+  try {
+    const inline = [...source.matchAll(INLINE_MAP)].at(-1)?.[1];
+    const map = inline === undefined ? findSourceMap(url) : new SourceMap(JSON.parse(Buffer.from(inline, 'base64').toString()));
+    const entry: Partial<SourceMapping> = map?.findEntry(line, column) ?? {};
+    if (entry.originalSource !== undefined)
+      return { file: toPath(new URL(entry.originalSource, pathToFileURL(toPath(url))).href), line: entry.originalLine! + 1 };
+  } catch {
+    // The source map is invalid. The line of the compiled file still helps.
+  }
+  return { file: toPath(url), line: line + 1 };
+}
+
+/** Whether the line has the comment, or follows a line that has nothing else. */
+function hasIgnoreComment(source: string, line: number): boolean {
+  const lines = source.split('\n', line);
+  return IGNORE_COMMENT.test(lines[line - 1] ?? '') || lines[line - 2]?.trimStart().search(IGNORE_COMMENT) === 0;
+}
+
+function readSource(file: string): string {
+  try {
+    return readFileSync(file, 'utf8');
+  } catch {
+    return ''; // only the compiled code is deployed
+  }
+}
+
+function isOwn(file: string): boolean {
+  return file === OWN_FILE || OWN_DIRECTORIES.some((directory) => file.startsWith(directory));
+}
+
+function toPath(url: string): string {
+  return url.startsWith('file:///') ? fileURLToPath(url) : url;
+}
