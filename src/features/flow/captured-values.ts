@@ -178,9 +178,9 @@ function connect(): Connection | null {
 type Reply = { result: Runtime.RemoteObject; internalProperties?: Runtime.InternalPropertyDescriptor[] };
 
 /** Sends an inspector command synchronously: a session in the same thread replies at once. */
-export function post<T = Reply>(session: Session, method: string, parameters: object): T {
+export function post(session: Session, method: string, parameters: object): Reply {
   const outcome: { error?: Error | null; reply?: unknown } = {};
   session.post(method, parameters, (error, reply) => void Object.assign(outcome, { error, reply }));
   if (outcome.error != null) throw outcome.error;
-  return outcome.reply as T;
+  return outcome.reply as Reply;
 }

@@ -4,7 +4,6 @@
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Ending, LoggedOperation, Operation } from './core/index.ts';
-import type { ReplayCheck } from './replay-check.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
 export type Pause = (ms: number, callback: () => void) => () => void;
@@ -20,7 +19,8 @@ export interface ExecutionOptions {
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
-  readonly replayCheck: ReplayCheck;
+  /** Compares an operation with its stored form. See `replay-check.ts`. */
+  readonly replayCheck: { check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null };
   /** Called when a result or a pause has arrived. */
   readonly onProgress: () => void;
 }

@@ -163,3 +163,7 @@ export type {
   MemberOutcome,
   MemberSelector,
 } from './mesh-types.ts';
+export { capturedValues, isInspectorAvailable } from './captured-values.ts';
+export type { StartedOperation } from './execution-types.ts';
+export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
+export { type SourceLocation, sourceText, withLocator } from './source-location.ts';

@@ -4,15 +4,13 @@
  */
 import { readFileSync } from 'node:fs';
 import type { Debugger, Session } from 'node:inspector';
-import { findSourceMap, SourceMap, type SourceMapping } from 'node:module';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
+import { runInThisContext } from 'node:vm';
 import { functionPosition, isInspectorAvailable, post } from './captured-values.ts';
 
 const FRAMES_MAX = 64;
-const FRAME = /^\s*at (?:.*? \()?(.+):(\d+):\d+\)?$/;
+const FRAME = /^ +at (?:.*? \(|async )?(.+):(\d+):\d+\)?$/gm;
 const IGNORE_COMMENT = /(?:\/\/|\/\*)\s*skein-ignore\b/;
-/** V8's `sourceMapURL` is empty for a module that Vitest has wrapped, so the comment is read from the text. */
-const INLINE_MAP = /^\/\/# sourceMappingURL=data:application\/json[^,\n]*;base64,(\S*)/gm;
 const OWN_FILE = toPath(import.meta.url ?? '');
 /** Skein's own code, compiled or not. If Skein is bundled with the user's code, they cannot be told apart. */
 const OWN_DIRECTORIES = ['src', 'dist'].flatMap((directory) => {
@@ -38,12 +36,8 @@ export function callerLocation(): string | null {
   // Unlike V8's call sites, the text has the source maps of Node or of a test runner applied.
   const { stack } = new Error();
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  for (const frame of String(stack).split('\n')) {
-    const [, url, line] = FRAME.exec(frame.replace('at async ', 'at ')) ?? [];
-    const file = toPath(url ?? '');
-    if (line !== undefined && !file.startsWith('node:') && !isOwn(file)) return `${file}:${line}`;
-  }
-  return null;
+  const caller = parseFrames(stack).find(({ file }) => !file.startsWith('node:') && !isOwn(file));
+  return caller === undefined ? null : `${caller.file}:${caller.line}`;
 }
 
 /**
@@ -64,9 +58,8 @@ export function withLocator<T>(use: (locate: Locate) => T): T {
     }
     const script = scripts.get(position.scriptId);
     if (script === undefined || script.url === '') return null;
-    const { scriptSource } = post<Debugger.GetScriptSourceReturnType>(opened.session, 'Debugger.getScriptSource', {
-      scriptId: position.scriptId,
-    });
+    const reply: unknown = post(opened.session, 'Debugger.getScriptSource', { scriptId: position.scriptId });
+    const { scriptSource } = reply as Debugger.GetScriptSourceReturnType;
     // V8's position is that of the parameters, so the function's text starts there or shortly before.
     const start = scriptSource.lastIndexOf(sourceText(fn), scriptOffset(script, scriptSource, position));
     return start < 0 ? null : originalLine(script, scriptSource, start + offset);
@@ -107,20 +100,22 @@ function scriptOffset(script: Script, source: string, { lineNumber, columnNumber
   return linesBefore.reduce((sum, line) => sum + line.length + 1, column);
 }
 
-/** Applies the script's source map if that is inline, or known to Node. */
+/**
+ * Node and test runners apply source maps only to stack traces, and Vitest offers its maps in no other way. So this makes an error
+ * that appears to come from the place, and reads its stack.
+ */
 function originalLine({ url, startLine, startColumn }: Script, source: string, offset: number): FileLine {
   const lines = source.slice(0, offset).split('\n');
-  const [line, column] = [startLine + lines.length - 1, lines.at(-1)!.length + (lines.length === 1 ? startColumn : 0)];
-  try {
-    const inline = [...source.matchAll(INLINE_MAP)].at(-1)?.[1];
-    const map = inline === undefined ? findSourceMap(url) : new SourceMap(JSON.parse(Buffer.from(inline, 'base64').toString()));
-    const entry: Partial<SourceMapping> = map?.findEntry(line, column) ?? {};
-    if (entry.originalSource !== undefined)
-      return { file: toPath(new URL(entry.originalSource, pathToFileURL(toPath(url))).href), line: entry.originalLine! + 1 };
-  } catch {
-    // The source map is invalid. The line of the compiled file still helps.
-  }
-  return { file: toPath(url), line: line + 1 };
+  const lineOffset = startLine + lines.length - 1;
+  const columnOffset = lines.at(-1)!.length + (lines.length === 1 ? startColumn : 0);
+  // The debugger reports a path as a URL, but Vitest knows its maps by path.
+  const filename = url.includes('?') ? url : toPath(url);
+  const stack: unknown = runInThisContext('new Error().stack', { filename, lineOffset, columnOffset });
+  return parseFrames(stack)[0] ?? { file: toPath(url), line: lineOffset + 1 };
+}
+
+function parseFrames(stack: unknown): FileLine[] {
+  return [...String(stack).matchAll(FRAME)].map(([, url, line]) => ({ file: toPath(url!), line: Number(line) }));
 }
 
 /** Whether the line has the comment, or follows a line that has nothing else. */

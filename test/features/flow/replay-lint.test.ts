@@ -88,7 +88,8 @@ describe('opening a flow', () => {
       await ctx.sleep(1);
       return id.length + Math.sign(Date.now() - started + 1); // skein-ignore
     }
-    const canary = { version: '2', handler: (_, ctx) => ctx.step('a', () => 37 + 0 * Date.now(), { timeoutMs: Date.now() }) }; // line B
+    const next = (_, ctx) => ctx.step('a', () => Math.min(37, Date.now()), { timeoutMs: Date.now() }); // line B
+    const canary = { version: '2', handler: next };
     const agents = [agent('work', { offers: [Job] }, handler, { canary })];
     await (await open({ agents })).close();
     expect(await (await open({ agents })).call(Job, null)).toBe(37);
@@ -130,7 +131,11 @@ describe('opening a flow', () => {
       compilerOptions,
     });
     writeFileSync(join(home, 'main.mjs'), outputText);
-    const output = execFileSync(process.execPath, ['main.mjs'], { cwd: home, encoding: 'utf8', stdio: 'pipe' });
+    const output = execFileSync(process.execPath, ['--enable-source-maps', 'main.mjs'], {
+      cwd: home,
+      encoding: 'utf8',
+      stdio: 'pipe',
+    });
     expect(output.trim().split('\n')).toEqual([expect.stringContaining('/main.ts:9: agent work uses Math.random()')]);
   });
 });
