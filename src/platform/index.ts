@@ -75,3 +75,4 @@ export type {
   GatherTarget,
   HedgeOptions,
 } from './gather-types.ts';
+export { compareRelease } from './release.ts';

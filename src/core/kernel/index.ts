@@ -54,6 +54,5 @@ export { Lanes, type Priority } from './lanes.ts';
 export { HighChurnMap } from './high-churn-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from './duration.ts';
 export { editDistance, hint } from './edit-distance.ts';
-export { compareRelease } from './release.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';
 export { estimateFlag } from './cost-estimate.ts';

@@ -5,7 +5,8 @@
 import { readFileSync } from 'node:fs';
 import { createRequire, findPackageJSON } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { compareRelease, SkeinError } from '../../core/kernel/index.ts';
+import { SkeinError } from '../../core/kernel/index.ts';
+import { compareRelease } from '../../platform/release.ts';
 
 /**
  * Returns a loader for the same ES module that the application imports. It is synchronous, because a handler must not wait

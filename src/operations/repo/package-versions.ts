@@ -1,7 +1,7 @@
 /** Skein's optional peer dependencies. It installs beside any version of them, so their versions are checked here instead. */
 import { readFileSync } from 'node:fs';
-import { compareRelease } from '../../core/kernel/index.ts';
 import { installedVersion } from '../../features/run/agents/io/model/model-config.ts';
+import { compareRelease } from '../../platform/release.ts';
 
 /** This one is too large to be a development dependency, which the others are. */
 const TESTED_ELSEWHERE = { '@huggingface/transformers': '4.3.2' };

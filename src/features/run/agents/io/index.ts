@@ -12,6 +12,7 @@ export { serveMemoryTools } from './memory/mcp-server.ts';
 export { callMemoryTool, PROPOSAL_CHARS_MAX, QUESTION_CHARS_MAX } from './memory/tools.ts';
 export { Meter } from './meter.ts';
 export {
+  installedVersion,
   isInstalled,
   modelNote,
   chooseModel,
