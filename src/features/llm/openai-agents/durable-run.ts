@@ -11,6 +11,7 @@ import { sdk } from './sdk.ts';
 export type { AnyAgent };
 
 type SdkOptions = Omit<NonStreamRunOptions<unknown, AnyAgent>, 'context' | 'sandbox' | 'stream'>;
+type ConversationOption = 'session' | 'signal' | 'conversationId' | 'previousResponseId';
 
 /** The options of `durableRun`. It also takes those of the SDK's `run`, such as `session`, `conversationId` and `maxTurns`. */
 export interface DurableRunOptions extends DurableOptions, SdkOptions {
@@ -23,7 +24,7 @@ export interface DurableRunOptions extends DurableOptions, SdkOptions {
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
 
 /** The options that belong to one conversation. A chat agent does not take them, because all its chats would share them. */
-const CONVERSATION_RULES = {
+const CONVERSATION_RULES: Readonly<Record<ConversationOption, OptionRule>> = {
   session: is.rule('a Session of @openai/agents', (value) => typeof Reflect.get(Object(value), 'getItems') === 'function'),
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
   conversationId: is.string,
@@ -31,7 +32,7 @@ const CONVERSATION_RULES = {
 };
 
 /** The SDK checks the options that take anything here. */
-export const RUN_RULES: Readonly<Record<Exclude<keyof DurableRunOptions, keyof typeof CONVERSATION_RULES>, OptionRule>> = {
+export const RUN_RULES: Readonly<Record<Exclude<keyof DurableRunOptions, ConversationOption>, OptionRule>> = {
   ...DURABLE_RULES,
   context: is.anything,
   runner: is.rule('the configuration of a Runner', (value) => typeof value === 'object' && value !== null),

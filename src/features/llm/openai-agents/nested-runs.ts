@@ -18,7 +18,7 @@ const interceptors = new AsyncLocalStorage<{ start: StartRun | null }>();
 let original: RunMethod | undefined;
 
 /** Calls `run`, and passes the SDK runs that it starts before it ends to `start`. */
-export async function interceptRuns<T>(start: StartRun, run: () => T): Promise<Awaited<T>> {
+export async function interceptRuns<T>(start: StartRun, run: () => Promise<T>): Promise<T> {
   install();
   const interceptor: { start: StartRun | null } = { start };
   try {

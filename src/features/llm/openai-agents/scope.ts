@@ -18,7 +18,7 @@ export interface RunScope {
    */
   readonly isLegacy: boolean;
   /** Calls a tool or a guardrail. The runs that it starts are counted, or are durable if it is not a step. `agentTool` is its name if it comes from `asTool`. */
-  withNestedRuns<T>(run: () => T, agentTool?: string): Promise<Awaited<T>>;
+  withNestedRuns<T>(run: () => Promise<T>, agentTool?: string): Promise<T>;
   /** The first guardrail that has tripped. */
   refusal?: Refusal;
   /** The error of the last model call, if it has failed. */
