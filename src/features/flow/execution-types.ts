@@ -19,7 +19,7 @@ export interface ExecutionOptions {
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
-  /** Called when a result or a pause has arrived. */
+  /** Called when a result or a pause has arrived, and when a stored result is replayed. */
   readonly onProgress: () => void;
 }
 

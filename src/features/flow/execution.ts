@@ -640,6 +640,7 @@ export class Execution {
       this.#order.beginTurn();
       this.#signals.graph.results = this.deliveries += 1;
       if (entry.error !== undefined) this.#lastFailures.push(entry);
+      if (started.isStored) this.#options.onProgress();
       resolveOrReject(value);
     };
     const fail = (error: unknown): void => {
