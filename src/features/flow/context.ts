@@ -17,6 +17,11 @@ export type Sendable<C> = C extends Contract<infer T, unknown, infer I> ? T | I 
 export interface Step {
   /** The same whenever this step of this message runs. Pass it to external services so that they can drop duplicates. */
   readonly idempotencyKey: string;
+  /**
+   * The number of this attempt of the step, starting at 1. Each stored failure of the step raises it, also across restarts. An
+   * attempt that was interrupted keeps its number, and the retry of a dead letter starts at 1 again.
+   */
+  readonly attempt: number;
   /** Aborted like the handler's signal, at the step's timeout, and if the handler returns while the step is running. */
   readonly signal: AbortSignal;
 }
@@ -45,6 +50,11 @@ export interface StepOptions {
   readonly maxAttempts?: number;
   /** The durable pauses between the step's attempts. An error's `retry-after` is added. Default: that of the agent. */
   readonly backoff?: Backoff;
+  /**
+   * Decides whether an error is retried, by the step or by its handler. It receives what the function threw, or the
+   * `TimeoutError`. If it returns false, the error counts as a `NonRetryableError`. Default: every other error is retried.
+   */
+  readonly shouldRetry?: (error: unknown) => boolean | PromiseLike<boolean>;
   /** The time limit of one attempt, in milliseconds, which then fails with a `TimeoutError`. It may exceed the agent's. Default: none. */
   readonly timeoutMs?: number;
   /** The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. */

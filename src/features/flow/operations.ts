@@ -6,6 +6,7 @@
  * result. `execution.send` sends a request to the flow actor. The arguments of a call may not fit into one request, so they are
  * sent first, in `stage` requests. `steps.admit` asks whether the budgets allow an operation to start.
  */
+import { AsyncResource } from 'node:async_hooks';
 import {
   canonicalJson,
   checkArgument,
@@ -53,6 +54,7 @@ const aReason = is.rule(
 const STEP_RULES = {
   maxAttempts: aLimit,
   backoff: somePauses,
+  shouldRetry: is.function,
   timeoutMs: aTimeLimit,
   reserve: findInvalidReserve,
   ledger: is.boolean,
@@ -81,7 +83,7 @@ export interface AddressedContract extends Contract {
 export class Operations {
   readonly steps: StepRunner;
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
-  readonly #compensations: { readonly name: string; readonly run: StepFunction; readonly options: StepOptions }[] = [];
+  readonly #compensations: ((position: number) => Promise<unknown>)[] = [];
   readonly #patches = new Map<string, boolean>();
   /** The newest group of waits, by the name of the signal. */
   readonly #waitGroups = new Map<string, WaitGroup>();
@@ -97,15 +99,15 @@ export class Operations {
 
   onAbort(name: string, run: StepFunction, options?: StepOptions): void {
     const accepted = this.#acceptStep('onAbort', name, run, options);
-    if (this.#compensations.push({ name, run, options: accepted }) === 1)
-      void this.#options.execution.send({ do: 'compensates' });
+    const start = AsyncResource.bind((position: number) => this.steps.start(name, run, accepted, position));
+    if (this.#compensations.push(start) === 1) void this.#options.execution.send({ do: 'compensates' });
   }
 
   /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
   async compensate(): Promise<void> {
-    for (const [index, { name, run, options }] of [...this.#compensations.entries()].toReversed())
+    for (const [index, start] of [...this.#compensations.entries()].toReversed())
       // oxlint-disable-next-line no-await-in-loop -- one after the other
-      await this.steps.start(name, run, options, COMPENSATIONS + index);
+      await start(COMPENSATIONS + index);
   }
 
   /**

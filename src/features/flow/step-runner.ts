@@ -9,8 +9,8 @@
  * - `payload.named` is false only for a message that started under an older record format, which numbered steps by position.
  * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import { errorMessage, InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
 import { referencedBlob } from '../../core/protocol/index.ts';
 import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
@@ -18,7 +18,7 @@ import type { Step, StepOptions } from './context.ts';
 import type { AgentPayload, LoggedOperation, ModelNote, Operation, Spend, StepNote, StoredError } from './core/index.ts';
 import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
-import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
+import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from './failures.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
 import { unrecorded } from './promise-graph.ts';
 import type { Publisher, StepOutput } from './publisher.ts';
@@ -65,6 +65,10 @@ interface StepPlan extends StepOptions {
   readonly idempotencyKey: string;
   /** The step's own retry policy, or null if the step is only retried together with its handler. */
   readonly retry: RetryPolicy | null;
+  /** The asynchronous context of the step's caller. Later attempts are started by the runtime, outside that context. */
+  readonly caller: AsyncResource;
+  /** Under the older record format: the failed attempts that are stored as earlier operations. */
+  readonly earlierFailures?: number;
 }
 
 const stepScopes = new AsyncLocalStorage<StepScope>();
@@ -114,7 +118,8 @@ export class StepRunner {
     const branch = compensation === undefined ? currentBranch() : '';
     const retry =
       maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
-    const plan = { name, run, retry, idempotencyKey: this.#keyFor(name, branch ?? '', compensation), ...options };
+    const caller = new AsyncResource('SkeinStep');
+    const plan = { name, run, retry, caller, idempotencyKey: this.#keyFor(name, branch ?? '', compensation), ...options };
     if (retry === null || this.#options.payload.named === true || compensation !== undefined)
       return this.#start(plan, branch, compensation);
     const result = this.#startWithSleeps(plan, retry, 0);
@@ -166,8 +171,9 @@ export class StepRunner {
    * operation in the step log.
    */
   #startWithSleeps(plan: StepPlan, retry: RetryPolicy, failures: number): Promise<unknown> {
-    if (failures + 1 >= retry.triesMax) return this.#start({ ...plan, retry: { ...retry, triesMax: 1 } });
-    return this.#start({ ...plan, retry: null }).catch(async (error: unknown) => {
+    if (failures + 1 >= retry.triesMax)
+      return this.#start({ ...plan, retry: { ...retry, triesMax: 1 }, earlierFailures: failures });
+    return this.#start({ ...plan, retry: null, earlierFailures: failures }).catch(async (error: unknown) => {
       if (isFinal(error)) throw error;
       await this.#options.sleep(pauseBeforeRetry(plan.idempotencyKey, retry, failures, storedError(error))!);
       return this.#startWithSleeps(plan, retry, failures + 1);
@@ -191,7 +197,8 @@ export class StepRunner {
         ? parse(value)
         : loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
-    const begin: BeginOperation = (operation, logged) => this.#attempt(plan, operation, logged);
+    const begin: BeginOperation = (operation, logged) =>
+      plan.caller.runInAsyncScope(() => this.#attempt(plan, operation, logged));
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 
@@ -210,6 +217,7 @@ export class StepRunner {
       if (this.barrier !== null) await this.barrier;
       if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve)) : execution.isOver) return;
       let value: unknown;
+      const attempt = (plan.earlierFailures ?? 0) + (logged?.failedAttempts ?? 0) + 1;
       const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };
       const startedAt = environment.now();
       const elapsed = (): number => Math.max(0, environment.now() - startedAt);
@@ -217,7 +225,7 @@ export class StepRunner {
       const noteTimer = flow?.isSimulated === false ? setTimeout(note, NOTED_AFTER_MS).unref() : undefined;
       this.running += 1;
       try {
-        value = await this.#callStepFunction(plan, environment, output);
+        value = await this.#callStepFunction(plan, attempt, environment, output);
         tookMs = elapsed();
       } catch (thrown) {
         tookMs = elapsed();
@@ -226,7 +234,7 @@ export class StepRunner {
         else publisher.endStep(output, false);
         if (output.hasWritten && !execution.isOver) await publisher.flush();
         if (execution.isOver) return;
-        const error = storedError(thrown);
+        const error = plan.shouldRetry === undefined ? storedError(thrown) : await classifyError(plan, thrown);
         const failures = logged?.failures ?? 0;
         const ms = retry === null || error.isFinal === true ? null : pauseBeforeRetry(idempotencyKey, retry, failures, error);
         if (ms !== null)
@@ -263,12 +271,13 @@ export class StepRunner {
   /** Calls the step's function within its scope, tracing span and time limit. */
   #callStepFunction(
     { name, run, idempotencyKey, timeoutMs }: StepPlan,
+    attempt: number,
     environment: RunEnvironment,
     output: StepOutput,
   ): unknown {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
-    const step: Step = withSignal({ idempotencyKey }, () => {
+    const step: Step = withSignal({ idempotencyKey, attempt }, () => {
       const runSignal = environment.signal.signal;
       return (signal ??= timeout === null ? runSignal : AbortSignal.any([runSignal, timeout.signal]));
     });
@@ -289,6 +298,17 @@ export class StepRunner {
       cancel?.();
       restore();
     });
+  }
+}
+
+/** The stored form of what a step threw, which is final unless the step's `shouldRetry` accepts it. */
+async function classifyError({ name, shouldRetry }: StepPlan, thrown: unknown): Promise<StoredError> {
+  const error = storedError(thrown);
+  try {
+    return error.isFinal === true || (await shouldRetry!(thrown)) ? error : { ...error, isFinal: true };
+  } catch (problem) {
+    const message = `the shouldRetry of step "${name}" threw: ${errorMessage(problem)}`;
+    return storedError(new NonRetryableError(message, { cause: thrown }));
   }
 }
 

@@ -27,6 +27,8 @@ export interface LoggedOperation {
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
+  /** Its failed attempts since the dead letter was last retried. Unlike `failures`, this includes those that its handler retried. */
+  failedAttempts: number;
   until?: Millis | undefined;
   /**
    * The hashes of the values that the operation used. A replay compares them to detect parallel branches that have swapped their
@@ -117,11 +119,15 @@ export class StepLog {
         return void (logged.state = 'begun');
       case 'ended':
         logged.until = entry.until;
+        if (entry.error !== undefined) logged.failedAttempts += 1;
         this.undelivered.set(entry.at, entry);
         return void (logged.state = 'ended');
       case 'paused':
         logged.pauses += 1;
-        if (entry.error !== undefined) logged.failures += 1;
+        if (entry.error !== undefined) {
+          logged.failures += 1;
+          logged.failedAttempts += 1;
+        }
         return void (logged.state = 'paused');
       case 'due':
         return void (logged.state = 'due');
@@ -142,7 +148,7 @@ export class StepLog {
   #getOrCreateOperation({ at, kind, name, branch = '' }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
-    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
+    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0, failedAttempts: 0 };
     this.operations.set(at, logged);
     this.hasNumbered ||= isNumbered(logged);
     if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
@@ -158,6 +164,7 @@ export class StepLog {
     for (const logged of this.operations.values()) {
       const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));
       if (!isOver) this.#reopen(logged, 'void');
+      logged.failedAttempts = 0;
     }
     this.#blamed = [];
   }
