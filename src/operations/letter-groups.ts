@@ -102,10 +102,13 @@ export async function planLetters(letters: readonly SelectedLetter[]): Promise<L
   const effects = new Map<string, LetterPlan['effects'][number] & { readonly keys: string[] }>();
   for (const found of letters) {
     const plan = await planRetry(found); // oxlint-disable-line no-await-in-loop -- one read at a time
-    const [{ place, agent }, summary] = [found.cause, plan?.summary ?? 'It is delivered again.'];
+    const { step, from } = found.letter.resume ?? {};
+    // The plan's own refusal names the letter, so no two letters would share an effect.
+    const refusal = `It is refused: the handler threw the failure of ${JSON.stringify(step)} after further steps. Retry each letter with --from.`;
+    const [{ place, agent }, summary] = [found.cause, from === undefined ? (plan?.summary ?? 'It is delivered again.') : refusal];
+    const repeats = plan !== null && from === undefined && !resumes(found.letter);
     const name = JSON.stringify([place, agent, summary]);
-    if (!effects.has(name))
-      effects.set(name, { place, agent, summary, repeats: plan !== null && !resumes(found.letter), keys: [] });
+    if (!effects.has(name)) effects.set(name, { place, agent, summary, repeats, keys: [] });
     effects.get(name)!.keys.push(found.letter.key);
   }
   return {

@@ -64,10 +64,13 @@ export async function retryOrDropLetter(
   // The host did not answer, so change its store directly. If the host hangs and still locks the store, the error names its
   // process.
   try {
+    let futile = null as string | null;
     const isDone = await changeStored(location.store, (records) => {
       const record = records.find((one) => one.room === host.HOST_ACTOR && one.table === host.DEAD_TABLE && one.key === key);
       if (record === undefined) return null;
       const { retryFrom: _, ...letter } = JSON.parse(record.value) as host.DeadLetter;
+      futile = action === 'drop' ? null : host.findFutileRetry(letter, from);
+      if (futile !== null) return null;
       const value =
         action === 'drop' ? null : canonicalJson({ ...letter, retry: true, ...(from === undefined ? {} : { retryFrom: from }) });
       return {
@@ -77,6 +80,7 @@ export async function retryOrDropLetter(
       };
     });
     if (isDone) return { ok: true, value: done };
+    if (futile !== null) return refuse('refused', futile, [], next);
     return refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;

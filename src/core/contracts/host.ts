@@ -174,7 +174,15 @@ export interface DeadLetter extends Diagnosis {
  * (`resume`, a field of `Diagnosis`), and they must still match the handler's code (no `isMismatch`).
  */
 export function resumes({ resume }: DeadLetter): boolean {
-  return resume !== undefined && resume.isMismatch === undefined;
+  return resume !== undefined && resume.isMismatch === undefined && resume.from === undefined;
+}
+
+/** Why a retry from the step `from`, or a plain one, would only replay a stored failure. Null if it can get further. */
+export function findFutileRetry({ key, resume }: DeadLetter, from: string | undefined): string | null {
+  if (from !== undefined || resume?.from === undefined) return null;
+  const quoted = /^\w[\w.-]*$/.test(resume.from) ? resume.from : `'${resume.from.replaceAll("'", "'\\''")}'`;
+  const flag = resume.from.startsWith('-') ? `--from=${quoted}` : `--from ${quoted}`;
+  return `a plain retry of ${key} would fail again: the handler threw the failure of ${JSON.stringify(resume.step)} after further steps, so that failure is stored. To run it and the later steps again: skein dlq retry ${key} ${flag} (in a program, the option from: ${JSON.stringify(resume.from)}). If the later steps undid earlier ones, such as a lock, start from those instead`;
 }
 
 /** The id of the message in a dead letter, or null for a timer. Ledger entries about the letter use this id as their cause. */

@@ -86,6 +86,9 @@ export class HostActor {
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const isDrop = envelope.type === host.DropDead.type;
+    // Refused here and not in `retry`, so that the letter keeps the handler's error as its reason.
+    const futile = isDrop ? null : host.findFutileRetry(letter, from);
+    if (futile !== null) return { reason: 'invalid', detail: futile };
     // A local operator's command arrives as a message from the host to itself, with the operator's name in `subject`. For any
     // other message the `source` is used, so that a peer cannot claim to be someone else.
     const by = envelope.source === envelope.audience && envelope.subject !== '' ? envelope.subject : envelope.source;

@@ -142,6 +142,11 @@ export interface Diagnosis {
     /** The step or call that failed. */
     readonly step?: string;
     /**
+     * Set if the handler caught the failure of `step`, and threw it again after further steps. The failure stays stored, so a
+     * plain retry is refused. A retry with this value as its `from` runs the step again.
+     */
+    readonly from?: string;
+    /**
      * Set if the stored steps did not match the handler's code. If they still do not match at a retry, the handler starts from
      * the beginning.
      */

@@ -22,6 +22,7 @@
 import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
 import { BranchInputs, type Swap } from './branch-inputs.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
+import { noteFailure } from './caught-failures.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
@@ -639,7 +640,10 @@ export class Execution {
       this.#unlabelled.delete(started);
       this.#order.beginTurn();
       this.#signals.graph.results = this.deliveries += 1;
-      if (entry.error !== undefined) this.#lastFailures.push(entry);
+      if (entry.error !== undefined) {
+        this.#lastFailures.push(entry);
+        noteFailure(value, entry);
+      }
       if (started.isStored) this.#options.onProgress();
       resolveOrReject(value);
     };

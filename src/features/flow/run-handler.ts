@@ -27,6 +27,7 @@ import {
 import { aContract, referencedBlob, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
+import { findRethrown, type RethrownFailure } from './caught-failures.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
 import {
   type AgentPayload,
@@ -102,7 +103,7 @@ export function createAgentRuntime(
 /**
  * Converts what a run threw into an `ActivityError`. If a step has used up its own attempts, the handler is not retried either.
  */
-function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>): unknown {
+function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>, rethrown?: RethrownFailure): unknown {
   try {
     if (error instanceof ActivityError) return error;
   } catch {
@@ -113,7 +114,7 @@ function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 't
   const failure: Failure = {
     error: errorInfo(stored),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    ...(failed === undefined ? {} : { step: failed.name }),
+    ...(failed === undefined ? rethrown : { step: failed.name }),
     ...(isMismatch === undefined ? {} : { isMismatch }),
     ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
   };
@@ -231,7 +232,7 @@ class HandlerRun implements SuspendedRun {
     if (!this.#execution.hasSettled || this.#operations.steps.running > 0) signal.abandon();
     const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
     if (pendingWrites !== null) await pendingWrites;
-    if (end.is === 'threw') throw toActivityError(end);
+    if (end.is === 'threw') throw toActivityError(end, findRethrown(end.error, this.#execution.log));
     if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
       if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);

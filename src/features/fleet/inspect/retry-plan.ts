@@ -1,6 +1,6 @@
 /** Previews the retry of a dead letter of a fleet or flow: which finished steps it will skip, and which it will repeat. */
 import { basename } from 'node:path';
-import type { DeadLetter } from '../../../core/contracts/host.ts';
+import { type DeadLetter, findFutileRetry } from '../../../core/contracts/host.ts';
 import { FLOW_ACTOR, StepLog } from '../../flow/core/index.ts';
 import { readSteps, type RecordReader } from '../../flow/open-messages.ts';
 import type { FleetSource } from './source.ts';
@@ -65,6 +65,8 @@ async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: stri
     const start = from === '' ? 'starts again' : `starts from ${JSON.stringify(from)}`;
     return { keeps, repeats, summary: `It ${start}, and repeats ${formatStepNames(repeats)} under new idempotency keys.${kept}` };
   }
+  const futile = findFutileRetry(letter, from);
+  if (futile !== null) return { keeps, repeats, summary: `It is refused, because ${futile}.` };
   if (resume.isMismatch === true) {
     const summary = `Its steps did not match the handler. If they still do not, it starts again and repeats ${formatStepNames(stored)} under new idempotency keys.`;
     return { keeps: [], repeats: stored, summary };

@@ -300,10 +300,11 @@ export function handlerFailure(agent: string, type: string, { reason, detail }: 
  * handler no longer matches its step log.
  */
 function diagnose({ id, record }: Item): Diagnosis {
-  const { error, step, isMismatch } = record.failure ?? {};
+  const { error, step, from, isMismatch } = record.failure ?? {};
   const resume = {
     message: id,
     ...(step === undefined ? {} : { step }),
+    ...(from === undefined || record.compensating === true ? {} : { from }),
     ...(record.compensating === true ? { isCompensating: true as const } : isMismatch === true ? { isMismatch } : {}),
   };
   return error === undefined ? { resume } : { error, resume };

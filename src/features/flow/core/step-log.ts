@@ -93,10 +93,16 @@ export class StepLog {
     );
   }
 
-  /** Discards the first entry of the named step and all later entries. Returns false if the log has no such step. */
+  /**
+   * Discards the first entry of the named step and all later entries. `#7` names the seventh operation. Returns false if the log
+   * has no such step.
+   */
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
-    const firstDiscarded = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
+    const findFirst = (matches: (operation: Operation) => boolean): number =>
+      entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && matches(one));
+    const byName = findFirst(({ name }) => name === step);
+    const firstDiscarded = byName >= 0 ? byName : findFirst(({ at }) => `#${at + 1}` === step);
     if (firstDiscarded < 0) return false;
     entries.length = firstDiscarded;
     this.operations.clear();

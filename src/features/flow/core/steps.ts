@@ -53,6 +53,8 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** The step or call whose failure the handler did not deal with. */
   readonly step?: string;
+  /** Set if the handler threw that failure again after further operations. See `from` in `Diagnosis`. */
+  readonly from?: string;
   /** Set if the run is not retried only because a step has used up its own attempts. */
   readonly isExhausted?: true;
   /** Set if the handler does not match the step log. */

@@ -1,0 +1,48 @@
+/**
+ * Traces the error that ends a handler back to a failure that the handler had caught. Once the handler has started another
+ * operation, as a `finally` block does, that failure stays stored. Every later run then throws it again, so only a retry that
+ * discards it can get further.
+ */
+import type { EndedEntry, StepLog } from './core/index.ts';
+
+/** How many nested errors are examined. */
+const ERRORS_MAX = 64;
+/** The longest value that the option `from` of a retry accepts. */
+const FROM_CHARS_MAX = 200;
+
+export interface RethrownFailure {
+  /** The name of the step or call that failed. */
+  readonly step: string;
+  /** The value of the option `from` with which a retry runs it again. */
+  readonly from: string;
+}
+
+/** The log entry of each error that a handler has received from a step or call. */
+const entries = new WeakMap<object, EndedEntry>();
+
+export function noteFailure(error: unknown, entry: EndedEntry): void {
+  if (typeof error === 'object' && error !== null) entries.set(error, entry);
+}
+
+/** Finds the stored failure that is `thrown`, one of its causes, or one of the errors that it aggregates. */
+export function findRethrown(thrown: unknown, log: StepLog): RethrownFailure | undefined {
+  const errors = [thrown];
+  try {
+    for (const error of errors) {
+      if (typeof error !== 'object' || error === null) continue;
+      const entry = entries.get(error);
+      if (entry !== undefined) return { step: entry.name, from: retryStart(entry, log) };
+      const { cause, errors: aggregated } = error as Partial<AggregateError>;
+      errors.push(...[cause, ...(Array.isArray(aggregated) ? aggregated : [])].slice(0, ERRORS_MAX - errors.length));
+    }
+  } catch {
+    // A getter threw, so the error is not one of ours.
+  }
+  return undefined;
+}
+
+/** A name selects the first operation that has it. If that may be another one, its number keeps finished work from repeating. */
+function retryStart({ at, name }: EndedEntry, log: StepLog): string {
+  const isShared = [...log.operations.values()].some((other) => other.name === name && other.at !== at);
+  return isShared || name.length > FROM_CHARS_MAX ? `#${at + 1}` : name;
+}
