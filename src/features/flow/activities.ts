@@ -139,6 +139,10 @@ export class FlowActivities {
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
+      findBarred: (signal, data) =>
+        agents.flatMap(({ plan: { name } }) =>
+          !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
+        ),
       extendContext: hooks.extendContext,
       blobs: port.blobs,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),

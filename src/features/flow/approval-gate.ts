@@ -112,13 +112,14 @@ export class FlowGate implements Gate {
 
   /**
    * Whether any policy gives this output or tool call a verdict other than `allow`. If so, the caller routes it through a system
-   * agent, and the verdict takes effect when that agent's handler starts.
+   * agent, and the verdict takes effect when that agent's handler starts. With `receiver`, it asks about a signal to that agent.
    */
-  objectsTo(agent: string, type: string, data: Json): boolean {
+  objectsTo(agent: string, type: string, data: Json, receiver?: string): boolean {
     const { names } = this.#options;
+    const resource = receiver === undefined ? names.outside : names.agent(receiver);
     const request = { id: `${agent}/output`, approvals: [], at: Date.now(), retried: false };
     try {
-      return this.#decideDelivery(request, type, names.agent(agent), names.outside, () => data).some(
+      return this.#decideDelivery(request, type, names.agent(agent), resource, () => data).some(
         ({ verdict }) => verdict !== 'allow',
       );
     } catch {

@@ -64,8 +64,8 @@ export interface ApprovalSetup {
   readonly commands: (say: OpenHost['say']) => HostCommands;
   readonly onCommitted: (writes: readonly RecordWrite[], loaded: boolean) => void;
   readonly gauges: () => Iterable<readonly [name: string, value: number]>;
-  /** Whether an emitted output or a tool call must be held for a policy verdict. */
-  readonly holds: (agent: string, type: string, data: Json) => boolean;
+  /** Whether an emitted output or a tool call must be held for a policy verdict, or a policy objects to a signal for `receiver`. */
+  readonly holds: (agent: string, type: string, data: Json, receiver?: string) => boolean;
   readonly pending: () => Promise<readonly ApprovalRequest[]>;
 }
 
@@ -181,7 +181,9 @@ export function setUpApprovals(options: ApprovalOptions): ApprovalSetup {
         yield [`skein_flow_spent_usd{class="${who}"}`, total.usd];
       }
     },
-    holds: (agent, type, data) => (outputTypes.has(type) || type === TOOL_TYPE) && gate?.objectsTo(agent, type, data) === true,
+    holds: (agent, type, data, receiver) =>
+      (receiver !== undefined || outputTypes.has(type) || type === TOOL_TYPE) &&
+      gate?.objectsTo(agent, type, data, receiver) === true,
     pending: async () =>
       clusterBlobs === undefined
         ? pendingApprovals([readFlowApprovals(store())])

@@ -17,11 +17,11 @@ export interface RethrownFailure {
   readonly from: string;
 }
 
-/** The log entry of each error that a handler has received from a step or call. */
-const entries = new WeakMap<object, EndedEntry>();
+/** Where each error is stored that a handler has received from a step or call. Handlers may share errors, through a cache. */
+const origins = new WeakMap<object, { readonly entry: EndedEntry; readonly log: StepLog }>();
 
-export function noteFailure(error: unknown, entry: EndedEntry): void {
-  if (typeof error === 'object' && error !== null) entries.set(error, entry);
+export function noteFailure(error: unknown, entry: EndedEntry, log: StepLog): void {
+  if (typeof error === 'object' && error !== null) origins.set(error, { entry, log });
 }
 
 /** Finds the stored failure that is `thrown`, one of its causes, or one of the errors that it aggregates. */
@@ -30,8 +30,8 @@ export function findRethrown(thrown: unknown, log: StepLog): RethrownFailure | u
   try {
     for (const error of errors) {
       if (typeof error !== 'object' || error === null) continue;
-      const entry = entries.get(error);
-      if (entry !== undefined) return { step: entry.name, from: retryStart(entry, log) };
+      const origin = origins.get(error);
+      if (origin?.log === log) return { step: origin.entry.name, from: retryStart(origin.entry, log) };
       const { cause, errors: aggregated } = error as Partial<AggregateError>;
       errors.push(...[cause, ...(Array.isArray(aggregated) ? aggregated : [])].slice(0, ERRORS_MAX - errors.length));
     }

@@ -195,6 +195,29 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     options?: DeliveryOptions,
   ) => Promise<{ readonly id: MessageId<R> }>;
   /**
+   * Waits durably for the result of a message that this one has started. That message continues if this one ends meanwhile.
+   *
+   * @throws MessageFailedError, CancelledError or DeadlockError.
+   * @example
+   * const { id } = await ctx.start(Export, { account });
+   * const file = await ctx.result(id);
+   */
+  readonly result: <R>(id: MessageId<R>) => Promise<R>;
+  /** Cancels a message that this one has started, like `app.cancel`. Resolves with false if it has already ended. */
+  readonly cancel: (id: MessageId) => Promise<boolean>;
+  /**
+   * Sends a signal to another message exactly once, like `app.signal`. `id` is that message's own id, or the one that its sender
+   * chose. Resolves with false if no such message is open.
+   *
+   * @throws MessageFailedError if a policy objects, or if this message has a user and the other one has not the same.
+   * @example
+   * await ctx.sendSignal(`order-${order}`, Paid, { amount });
+   */
+  readonly sendSignal: {
+    <T, I = never>(id: string, signal: Contract<T, unknown, I>, data: NoInfer<T | I>): Promise<boolean>;
+    (id: string, signal: string, data?: unknown): Promise<boolean>;
+  };
+  /**
    * Makes a single-use URL for a webhook, and begins to wait for it.
    *
    * @example

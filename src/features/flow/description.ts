@@ -36,6 +36,8 @@ import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
 import type { FlowServices } from './run-services.ts';
 
+const WARNINGS_REMEMBERED = 1_000;
+
 const IN_FLIGHT_MAX = 4_096; // running handlers per host, for all agents together
 const OUTPUT_CONCURRENCY = 8;
 
@@ -163,6 +165,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     wallClock: options.wallClock,
     isReloading: () => hasLoaded,
   };
+  const warn = eventWarner();
   const confirm = options.confirmReservation;
   const confirmReservation = async ({ name: agentName, budget: limit }: FlowAgent): Promise<boolean> => {
     const answers = await Promise.all([limit && confirm!(agentName, limit), budget && confirm!(WHOLE, budget)]);
@@ -183,7 +186,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         isHeld: options.isHeld,
       });
       const client = new FlowClient(port, plan, activities.signalContracts, guarded(`onOutput of ${owner}`, onOutput));
-      const report = guarded(`onEvent of ${owner}`, onEvent);
+      const report = guarded(`onEvent of ${owner}`, onEvent) ?? warn;
       return {
         activities: activities.table,
         client,
@@ -191,7 +194,6 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           hasLoaded = true;
           activities.onCommitted(writes, loaded);
           client.onCommitted(writes, loaded);
-          if (report === undefined) return;
           for (const { room: actor, table, value } of writes)
             if (actor === FLOW_ACTOR && table === EVENT_TABLE) report(JSON.parse(value!));
         },
@@ -254,4 +256,15 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
   // The handler is empty, because it only serves to pass the policy gate. Once it has been allowed to run for an output, the
   // actor publishes that output.
   return [...planned, agent(OUTPUT_AGENT, { inputs: [], concurrency: OUTPUT_CONCURRENCY }, () => {})];
+}
+
+/** Without `onEvent`, the actor writes only the events that report lost work. Each distinct one becomes a process warning. */
+function eventWarner(): (event: FlowEvent) => void {
+  const warned = new Set<string>();
+  return ({ kind, agent, id, detail }) => {
+    if ((kind !== 'unawaited' && kind !== 'signal-discarded') || warned.has(`${agent} ${detail}`)) return;
+    if (warned.size >= WARNINGS_REMEMBERED) warned.clear();
+    warned.add(`${agent} ${detail}`);
+    process.emitWarning(`${agent === '' ? '' : `agent ${agent}, `}message ${id}: ${detail}`, 'SkeinWarning');
+  };
 }

@@ -52,4 +52,8 @@ export interface StartedOperation extends Operation {
   isUncertain: boolean;
   /** Whether an earlier run has stored its result. */
   readonly isStored: boolean;
+  /** The stretch of handler code that started it. See `OperationOrder`. */
+  readonly turn: number;
+  /** Set if the flow actor carries it out, so that it takes effect even if the handler does not await it. */
+  isRequest?: true;
 }

@@ -40,6 +40,7 @@ import { asFinal } from './failures.ts';
 import { OperationOrder, type PlacedOperation } from './operation-order.ts';
 import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
+import { findAbandoned, StepPromise } from './unawaited.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
@@ -96,6 +97,8 @@ export class Execution {
   deliveries = 0;
   /** The position of the operation whose result was delivered last, or -1. */
   lastEnded = -1;
+  /** The steps that the handler had not waited for when it returned. */
+  abandoned: readonly StartedOperation[] = [];
   readonly #options: ExecutionOptions;
   #link: StepLink;
   #signal: AbortSignal;
@@ -191,6 +194,7 @@ export class Execution {
       const settled = (end: RunEnd): void => {
         this.hasSettled = this.isSpoiled = true;
         if (end.is === 'returned' && this.#replay === null) this.#checkAllStarted();
+        if (end.is === 'returned') this.abandoned = findAbandoned(this.started.values(), this.log, this.#order.turn);
         this.#stop(end);
       };
       const root = (): Promise<void> =>
@@ -275,8 +279,9 @@ export class Execution {
     const logged = this.log.operations.get(at);
     const isStored = logged?.state === 'ended';
     let [resolve, reject]: StartedOperation['resolve'][] = [];
-    const promise = new (kind === 'step' ? Promise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
+    const promise = new (kind === 'step' ? StepPromise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
     promise.catch(ignore); // an operation that the handler never awaits must not end the process
+    promise.isUsed = false;
     const started: StartedOperation = {
       at,
       kind,
@@ -284,6 +289,7 @@ export class Execution {
       ...(placed.branch === undefined ? null : { branch: placed.branch }),
       isUncertain,
       isStored,
+      turn: this.#order.turn,
       begin,
       decode,
       promise,
@@ -320,6 +326,12 @@ export class Execution {
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
     if (logged !== undefined || isReplayed) this.#scheduleTick();
     return started;
+  }
+
+  /** Marks the operation that has just returned this promise as `isRequest`. */
+  markRequest(promise: Promise<unknown>): Promise<unknown> {
+    if (this.lastStarted?.promise === promise) this.lastStarted.isRequest = true;
+    return promise;
   }
 
   /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
@@ -642,7 +654,7 @@ export class Execution {
       this.#signals.graph.results = this.deliveries += 1;
       if (entry.error !== undefined) {
         this.#lastFailures.push(entry);
-        noteFailure(value, entry);
+        noteFailure(value, entry, this.log);
       }
       if (started.isStored) this.#options.onProgress();
       resolveOrReject(value);

@@ -10,7 +10,7 @@ import type { StepLink } from './execution.ts';
 /**
  * A replacement for a handler's connection to the flow actor. It first plays back `entries`, the stored results of earlier steps.
  * It then answers each new request by itself: a step's result is echoed back, a wait ends at once, `ctx.start` gets a made-up id,
- * and a call fails.
+ * a signal or cancellation finds no message, and a call fails.
  */
 export function offlineLink(entries: readonly StepEntry[]): StepLink {
   let receive: (entry: StepEntry) => void = () => {};
@@ -28,7 +28,8 @@ export function offlineLink(entries: readonly StepEntry[]): StepLink {
       else if (request.do === 'pause') {
         receive({ ...request, is: 'paused' });
         receive({ is: 'due', at: request.at });
-      } else if (request.do === 'call')
+      } else if (request.do === 'address' && request.request.is !== 'result') receive({ ...request, is: 'ended', value: false });
+      else if (request.do === 'call' || request.do === 'address')
         receive({
           ...request,
           is: 'ended',

@@ -39,6 +39,7 @@ export class OperationOrder {
   /** Set by the first `?` label. From then on, every operation outside `Promise.all` gets a numbered label. */
   #isNumbering = false;
   #isInTurn = false;
+  #turns = 0;
   /** Whether the current turn was triggered by I/O outside steps. */
   #isInIoTurn = false;
   #unsteadyBranches: Set<string> | undefined;
@@ -46,6 +47,11 @@ export class OperationOrder {
   constructor(log: StepLog, taken: ReadonlyMap<number, unknown>) {
     this.#log = log;
     this.#claimedPositions = taken;
+  }
+
+  /** The number of the current turn, or -1 between turns. */
+  get turn(): number {
+    return this.#isInTurn ? this.#turns : -1;
   }
 
   get next(): number {
@@ -59,6 +65,7 @@ export class OperationOrder {
    */
   beginTurn(): void {
     if (this.#isInTurn) return;
+    this.#turns += 1;
     this.#isInTurn = true;
     afterMicrotasks(this.#endTurn);
   }

@@ -82,6 +82,8 @@ export interface AddressedContract extends Contract {
 
 export class Operations {
   readonly steps: StepRunner;
+  /** The contract type of each message that `start` has returned, by id. */
+  readonly children: Map<string, string> = new Map();
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
   readonly #compensations: ((position: number) => Promise<unknown>)[] = [];
   readonly #patches = new Map<string, boolean>();
@@ -208,7 +210,13 @@ export class Operations {
       const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
       void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
     };
-    return execution.start('step', `start ${type}`, begin, ({ value }) => ({ id: JSON.parse(value as string) as string }), copy);
+    const decode = ({ value, error }: Ending): { readonly id: string } => {
+      if (error !== undefined) throw errorFrom(error);
+      const id = JSON.parse(value as string) as string;
+      this.children.set(id, type);
+      return { id };
+    };
+    return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, copy));
   }
 
   /**

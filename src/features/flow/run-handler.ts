@@ -45,6 +45,7 @@ import {
 import type { Pause } from './execution-types.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
+import { MessageOperations } from './message-operations.ts';
 import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
@@ -54,6 +55,7 @@ import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
+import { describeLeftovers } from './unawaited.ts';
 import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -314,6 +316,7 @@ class HandlerRun implements SuspendedRun {
       this.#hasReadAbortSignal = true;
       return cancelled ?? this.#environment.signal.signal;
     };
+    const messages = (): MessageOperations => new MessageOperations(this.#execution, operations, () => this.#environment);
     const fields = {
       emit,
       say: emit,
@@ -336,6 +339,9 @@ class HandlerRun implements SuspendedRun {
       call: (contract, value) => operations.call(contract, value),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
       start: (contract, value, options) => operations.start(contract, value, options),
+      sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
+      result: (id) => messages().result(id),
+      cancel: (id) => messages().cancel(id),
       callback: (options) => this.#callback(step, options),
       authorize: (tool, input, options) =>
         flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
@@ -489,6 +495,9 @@ class HandlerRun implements SuspendedRun {
     if (steps.length > 0) done.steps = steps;
     const { results } = this.#operations.steps;
     if (results.length > 0) done.results = results;
+    const { abandoned, started, log } = this.#execution;
+    const leftovers = describeLeftovers(abandoned, started.values(), log);
+    if (leftovers !== undefined) done.leftovers = leftovers;
     return done;
   }
 

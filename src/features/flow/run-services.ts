@@ -67,8 +67,10 @@ export interface FlowServices {
   /** Returns why the contract cannot be called in this flow, or null if it can. */
   readonly findUncallable: (contract: Contract) => string | null;
   readonly onSignalContract: (contract: Contract) => void;
-  /** Whether a policy objects to an emitted output of the flow, or to a tool call. */
-  readonly holds: ((agent: string, type: string, data: Json) => boolean) | undefined;
+  /** Whether a policy objects to an emitted output of the flow, to a tool call, or to a signal for the agent `receiver`. */
+  readonly holds: ((agent: string, type: string, data: Json, receiver?: string) => boolean) | undefined;
+  /** The agents to which the policies do not let this agent send the signal. */
+  readonly findBarred: (signal: string, data: Json) => string[];
   /**
    * Returns further members for the context. Tasks given to `beforeCommit` run after the handler has returned, and its completion
    * waits for them. A replay skips them.

@@ -42,6 +42,7 @@ export function formatFlowDecision(body: Body): string | null {
   if (typeof body['note'] === 'string') return `agent ${agent} (message ${message}): ${body['note']}`;
   if (typeof body['discarded'] === 'string')
     return `agent ${agent} discarded a signal (message ${message}): ${body['discarded']}`;
+  if (typeof body['unawaited'] === 'string') return `agent ${agent} (message ${message}): ${body['unawaited']}`;
   if (Array.isArray(body['on'])) return `agent ${agent} waits for ${body['on'].join(', ')} (message ${message})`;
   if (typeof body['started'] === 'string')
     return `agent ${agent} (message ${message}) started ${String(body['type'])}: skein explain ${body['started']}`;

@@ -289,6 +289,7 @@ export class Timeline {
    * - `resumed`: a retried dead letter continues.
    * - `sent_by`: who sent the input.
    * - `cancelled`, `signal`, `discarded`: the message was cancelled, or a signal was received or discarded.
+   * - `unawaited`: the handler returned without waiting for a step.
    * - `approval_id`: an approval was `requested` or decided.
    */
   #addDecision(fact: EntryFact): void {
@@ -333,6 +334,8 @@ export class Timeline {
     if ('cancelled' in body) this.#addEntry(fact, { kind: 'cancel', name: '', ...commonFields, status: 'cancelled', detail: by });
     if ('discarded' in body)
       this.#addEntry(fact, { kind: 'signal', name: '', ...commonFields, status: 'discarded', detail: text('discarded') });
+    if ('unawaited' in body)
+      this.#addEntry(fact, { kind: 'step', name: '', ...commonFields, status: 'unawaited', detail: text('unawaited') });
     if ('signal' in body) {
       const sent = this.#facts.envelopes.get(fact.causation ?? '')?.data as { readonly data: Json } | undefined;
       const value = sent === undefined ? null : { stored: sent.data, blobs: fact.partition.blobs };

@@ -120,6 +120,7 @@ class WaitReader {
         return { ...(this.#budgetCause(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
+      if (kind === 'call') return { kind, name, reason: `Waits for another message: ${name}` };
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
       return { kind: 'signal', name, until, reason: `Waits for ${what}${until === null ? ', without a deadline' : ''}` };
     });

@@ -17,7 +17,7 @@ export const OUTPUT_TABLE = 'output';
 export const RESULT_TABLE = 'result';
 /**
  * An index by age, for expiry. Each key starts with a time. For a result, the rest of the key is its key in `RESULT_TABLE`, and
- * the value is `true`. For a view, the value is an `ExpiredView`.
+ * the value is `true`, or names the item that started its message (`parent`). For a view, the value is an `ExpiredView`.
  */
 export const RESULT_AGE_TABLE = 'result-age';
 /** Has a single record, the `OutputRange`. */
@@ -31,6 +31,7 @@ export const KEEP_RESULTS_MS: number = 24 * 60 * 60 * 1000; // as long as an ide
 const DELETES_MAX = 500; // records deleted while handling one actor input
 const BATCH_DELETES_MAX = 2_000; // stream batches deleted while handling one actor input
 const SWEEP_EVERY_MS = 60_000;
+const PARENT_CHECK_MS = 3_600_000; // a result that is kept for a parent expires again after this, plus `keepResultsMs`
 const NUMBER_DIGITS = 12;
 const TIME_DIGITS = 15;
 
@@ -102,10 +103,10 @@ export class Archive {
     this.#trim(number, out);
   }
 
-  putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects): void {
+  putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects, parent?: string): void {
     const key = `${id}/${agent}`;
     out.put(RESULT_TABLE, key, result as unknown as Json);
-    out.put(RESULT_AGE_TABLE, String(now).padStart(TIME_DIGITS, '0') + key, true);
+    out.put(RESULT_AGE_TABLE, String(now).padStart(TIME_DIGITS, '0') + key, parent === undefined ? true : { parent });
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 
@@ -129,15 +130,19 @@ export class Archive {
 
   /**
    * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the next page or sets the timer.
+   * A result is kept for as long as the item that started its message `mayContinue`, because that item may yet ask for it.
    */
-  deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+  deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects, mayContinue: (item: string) => boolean): void {
     this.#isSweeping = records.length > 0;
     let deletesLeft = BATCH_DELETES_MAX;
     for (const { key, value } of records) {
       const at = Number(key.slice(0, TIME_DIGITS));
       if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
-      const view = value === true ? null : (value as unknown as ExpiredView);
-      if (view === null) out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
+      const { parent } = value as { readonly parent?: string };
+      const view = value === true || parent !== undefined ? null : (value as unknown as ExpiredView);
+      if (parent !== undefined && mayContinue(parent))
+        out.put(RESULT_AGE_TABLE, String(now + PARENT_CHECK_MS).padStart(TIME_DIGITS, '0') + key.slice(TIME_DIGITS), value);
+      else if (view === null) out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
       // Delete the index record. If a view is too large to delete at once, store what `deleteView` has left of it instead.
       out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, deletesLeft, out)) as Json);
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;

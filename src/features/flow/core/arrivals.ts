@@ -56,6 +56,11 @@ export class Arrivals {
         return this.#acceptMessage(from, transfer, context, out);
       case 'permit':
         return work.keyLimits.receive(transfer, from, context.now, out);
+      case 'find':
+      case 'found':
+      case 'signal-sent':
+      case 'result':
+        return work.requests.receive(transfer, from, context, out);
       case 'output':
         return work.archive.publish(decodeMessageRecord(transfer.message), out);
       case 'ended': {
@@ -120,6 +125,7 @@ export class Arrivals {
     const item = work.items.get(key) ?? work.accept(agent, message, options, owner === undefined, context, out);
     item.record.callers = callers;
     if (owner !== undefined) item.record.owner = owner;
+    if (transfer.parent !== undefined) item.record.parent = transfer.parent;
     if (isAwaited === true) item.record.origin = from;
     if (isAwaited === true && owner === undefined) item.record.resultId = message.id;
     work.items.save(item);

@@ -91,14 +91,16 @@ export class Calls {
   /**
    * Whether `first` can only finish after `caller` has. A callee of `caller` that queues behind `first` would then deadlock.
    *
-   * The search follows what each item waits for: its callees, and the first item in its lane. Checking at each new call is
+   * The search follows what each item waits for: its callees, the messages whose results it has asked for (`awaited`), and the first
+   * item in its lane. Checking at each new call is
    * enough, because a newly queued item has made no calls and so cannot complete a cycle.
    */
-  waitsFor(first: Item, caller: Item, firstInLane: (item: Item) => Item | undefined): boolean {
+  waitsFor(first: Item, caller: Item, firstInLane: (item: Item) => Item | undefined, awaited: (item: Item) => Item[]): boolean {
     const seen = new Set([first]);
     for (const item of seen) {
       if (item === caller) return true;
       seen.add(firstInLane(item) ?? item);
+      for (const child of awaited(item)) seen.add(child);
       for (const { open } of this.#calls.get(item.key)?.values() ?? []) for (const callee of open) seen.add(callee);
     }
     return false;

@@ -39,6 +39,7 @@ import { EVENT_TABLE } from './events.ts';
 import { decodeInputOptions } from './input-options.ts';
 import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
+import { RESULT_READ } from './message-requests.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE } from './rate.ts';
@@ -182,6 +183,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       wasClosed,
     );
     work.restore(items, now, out);
+    work.requests.restore(items, out);
     for (const item of items) runs.reserveForCalls(item, out);
     work.items.flush(out);
     out.timer(EXPIRY, now); // this timer also gives the actor its first input, after which it starts the handlers
@@ -295,7 +297,9 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
     const [work, { key, records }] = [this.#work, input];
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
-    if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out);
+    if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
+    const mayContinue = (one: string): boolean => (work.items.get(one) ?? work.recovery.retained.get(one)) !== undefined;
+    if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out, mayContinue);
     const item = work.items.get(key);
     if (item === undefined) return; // cancelled meanwhile
     assert(records.length === 1, `the message of ${key} is missing from the store`);

@@ -41,6 +41,8 @@ export { itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
+export { listNames } from './leftovers.ts';
+export type { Leftovers, MessageRequest } from './steps.ts';
 export { EVENT_TABLE, type FlowEvent } from './events.ts';
 export { type FlowQuestion, FlowActor } from './flow-actor.ts';
 export { ITEM_TABLE, type ItemRecord, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';

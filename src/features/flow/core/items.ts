@@ -166,6 +166,8 @@ export class ItemRecord {
   declare view?: View | undefined;
   declare priority?: number | undefined;
   declare user?: string | undefined;
+  /** For a message from `ctx.start`: the key of the item that started it, and may wait for its result. */
+  declare parent?: string | undefined;
   /**
    * Set while the item waits outside the queue until `from`. `date` is that time on the wall clock. If the item is debounced,
    * `since` is when its burst of messages began.

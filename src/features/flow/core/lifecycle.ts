@@ -17,7 +17,7 @@ import type { Retained, RetainedItems } from './retained.ts';
 import type { Series } from './series.ts';
 import type { FlowMessage } from './run-payload.ts';
 import type { Counters } from './status.ts';
-import type { Ending } from './steps.ts';
+import type { Ending, Operation } from './steps.ts';
 import type { Waits } from './waits.ts';
 
 /** How a message is routed. */
@@ -27,6 +27,8 @@ export interface Route {
   /** The only agent that receives it: the target of a gather, or the agent whose dead letter is being retried. */
   readonly only?: string | undefined;
   readonly resultId?: Id | undefined;
+  /** For a message from `ctx.start`: the key of the item that started it. */
+  readonly parent?: string | undefined;
   /** The value for `ItemRecord.inputKey`, which identifies duplicates of an input. */
   readonly inputKey?: string | undefined;
   /** Whether the message needs approval before it becomes an output of the flow. */
@@ -53,6 +55,7 @@ export interface Lifecycle {
   readonly cancellation: {
     disown(owner: string): void;
     markCancelled(item: Item): void;
+    cancelInput(id: Id, context: Context, out: ColdEffects, by?: string): number;
     cancel(items: Item[], context: Context, out: ColdEffects): number;
   };
   /** Keeps the progress of failed items, so that a retry can continue them. See `recovery.ts`. */
@@ -78,5 +81,8 @@ export interface Lifecycle {
   finish(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void;
+  publishEvent(event: FlowEvent, out: Effects): void;
+  endOperation(item: Item, operation: Operation, ending: Ending, out: Effects): void;
+  findBlocker(caller: Item, callee: Item): string | null;
   agentAddress(agent: string): string;
 }

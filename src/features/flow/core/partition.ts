@@ -54,14 +54,14 @@ export class Partition {
   forward(
     to: number,
     message: FlowMessage,
-    fields: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'callers' | 'followed' | 'options'>,
+    fields: Pick<MessageTransfer, 'agent' | 'isAwaited' | 'owner' | 'parent' | 'callers' | 'followed' | 'options'>,
     out: Effects,
   ): void {
     const { type, correlation, source } = message;
     // Policies refer to a sender by an address that starts with the address of the partition that evaluates them. So replace this
     // partition's address with `.`, which the destination replaces with its own address.
     const relative = source.startsWith(this.#address) ? `.${source.slice(this.#address.length)}` : source;
-    const root = this.spans.sent(correlation, to);
+    const root = this.spans.sent(correlation, to, message.user);
     this.streams.send(
       to,
       { is: 'message', type, message: encodeMessageRecord({ ...message, source: relative }), root, ...fields },

@@ -27,6 +27,7 @@ const PROGRESS = [
   'view',
   'priority',
   'spentUsd',
+  'parent',
 ] as const;
 
 export interface Retained {

@@ -12,7 +12,7 @@ import type { ApprovalState } from './approval-decision.ts';
 import type { Attributes } from './input-options.ts';
 import type { FlowAgent } from './plan.ts';
 import type { StateChange, StatePart } from './state.ts';
-import type { Operation, StepEntry } from './steps.ts';
+import type { Leftovers, Operation, StepEntry } from './steps.ts';
 
 /** A message in a flow. */
 export interface FlowMessage extends TraceContext {
@@ -110,6 +110,7 @@ export interface Completed {
   /** For the ledger: the names of the steps, and the results of the steps that asked to have their result recorded. */
   readonly steps?: readonly string[];
   readonly results?: readonly { readonly step: string; readonly value: Json }[];
+  readonly leftovers?: Leftovers;
 }
 
 /** The outcome of a handler that can only continue when one of its waits ends. */

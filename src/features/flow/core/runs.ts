@@ -33,6 +33,7 @@ import { toAmount, Budgets, type Spend } from './budgets.ts';
 import { CanaryReleases } from './canary-releases.ts';
 import type { Item } from './items.ts';
 import { awaitsAllowance } from './key-limits.ts';
+import { reportLeftovers } from './leftovers.ts';
 import type { AgentQueue } from './agent-queue.ts';
 import { BROKER_AGENT, isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
@@ -290,6 +291,10 @@ export class Runs {
       case 'call':
         if (work.queueFor(item).agent.kind === 'once') this.#blockingCallers.add(item);
         return work.call(item, report, context, out);
+      case 'address':
+        if (work.queueFor(item).agent.kind === 'once') this.#blockingCallers.add(item);
+        this.budgets.release(item.key, report.at, out);
+        return work.requests.begin(item, report, report.request, context, out);
       case 'start':
         this.budgets.release(item.key, report.at, out);
         return work.startDetached(item, report, context, out);
@@ -661,6 +666,7 @@ export class Runs {
     if (done.steps !== undefined) body['steps'] = done.steps;
     if (done.results !== undefined) body['results'] = done.results;
     out.audit({ kind: 'decision', body });
+    if (done.leftovers !== undefined) reportLeftovers(work, item, done.leftovers, now, out);
     work.event(item, 'completed', {}, out);
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
     work.finish(item, { value: done.result ?? null }, context, out);

@@ -11,6 +11,7 @@
  */
 import { type Id, type Json, type Millis, HighChurnMap } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import type { Streams } from './streams.ts';
 import { LINGER_MS, matchesSignal, type RemoteWaits } from './waits.ts';
 
@@ -25,6 +26,8 @@ interface Span {
   /** By partition: the number of messages sent to it that it has not released. */
   readonly sent: Record<string, number>;
   cancelled?: true;
+  /** At the root: the hash of the user of the first message that it sent. */
+  readonly user?: string;
   /**
    * A partition that has a dead letter of this input. When the span ends, the unused signals go there, so that a retry can
    * receive them.
@@ -72,14 +75,23 @@ export class Spans implements RemoteWaits {
     return this.#spans.get(id)?.cancelled === true;
   }
 
+  userOf(id: string): string | undefined {
+    return this.#spans.get(id)?.user;
+  }
+
   /** Whether this partition is not the root, so that another partition keeps the signals. */
   isBranch(id: string): boolean {
     return (this.#spans.get(id)?.parent ?? null) !== null;
   }
 
   /** Counts a message to another partition, and returns the root. */
-  sent(id: Id, to: number): number {
-    const span = this.#spans.get(id) ?? { root: this.#partition, parent: null, sent: {} };
+  sent(id: Id, to: number, user?: string): number {
+    const span: Span = this.#spans.get(id) ?? {
+      root: this.#partition,
+      parent: null,
+      sent: {},
+      ...(user && { user: userHash(user) }),
+    };
     span.sent[to] = (span.sent[to] ?? 0) + 1;
     this.#save(id, span);
     return span.root;

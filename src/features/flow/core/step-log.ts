@@ -29,6 +29,8 @@ export interface LoggedOperation {
   failures: number;
   /** Its failed attempts since the dead letter was last retried. Unlike `failures`, this includes those that its handler retried. */
   failedAttempts: number;
+  /** What its latest ending has. */
+  endedWith?: 'value' | 'error' | 'nothing';
   until?: Millis | undefined;
   /**
    * The hashes of the values that the operation used. A replay compares them to detect parallel branches that have swapped their
@@ -125,6 +127,7 @@ export class StepLog {
         return void (logged.state = 'begun');
       case 'ended':
         logged.until = entry.until;
+        logged.endedWith = entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
         if (entry.error !== undefined) logged.failedAttempts += 1;
         this.undelivered.set(entry.at, entry);
         return void (logged.state = 'ended');

@@ -153,6 +153,32 @@ export interface StepNote {
   readonly model?: ModelNote;
 }
 
+/** What a handler has left behind when it returned. `unawaited` and `unread` come from `listNames`. */
+export interface Leftovers {
+  readonly unawaited: string;
+  readonly unread: string;
+  /** Its open signal waits, which may yet receive a signal before the actor learns of the return. */
+  readonly waits: readonly { readonly at: number; readonly name: string; readonly until: Millis | null }[];
+}
+
+/** A message that a handler addresses: by its own `id`, or by the `stem` of the id that is derived from a chosen one. */
+export interface MessageTarget {
+  readonly id?: Id;
+  readonly stem?: string;
+}
+
+/** What a handler asks of another message. `barred` are the agents that the policies do not let receive the signal. */
+export type MessageRequest =
+  | { readonly is: 'result'; readonly id: Id }
+  | { readonly is: 'cancel'; readonly target: MessageTarget }
+  | {
+      readonly is: 'signal';
+      readonly target: MessageTarget;
+      readonly name: string;
+      readonly data: Json;
+      readonly barred: readonly string[];
+    };
+
 /** A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by timelines. */
 export type StepRequest =
   | StepNote
@@ -161,6 +187,7 @@ export type StepRequest =
   | ErasureRequest
   /** `start` sends a new, independent input to the flow (`ctx.start`). The operation's result is the id of that input. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
+  | (Operation & { readonly do: 'address'; readonly request: MessageRequest })
   | (Operation & Ending & { readonly do: 'store'; readonly tookMs?: number })
   /**
    * Waits for a duration (`ms`), for the deadline that an earlier run stored (`until`), or for a wall-clock time (`date`). If

@@ -9,7 +9,7 @@ import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Amount } from './budgets.ts';
 import type { InputOptions } from './input-options.ts';
-import type { Ending } from './steps.ts';
+import type { Ending, MessageTarget, StoredError } from './steps.ts';
 
 /** Has each unacknowledged transfer under `<destination>/<number>`. */
 export const OUTBOUND_TABLE = 'outbound';
@@ -41,6 +41,8 @@ export interface MessageTransfer {
   readonly isAwaited?: true;
   /** For a call: the key of the calling item. */
   readonly owner?: string;
+  /** For a message from `ctx.start`: the key of the item that started it. */
+  readonly parent?: string;
   /** For a call: the agents and ordering keys of all handlers that wait for it, to detect deadlocks. */
   readonly callers?: readonly string[];
   /** The sender's loop detection for the input that caused this message. */
@@ -56,7 +58,24 @@ export type PermitTransfer = { readonly is: 'permit'; readonly item: string; rea
   | { readonly do: 'start' | 'release' }
 );
 
+/**
+ * The transfers with which a handler addresses another message. See `message-requests.ts`. `key` is the handler's item, `token`
+ * identifies its search, and `user` is the hash of its user.
+ */
+export type RequestTransfer =
+  | {
+      readonly is: 'find';
+      readonly key: string;
+      readonly token: Id;
+      readonly target: MessageTarget;
+      readonly sender?: { readonly user?: string; readonly barred: readonly string[] };
+    }
+  | { readonly is: 'found'; readonly key: string; readonly token: Id; readonly id?: Id; readonly refusal?: StoredError }
+  | { readonly is: 'signal-sent'; readonly id: Id; readonly name: string; readonly data: Json; readonly by: string }
+  | { readonly is: 'result'; readonly id: Id; readonly agent: string; readonly parent: string; readonly ending: Ending };
+
 export type Transfer =
+  | RequestTransfer
   | MessageTransfer
   | PermitTransfer
   | { readonly is: 'output'; readonly message: Json }

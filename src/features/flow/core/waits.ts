@@ -13,6 +13,7 @@ import type { Effects } from '../../../core/ports/index.ts';
 import type { Spend } from './budgets.ts';
 import type { Item, Items } from './items.ts';
 import {
+  type MessageRequest,
   type Operation,
   operationIdentity,
   type SignalState,
@@ -48,6 +49,10 @@ export interface Wait extends Operation {
   /** Set if the operation starts again when the wait is over. Without `until` it waits for a budget. */
   readonly isPause?: true;
   readonly reserve?: Spend;
+  /** Set if it waits for another message. See `message-requests.ts`. */
+  readonly request?: MessageRequest;
+  /** While that message is searched for: how many partitions have yet to answer, and those to ask after them. */
+  readonly search?: { readonly token: Id; readonly pending: number; readonly rest: readonly number[] };
 }
 
 /** Something that a message waits for. */
@@ -65,9 +70,13 @@ export interface Signal {
   readonly number: number;
   readonly name: string;
   readonly data: Json;
+  /** The message that was open when it arrived, for the report if it is never read. */
+  readonly receiver?: { readonly agent: string; readonly type: string; readonly correlation: Id };
 }
 
 export interface WaitsOptions {
+  /** Called with the signals of a message that has ended without reading them. */
+  readonly onDropped: (signals: readonly Omit<Signal, 'number' | 'data'>[], out: Effects) => void;
   readonly items: Items;
   /** Adds to the item's step log, and wakes the item if the entry lets it continue. */
   readonly append: (item: Item, entry: StepEntry, out: Effects) => void;
@@ -139,7 +148,7 @@ export class Waits {
     const signal = kind === 'signal' ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out)) : null;
     if (signal !== null) return this.#receive(item, { ...operation, until }, signal.id, signal.data, out);
     this.#items.append(item, { is: 'begun', ...operation, ...(until === null || date !== undefined ? {} : { until }) }, out);
-    this.#store(
+    this.store(
       item,
       { ...operation, until, ...(date === undefined ? {} : { isDate: true }), ...(rank === undefined ? {} : { rank }) },
       out,
@@ -151,7 +160,7 @@ export class Waits {
   withdraw(item: Item, positions: readonly number[], out: Effects): void {
     const chosen = new Set(positions);
     for (const wait of this.#waits.get(item.key)?.filter(({ at }) => chosen.has(at)) ?? []) {
-      this.#remove(item.key, wait, out);
+      this.remove(item.key, wait, out);
       this.#items.append(item, { is: 'returned', at: wait.at }, out);
     }
   }
@@ -163,13 +172,13 @@ export class Waits {
       { is: 'paused', ...operationIdentity(operation), until, ...(error === undefined ? {} : { error }) },
       out,
     );
-    this.#store(item, { ...operationIdentity(operation), until, isPause: true }, out);
+    this.store(item, { ...operationIdentity(operation), until, isPause: true }, out);
   }
 
   /** Pauses an operation until `admitWaiting` finds that it fits into the budgets. */
   awaitBudget(item: Item, operation: Operation, reserve: Spend | undefined, out: Effects): void {
     this.#items.append(item, { is: 'paused', ...operationIdentity(operation) }, out);
-    this.#store(
+    this.store(
       item,
       { ...operationIdentity(operation), until: null, isPause: true, ...(reserve === undefined ? {} : { reserve }) },
       out,
@@ -184,7 +193,7 @@ export class Waits {
   admitWaiting(agent: string, admit: (key: string, at: number, reserve: Spend | undefined) => boolean, out: Effects): void {
     for (const [wait, key] of this.#overBudget.get(agent) ?? []) {
       if (!admit(key, wait.at, wait.reserve)) continue;
-      this.#remove(key, wait, out);
+      this.remove(key, wait, out);
       this.#options.append(this.#items.get(key)!, { is: 'due', at: wait.at }, out);
     }
   }
@@ -196,17 +205,31 @@ export class Waits {
    */
   signal(id: string, name: string, data: Json, out: Effects, isReturned = false): 'taken' | 'not-open' | 'full' {
     if (this.deliver(id, name, data, out) || this.#remote?.pass(id, name, data, out) === true) return 'taken';
-    if (!this.isOpen(id) && !(isReturned && this.#options.hasDeadLetterFor(id))) return 'not-open';
+    if (!this.isOpen(id) && !(isReturned && this.#options.hasDeadLetterFor(id))) {
+      if (isReturned) this.#options.onDropped([{ id, name }], out);
+      return 'not-open';
+    }
     const buffered = this.#bufferedSignals.get(id) ?? [];
-    if (buffered.length >= BUFFERED_SIGNALS_MAX && !isReturned) return 'full';
+    if (this.isFull(id) && !isReturned) return 'full';
     // Returned signals have their own, negative range of numbers. Continue the numbering in the signal's range.
     const last = isReturned
       ? (buffered.findLast(({ number }) => number < RETURNED_SIGNAL_BASE / 2)?.number ?? RETURNED_SIGNAL_BASE)
       : Math.max(0, buffered.at(-1)?.number ?? 0);
-    const signal = { id, number: last + 1, name, data };
+    const [item] = this.#items.causedBy(id);
+    const receiver = item && { agent: item.record.agent, type: item.record.type, correlation: item.record.correlation };
+    const signal = { id, number: last + 1, name, data, ...(receiver && { receiver }) };
     this.#bufferSignal(signal);
     out.put(SIGNAL_TABLE, signalKey(signal), signal);
     return 'taken';
+  }
+
+  isFull(id: string): boolean {
+    return (this.#bufferedSignals.get(id)?.length ?? 0) >= BUFFERED_SIGNALS_MAX;
+  }
+
+  /** The open waits of an item. */
+  of(itemKey: string): readonly Wait[] {
+    return this.#waits.get(itemKey) ?? [];
   }
 
   /** Gives a signal to the oldest handler in this partition that waits for it. Returns false if none does. */
@@ -217,7 +240,7 @@ export class Waits {
         if (one.kind === 'signal' && (wait === undefined || (one.rank ?? 0) > (wait.rank ?? 0)) && matchesSignal(name, one.name))
           wait = one;
       if (wait === undefined) continue;
-      this.#remove(item.key, wait, out);
+      this.remove(item.key, wait, out);
       this.#receive(item, wait, id, data, out);
       return true;
     }
@@ -255,7 +278,14 @@ export class Waits {
 
   describeWaits({ key }: Item): MessageWait[] {
     return (this.#waits.get(key) ?? []).map((wait) => ({
-      kind: wait.isPause === true ? (isForBudget(wait) ? 'budget' : 'retry') : wait.kind === 'sleep' ? 'sleep' : 'signal',
+      kind:
+        wait.isPause === true
+          ? isForBudget(wait)
+            ? 'budget'
+            : 'retry'
+          : wait.kind === 'sleep' || wait.kind === 'call'
+            ? wait.kind
+            : 'signal',
       name: wait.name,
       until: wait.until === null || wait.isDate === true ? wait.until : wait.until - this.clockOffset,
     }));
@@ -274,7 +304,7 @@ export class Waits {
       this.#setTimer(key, wait, out);
       return null;
     }
-    this.#remove(key, wait, out);
+    this.remove(key, wait, out);
     this.#options.append(item, wait.isPause === true ? { is: 'due', at } : { is: 'ended', ...operationIdentity(wait) }, out);
     return item;
   }
@@ -298,7 +328,7 @@ export class Waits {
     return this.#remote?.isOpen(id) === true;
   }
 
-  #store(item: Item, wait: Wait, out: Effects): void {
+  store(item: Item, wait: Wait, out: Effects): void {
     out.put(WAIT_TABLE, waitKey(item.key, wait), wait as unknown as Json);
     this.#add(item.key, wait, out);
   }
@@ -323,7 +353,7 @@ export class Waits {
     this.#options.append(item, { is: 'ended', ...operationIdentity(wait), value, ...deadline, ...direct }, out);
   }
 
-  #remove(itemKey: string, wait: Wait, out: Effects): void {
+  remove(itemKey: string, wait: Wait, out: Effects): void {
     const waits = this.#waits.get(itemKey)!;
     waits.splice(waits.lastIndexOf(wait), 1);
     if (waits.length === 0) this.#waits.delete(itemKey);
@@ -345,7 +375,7 @@ export class Waits {
 
   #dropSignals(id: string, out: Effects): void {
     if (this.#items.hasCausedBy(id) || this.#remote?.isOpen(id) === true || this.#options.hasDeadLetterFor(id)) return;
-    this.takeAll(id, out);
+    this.#options.onDropped(this.takeAll(id, out), out);
   }
 }
 

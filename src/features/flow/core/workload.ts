@@ -27,7 +27,9 @@ import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { KeyLimits, hashLimitKey } from './key-limits.ts';
 import { destinationPartition, readOrderingKey, placementAgent } from './layout.ts';
+import { reportDropped } from './leftovers.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
+import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, offerersByType, receivedTypes } from './plan.ts';
@@ -95,6 +97,7 @@ export class Workload implements Lifecycle {
   readonly suspects: Suspects = new Suspects();
   readonly recovery: Recovery = new Recovery(this);
   readonly cancellation: Cancellation = new Cancellation(this);
+  readonly requests: MessageRequests = new MessageRequests(this);
   readonly delays: Delays = new Delays(this);
   readonly keyLimits: KeyLimits = new KeyLimits(this);
   readonly counters: Counters = new Counters();
@@ -127,6 +130,7 @@ export class Workload implements Lifecycle {
       items: this.items,
       append: (item, entry, out) => this.#append(item, entry, out),
       hasDeadLetterFor: (id) => this.recovery.retained.hasDeadLetterFor(id),
+      onDropped: (signals, out) => reportDropped(this, signals, out),
       remote: this.partition?.spans,
       wallClock: options.wallClock,
     });
@@ -219,8 +223,11 @@ export class Workload implements Lifecycle {
       const isCyclic = from !== undefined && this.consumers.get(from)?.cyclic.has(agent) === true;
       const refusal = isCyclic ? this.#countLoop(message.correlation, message.type, agent, context.now) : null;
       if (refusal !== null) this.recovery.storeDeadLetter(agent, message, refusal, null, context, out);
-      else if (only !== undefined || !this.#forward(agent, message, route, context.now, out))
-        this.accept(agent, message, options, only === undefined, context, out).record.resultId = resultId;
+      else if (only !== undefined || !this.#forward(agent, message, route, context.now, out)) {
+        const { record } = this.accept(agent, message, options, only === undefined, context, out);
+        record.resultId = resultId;
+        if (route.parent !== undefined) record.parent = route.parent;
+      }
       const item = inputKey === undefined ? undefined : this.items.get(`${agent}/${message.id}`);
       if (item === undefined) continue;
       this.items.setInputKey(item, inputKey);
@@ -283,7 +290,7 @@ export class Workload implements Lifecycle {
     this.endOperation(parent, request, { value: JSON.stringify(id) }, out);
     this.route(
       { id, type, data, ...fields, ...parent.trace, ...pickUser(parent.record) },
-      { resultId: id, options },
+      { resultId: id, parent: parent.key, options },
       context,
       out,
     );
@@ -339,6 +346,7 @@ export class Workload implements Lifecycle {
       agent: record.agent,
       isAwaited: true,
       ...callers,
+      ...(record.parent && { parent: record.parent }),
       ...this.#trackingFields(message),
       ...(options && { options }),
     } as const;
@@ -347,7 +355,7 @@ export class Workload implements Lifecycle {
   }
 
   /** Forwards a message to the partition that handles it for this agent. Returns false if that is this partition. */
-  #forward(agent: string, message: FlowMessage, { resultId, options }: Route, now: Millis, out: ColdEffects): boolean {
+  #forward(agent: string, message: FlowMessage, { resultId, parent, options }: Route, now: Millis, out: ColdEffects): boolean {
     if (this.partition === undefined) return false;
     const { type, data, id } = message;
     // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
@@ -359,6 +367,7 @@ export class Workload implements Lifecycle {
     else {
       const standIn = this.#add(agent, message, now, out);
       standIn.record.resultId = resultId;
+      if (parent !== undefined) standIn.record.parent = parent;
       standIn.record.remote = to;
       this.delegate(standIn, out, options);
     }
@@ -489,7 +498,7 @@ export class Workload implements Lifecycle {
     const callee = this.calls.get(caller.key, operation.at)?.nextDeferred();
     if (callee === undefined) return true;
     const { record } = callee;
-    const blocker = this.#findBlocker(caller, callee);
+    const blocker = this.findBlocker(caller, callee);
     if (blocker !== null) {
       const { agent, type } = record;
       const message = `the call of ${type} by ${caller.record.agent} would deadlock: ${agent} handles the ordering key ${this.laneFor(callee).slice(0, 200)} in order, and ${blocker} waits for this caller; use another key, or emit the message`;
@@ -511,11 +520,12 @@ export class Workload implements Lifecycle {
    * Detects a deadlock: the callee would queue behind a message that itself waits for the caller. Returns a description of that
    * message, or null.
    */
-  #findBlocker(caller: Item, callee: Item): string | null {
+  findBlocker(caller: Item, callee: Item): string | null {
     const firstInLane = (item: Item): Item | undefined => this.items.get(this.queueFor(item).first(this.laneFor(item)) ?? '');
     const first = firstInLane(callee);
     const isQueuedBehind = (item: Item): Item | undefined => (isQueued(item) ? firstInLane(item) : undefined);
-    if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind)) return `its message ${first.id}`;
+    const awaited = (item: Item): Item[] => this.requests.awaitedChildren(item);
+    if (first !== undefined && this.calls.waitsFor(first, caller, isQueuedBehind, awaited)) return `its message ${first.id}`;
     const lane = this.laneFor(callee);
     if (this.partition === undefined || lane === callee.id) return null;
     const chain = this.calls.callerChain(caller, (one) => this.laneFor(one));
@@ -611,7 +621,12 @@ export class Workload implements Lifecycle {
     const { traceparent } = item.trace;
     const fields = { kind, agent, id: item.id, correlation, type, attempt: item.failures + 1, traceparent, ...details };
     const event = Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined));
-    out.put(EVENT_TABLE, eventKey((this.#events += 1)), event as Json);
+    this.publishEvent(event as unknown as FlowEvent, out);
+  }
+
+  /** Writes an event, even without `hasEvents`. */
+  publishEvent(event: FlowEvent, out: Effects): void {
+    out.put(EVENT_TABLE, eventKey((this.#events += 1)), event as unknown as Json);
   }
 
   /**
@@ -620,7 +635,7 @@ export class Workload implements Lifecycle {
    */
   reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void {
     const { record } = item;
-    const { resultId, agent, type } = record;
+    const { resultId, agent, type, parent, origin } = record;
     if (record.view !== undefined) storeEndedView(item, ending, this.offers(agent, type), out);
     if (record.caller !== undefined) this.#answerCaller(item, ending, context, out);
     if (record.origin !== undefined) this.partition!.streams.send(record.origin, { is: 'ended', key: item.key, ending }, out);
@@ -632,7 +647,8 @@ export class Workload implements Lifecycle {
     const isLast = isOnly || receivers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
     const isOffered = this.offers(agent, type);
     const place = record.remote === undefined ? null : { remote: record.remote };
-    this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly, ...place }, context.now, out);
+    this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly, ...place }, context.now, out, parent);
+    if (parent !== undefined && isOffered) this.requests.childEnded(item, ending, origin === undefined, out);
   }
 
   #add(agent: string, given: FlowMessage, now: Millis, out: Effects): Item {

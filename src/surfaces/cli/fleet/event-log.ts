@@ -131,7 +131,8 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
       return line('info', `${event.agent}: the circuit breaker is closed`);
     default: {
       const { kind, agent, type, correlation, attempt, detail, step } = event;
-      const level = kind === 'dead-letter' ? 'error' : ['failed', 'paused', 'signal-discarded'].includes(kind) ? 'warn' : 'info';
+      const level =
+        kind === 'dead-letter' ? 'error' : ['failed', 'paused', 'signal-discarded', 'unawaited'].includes(kind) ? 'warn' : 'info';
       if (level === 'info' && agent.startsWith('skein-')) return null;
       const what =
         kind === 'failed' ? `failed attempt ${attempt}` : kind === 'dead-letter' ? 'is a dead letter (skein dlq)' : kind;

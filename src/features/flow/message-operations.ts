@@ -1,0 +1,84 @@
+/**
+ * Implements `ctx.sendSignal`, `ctx.result` and `ctx.cancel`, with which a handler addresses another message. Each is stored like
+ * a call, and the flow actor carries it out (`core/message-requests.ts`).
+ */
+import { checkArgument, type Id, InvalidOptionError, isId, type Json } from '../../core/kernel/index.ts';
+import { type Contract, isContract, referencedBlob } from '../../core/protocol/index.ts';
+import { CALLBACK_PREFIX, type Ending, type MessageRequest } from './core/index.ts';
+import type { BeginOperation } from './execution-types.ts';
+import type { Execution } from './execution.ts';
+import { asFinal, errorFrom } from './failures.ts';
+import { aName, type Operations } from './operations.ts';
+import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
+import type { RunEnvironment } from './run-environment.ts';
+import { aMessageId, deriveMessageId } from './send-options.ts';
+import { encodeValue } from './values.ts';
+
+export class MessageOperations {
+  readonly #execution: Execution;
+  readonly #operations: Operations;
+  readonly #environment: () => RunEnvironment;
+
+  constructor(execution: Execution, operations: Operations, environment: () => RunEnvironment) {
+    this.#execution = execution;
+    this.#operations = operations;
+    this.#environment = environment;
+  }
+
+  sendSignal(to: string, signal: Contract | string, data: unknown = true): Promise<unknown> {
+    this.#operations.steps.rejectInsideStep('sendSignal');
+    checkArgument('sendSignal', 'id', to, aMessageId);
+    const contract = isContract(signal) ? signal : null;
+    const name = contract?.type ?? (signal as string);
+    checkArgument('sendSignal', 'signal', name, aName);
+    if (name.startsWith(CALLBACK_PREFIX))
+      refuse(`sendSignal: names that start with ${CALLBACK_PREFIX} are reserved for callbacks`);
+    if (contract?.risk === 'gated') refuse(`sendSignal: ${name} is gated, and a signal does not pass the gate: emit it instead`);
+    const description = `the signal ${name}`;
+    const value = encodeValue(contract === null ? data : acceptPayload(data, description, contract), description);
+    const target = { ...(isId(to) && { id: to }), stem: deriveMessageId(to).slice(0, -2) };
+    const sent = this.#start(`signal ${name}`, { to, value }, () => {
+      const { flow, blobs } = this.#environment();
+      const barred = flow?.findBarred(name, value) ?? [];
+      const request = (stored: Json): MessageRequest => ({ is: 'signal', target, name, data: stored, barred });
+      return staysInline(value) ? request(value) : storePayload(blobs, value, description).then(request);
+    });
+    return this.#execution.markRequest(sent);
+  }
+
+  result(id: Id): Promise<unknown> {
+    return this.#start(`result ${this.#childType('result', id)}`, id, () => ({ is: 'result', id }));
+  }
+
+  cancel(id: Id): Promise<unknown> {
+    const name = `cancel ${this.#childType('cancel', id)}`;
+    return this.#execution.markRequest(this.#start(name, id, () => ({ is: 'cancel', target: { id } })));
+  }
+
+  /** The contract type of a message that the handler has started. Throws for any other id. */
+  #childType(owner: string, id: Id): string {
+    this.#operations.steps.rejectInsideStep(owner);
+    checkArgument(owner, 'id', id, aMessageId);
+    return this.#operations.children.get(id) ?? refuse(`${owner}: ${id} is not an id that ctx.start returned to this message`);
+  }
+
+  #start(name: string, subject: unknown, build: () => MessageRequest | Promise<MessageRequest>): Promise<unknown> {
+    const execution = this.#execution;
+    const begin: BeginOperation = async (operation) => {
+      // Without a budget or a blob, nothing is awaited before the request, which therefore precedes the handler's return.
+      if (this.#environment().flow?.hasBudget === true && !(await this.#operations.steps.admit(operation))) return;
+      const built = build();
+      const request = built instanceof Promise ? await built : built;
+      void execution.send({ do: 'address', ...operation, request }, JSON.stringify(request).length);
+    };
+    const decode = ({ value = null, error }: Ending): Json | Promise<Json> => {
+      if (error !== undefined) throw errorFrom(error);
+      return referencedBlob(value) === null ? value : loadPayload(this.#environment().blobs, value, `the ${name}`);
+    };
+    return execution.start('call', name, begin, decode, subject);
+  }
+}
+
+function refuse(message: string): never {
+  throw asFinal(new InvalidOptionError(message));
+}
