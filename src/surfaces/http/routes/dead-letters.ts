@@ -33,6 +33,9 @@ export const LetterSummary = Type.Object({
   at: Text,
   attempts: Type.Integer(),
   resumes: Type.Boolean({ description: 'A retry continues at the failed step, and repeats nothing that has finished' }),
+  needsFrom: Type.Optional(
+    Type.String({ description: 'Set if a plain retry is refused. A retry with this value as `from` runs the failed step again' }),
+  ),
   retryPending: Type.Boolean({ description: 'It will be retried when its host is next opened' }),
 });
 export type LetterSummary = Static<typeof LetterSummary>;
@@ -169,7 +172,8 @@ function parseMessage({ bytes }: own.DeadLetter): { readonly correlation?: strin
 function summarizeLetter({ host, fleet }: LetterStore, letter: own.DeadLetter): LetterSummary {
   const { key, type, source, audience, reason, detail, triesTotal: attempts } = letter;
   const more = { correlation: parseMessage(letter).correlation ?? null, at: iso(letter.at), retryPending: letter.retry === true };
-  return { host, key, fleet, type, source, audience, reason, detail, attempts, resumes: own.resumes(letter), ...more };
+  const retry = { resumes: own.resumes(letter), ...(letter.resume?.from === undefined ? {} : { needsFrom: letter.resume.from }) };
+  return { host, key, fleet, type, source, audience, reason, detail, attempts, ...retry, ...more };
 }
 
 async function readLetters(

@@ -207,7 +207,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   };
   const retry = { address, done: retried, disabled: retryPending && 'A retry is already pending.' };
   const actions = [
-    ...(resumes ? [restartAction(retry)] : []),
+    ...(resumes || item.needsFrom !== undefined ? [restartAction(retry)] : []),
     withShortcut(
       'x',
       <Action
