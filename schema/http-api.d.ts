@@ -2145,6 +2145,8 @@ export interface components {
             readonly attempts: number;
             /** @description A retry continues at the failed step, and repeats nothing that has finished */
             readonly resumes: boolean;
+            /** @description Set if a plain retry is refused. A retry with this value as `from` runs the failed step again */
+            readonly needsFrom?: string;
             /** @description It will be retried when its host is next opened */
             readonly retryPending: boolean;
             /** @description The last 16 attempts */
@@ -2418,6 +2420,8 @@ export interface components {
                 readonly attempts: number;
                 /** @description A retry continues at the failed step, and repeats nothing that has finished */
                 readonly resumes: boolean;
+                /** @description Set if a plain retry is refused. A retry with this value as `from` runs the failed step again */
+                readonly needsFrom?: string;
                 /** @description It will be retried when its host is next opened */
                 readonly retryPending: boolean;
             };
@@ -2521,6 +2525,8 @@ export interface components {
                 readonly attempts: number;
                 /** @description A retry continues at the failed step, and repeats nothing that has finished */
                 readonly resumes: boolean;
+                /** @description Set if a plain retry is refused. A retry with this value as `from` runs the failed step again */
+                readonly needsFrom?: string;
                 /** @description It will be retried when its host is next opened */
                 readonly retryPending: boolean;
             }[];

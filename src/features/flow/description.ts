@@ -261,10 +261,10 @@ function planAgents({ name, fleet = name, agents, systemOutputs = [] }: FlowDefi
 /** Without `onEvent`, the actor writes only the events that report lost work. Each distinct one becomes a process warning. */
 function eventWarner(): (event: FlowEvent) => void {
   const warned = new Set<string>();
-  return ({ kind, agent, id, detail }) => {
-    if ((kind !== 'unawaited' && kind !== 'signal-discarded') || warned.has(`${agent} ${detail}`)) return;
+  return ({ kind, agent: name, id, detail }) => {
+    if ((kind !== 'unawaited' && kind !== 'signal-discarded') || warned.has(`${name} ${detail}`)) return;
     if (warned.size >= WARNINGS_REMEMBERED) warned.clear();
-    warned.add(`${agent} ${detail}`);
-    process.emitWarning(`${agent === '' ? '' : `agent ${agent}, `}message ${id}: ${detail}`, 'SkeinWarning');
+    warned.add(`${name} ${detail}`);
+    process.emitWarning(`${name === '' ? '' : `agent ${name}, `}message ${id}: ${detail}`, 'SkeinWarning');
   };
 }

@@ -173,14 +173,14 @@ describe('a failure that is thrown again after further steps', () => {
     const { id } = await app.send(Job, null);
     const { key } = await letterOf(app, id);
     const dlq = (...args) => runCli(['dlq', ...args, ...place.flags]);
-    for (const next of [() => app.close(), () => {}]) {
+    for (const isRunning of [true, false]) {
+      if (!isRunning) await app.close();
       for (const args of [[key], ['--all', '--yes']]) {
         const { code, out, err } = await dlq('retry', ...args);
         expect(out + err).toContain('--from copy');
         expect(code).toBe(1);
       }
       expect(await dlq('show', key)).toMatchObject({ code: 0, out: expect.stringContaining('refused') });
-      await next();
     }
     expect(await dlq('retry', key, '--from', 'copy')).toMatchObject({ code: 0 });
     await (await place.open(importer(log))).settled();
@@ -215,6 +215,7 @@ describe('what a handler leaves behind', () => {
     ['a step before another', (ctx) => (void ctx.step('mail', never), ctx.step('next', () => 1)), '"mail"'],
     ['a step with a catch', (ctx) => void ctx.step('mail', never).catch(() => {}), '"mail"'],
     ['a step that has failed', (ctx) => (void ctx.step('mail', fail), ctx.sleep(1000)), '"mail"'],
+    // oxlint-disable-next-line typescript/no-misused-promises -- the mistake under test
     ['steps in forEach', (ctx) => [1, 2].forEach(async () => void (await ctx.step('mail', never))), '"mail" (2 times)'],
   ])('reports %s that it did not await', async (_, handler, names) => {
     expect(await warningsOf(handler)).toEqual([expect.stringContaining(`without awaiting ${names}:`)]);
