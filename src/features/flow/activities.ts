@@ -68,7 +68,7 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext'> {
+interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext' | 'replayRules'> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
@@ -143,6 +143,7 @@ export class FlowActivities {
         agents.flatMap(({ plan: { name } }) =>
           !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
         ),
+      replayRules: hooks.replayRules,
       extendContext: hooks.extendContext,
       blobs: port.blobs,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),
