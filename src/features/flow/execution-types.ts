@@ -21,7 +21,7 @@ export interface ExecutionOptions {
   readonly pause: Pause;
   /** Compares an operation with its stored form. See `replay-check.ts`. */
   readonly replayCheck: { check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null };
-  /** Called when a result or a pause has arrived. */
+  /** Called when a result or a pause has arrived, and when a stored result is replayed. */
   readonly onProgress: () => void;
 }
 
@@ -55,4 +55,8 @@ export interface StartedOperation extends Operation {
   isUncertain: boolean;
   /** Whether an earlier run has stored its result. */
   readonly isStored: boolean;
+  /** The stretch of handler code that started it. See `OperationOrder`. */
+  readonly turn: number;
+  /** Set if the flow actor carries it out, so that it takes effect even if the handler does not await it. */
+  isRequest?: true;
 }

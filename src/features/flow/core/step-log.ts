@@ -27,6 +27,10 @@ export interface LoggedOperation {
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
+  /** Its failed attempts since the dead letter was last retried. Unlike `failures`, this includes those that its handler retried. */
+  failedAttempts: number;
+  /** What its latest ending has. */
+  endedWith?: 'value' | 'error' | 'nothing';
   until?: Millis | undefined;
   /**
    * The hashes of the values that the operation used. A replay compares them to detect parallel branches that have swapped their
@@ -93,10 +97,16 @@ export class StepLog {
     );
   }
 
-  /** Discards the first entry of the named step and all later entries. Returns false if the log has no such step. */
+  /**
+   * Discards the first entry of the named step and all later entries. `#7` names the seventh operation. Returns false if the log
+   * has no such step.
+   */
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
-    const firstDiscarded = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
+    const findFirst = (matches: (operation: Operation) => boolean): number =>
+      entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && matches(one));
+    const byName = findFirst(({ name }) => name === step);
+    const firstDiscarded = byName >= 0 ? byName : findFirst(({ at }) => `#${at + 1}` === step);
     if (firstDiscarded < 0) return false;
     entries.length = firstDiscarded;
     this.operations.clear();
@@ -120,11 +130,16 @@ export class StepLog {
         return void (logged.state = 'begun');
       case 'ended':
         logged.until = entry.until;
+        logged.endedWith = entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
+        if (entry.error !== undefined) logged.failedAttempts += 1;
         this.undelivered.set(entry.at, entry);
         return void (logged.state = 'ended');
       case 'paused':
         logged.pauses += 1;
-        if (entry.error !== undefined) logged.failures += 1;
+        if (entry.error !== undefined) {
+          logged.failures += 1;
+          logged.failedAttempts += 1;
+        }
         return void (logged.state = 'paused');
       case 'due':
         return void (logged.state = 'due');
@@ -145,7 +160,7 @@ export class StepLog {
   #getOrCreateOperation({ at, kind, name, branch = '' }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
-    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
+    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0, failedAttempts: 0 };
     this.operations.set(at, logged);
     this.hasNumbered ||= isNumbered(logged);
     if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
@@ -161,6 +176,7 @@ export class StepLog {
     for (const logged of this.operations.values()) {
       const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));
       if (!isOver) this.#reopen(logged, 'void');
+      logged.failedAttempts = 0;
     }
     this.#blamed = [];
   }
