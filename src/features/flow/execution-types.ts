@@ -19,6 +19,8 @@ export interface ExecutionOptions {
   readonly isNamed: boolean;
   readonly idempotencyKey: string;
   readonly pause: Pause;
+  /** Compares an operation with its stored form. See `replay-check.ts`. */
+  readonly replayCheck: { check(started: StartedOperation, logged: LoggedOperation | undefined, subject: unknown): Error | null };
   /** Called when a result or a pause has arrived. */
   readonly onProgress: () => void;
 }
@@ -49,6 +51,7 @@ export interface StartedOperation extends Operation {
   readonly promise: Promise<unknown>;
   /** The hashes of the values that it uses, if they are to be stored before it starts. */
   inputs?: readonly string[] | undefined;
+  dataHash?: string;
   isUncertain: boolean;
   /** Whether an earlier run has stored its result. */
   readonly isStored: boolean;
