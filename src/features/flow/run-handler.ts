@@ -57,7 +57,7 @@ import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
-import { acceptSpend } from './usage.ts';
+import { acceptSpend, withoutObserved } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** How many step names of a run are listed in the ledger. */
@@ -435,9 +435,9 @@ class HandlerRun implements SuspendedRun {
    * and they are skipped so that nothing is charged twice.
    */
   #spend(report: SpendReport): void {
-    const spend = acceptSpend(report);
-    const { spends = 0, compensating } = this.#payload;
-    const [{ scope }, { outputTokens }] = [this.#operations.steps, report];
+    const { scope } = this.#operations.steps;
+    const spend = scope === null ? acceptSpend(report) : withoutObserved(scope, report);
+    const [{ spends = 0, compensating }, { outputTokens }] = [this.#payload, report];
     if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
     if (scope !== null) scope.tokens = (scope.tokens ?? 0) + (spend.tokens === 0 && spend.usd > 0 ? Infinity : spend.tokens);
     void this.#execution.send({

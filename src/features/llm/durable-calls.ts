@@ -10,8 +10,9 @@ import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
-import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { aiUsage, asObserved, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
+import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
@@ -43,7 +44,10 @@ export interface DurableOptions {
 }
 
 /** The part of a handler's context that the adapters use. */
-export type DurableContext = Pick<AgentContext, 'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime'>;
+export type DurableContext = Pick<
+  AgentContext,
+  'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime' | 'patched' | 'busy'
+>;
 
 type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
 
@@ -70,6 +74,8 @@ export interface ModelCall<T> {
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
+  /** The step inside which the call is made. The call is then only counted: it is not stored, retried or streamed. */
+  readonly step?: Step | undefined;
   /** Called before the error of a call that `signal` has aborted, also on a replay, where the signal is not aborted. */
   readonly onAborted?: (() => void) | undefined;
   run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage; readonly images?: number }>;
@@ -114,6 +120,8 @@ export function isToolApprovalRequest(
 
 export class DurableCalls {
   readonly streams: boolean;
+  /** Set if the run answers the turn of a chat. */
+  readonly turn: TurnHooks | undefined;
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
   readonly #prompts: PromptLog;
@@ -130,6 +138,7 @@ export class DurableCalls {
     this.#tools = new ToolSteps(ctx, sdk);
     this.#prompts = new PromptLog(ctx);
     this.streams = options.stream !== false;
+    this.turn = (options as WithTurnHooks)[TURN_HOOKS];
   }
 
   /**
@@ -139,8 +148,8 @@ export class DurableCalls {
   async model<T>(call: ModelCall<T>): Promise<T> {
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
     const price = this.#findPrice(call);
-    const tool = enclosingTool(this.#ctx);
-    if (tool !== undefined) return await this.#callModel(call, price, tool.step.signal, false);
+    const step = call.step ?? enclosingTool(this.#ctx)?.step;
+    if (step !== undefined) return await this.#callModel(call, price, step.signal, false);
     const promptRecord = call.kind === undefined ? this.#prompts.next(call.model, call.messages) : undefined;
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
@@ -196,12 +205,8 @@ export class DurableCalls {
     };
     const spend = (usage: ModelUsage, images = 0): void => {
       const cost = aiUsage(usage, price);
-      this.#ctx.spend({
-        ...cost,
-        usd: cost.usd + images * (call.pricePerImage ?? 0),
-        model: call.model,
-        provider: call.provider,
-      });
+      const charged = { ...cost, usd: cost.usd + images * (call.pricePerImage ?? 0), model: call.model, provider: call.provider };
+      this.#ctx.spend(call.step === undefined ? charged : asObserved(charged));
     };
     const signal = combineSignals(stepSignal, call.signal);
     signal.throwIfAborted();
@@ -219,6 +224,24 @@ export class DurableCalls {
       else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
       throw error;
     }
+  }
+
+  /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
+  meter(model: string): (usage: ModelUsage) => void {
+    const price = this.#findPrice({ model });
+    return (usage) => this.#ctx.spend({ ...aiUsage(usage, price), model });
+  }
+
+  /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */
+  async step<T>(name: string, context: unknown, run: () => T): Promise<Awaited<T>> {
+    const call = { id: '', name, stepName: name, input: null, context };
+    return (await this.#tools.run(
+      call,
+      undefined,
+      undefined,
+      () => run(),
+      () => {},
+    )) as Awaited<T>;
   }
 
   /**
@@ -254,32 +277,42 @@ export class DurableCalls {
   async tool(call: ToolCall, callerSignal: AbortSignal | undefined, run: RunTool): Promise<unknown> {
     const { id: toolCallId, name } = call;
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
+    run = this.turn?.startTool(call) ?? run;
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const show = (output: unknown): void =>
       void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null, preliminary: true });
     let output: unknown;
     try {
-      output = await (options === false
+      output = await (options === false || call.isAgent === true
         ? run(callerSignal, (one) => call.onProgress?.([one]))
         : this.#tools.run(call, options, callerSignal, run, show));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
     }
+    if (call.isWithheld !== true) this.showOutput(toolCallId, output);
+    return output;
+  }
+
+  /** Writes the output of a tool call to the stream. */
+  showOutput(toolCallId: string, output: unknown): void {
     const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
     const shown = isShown
       ? (output ?? null)
       : `The output has more than ${SHOWN_OUTPUT_CHARS_MAX} characters, so only the model gets it.`;
     void this.#write({ type: 'tool-output-available', toolCallId, output: shown });
-    return output;
   }
 
   /**
    * Writes to the message's stream. `ctx.write` throws synchronously instead of rejecting, so the promise need not be awaited.
    */
   #write(chunk: string | object): Promise<void> {
-    return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
+    let written = Promise.resolve();
+    if (!this.streams || chunk === '') return written;
+    for (const one of this.turn?.rewrite(chunk as never) ?? [chunk])
+      written = this.#ctx.write(typeof one === 'string' ? one : toJson(one));
+    return written;
   }
 
   #findPrice({

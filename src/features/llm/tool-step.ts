@@ -24,6 +24,12 @@ export interface ToolCall {
   readonly isDynamic?: boolean;
   /** The context of the SDK's run. What the tool changes in it is stored with its result, and restored on a replay. */
   readonly context?: unknown;
+  /** Whether the output may have to pass a guardrail, so that the adapter writes it with `showOutput`. */
+  readonly isWithheld?: boolean;
+  /** Whether the tool runs an agent whose own calls are steps. The tool is then not a step. */
+  readonly isAgent?: boolean;
+  /** Default: the tool's name and the call's id. */
+  readonly stepName?: string;
   /** Receives the tool's preliminary outputs once they are stored. */
   readonly onProgress?: (outputs: readonly unknown[]) => void;
 }
@@ -83,7 +89,7 @@ export class ToolSteps {
     run: RunTool,
     show: (output: unknown) => void,
   ): Promise<unknown> {
-    const name = `${call.name.slice(0, NAME_CHARS_MAX)} ${call.id.slice(1 - NAME_CHARS_MAX)}`;
+    const name = call.stepName ?? `${call.name.slice(0, NAME_CHARS_MAX)} ${call.id.slice(1 - NAME_CHARS_MAX)}`;
     const attempt = (step: Step): Promise<unknown> => this.#attempt(call, step, callerSignal, run, show);
     let stored: unknown;
     try {

@@ -81,7 +81,9 @@ export function durableModel(
     const { request = {}, response = {} } = stored;
     return { stream: ReadableStream.from(toParts(stored)), request, response };
   };
-  const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Response> => respond(model, params, false);
+  const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Response> =>
+    calls.turn?.callModel(params.prompt, (prompt) => respond(model, { ...params, prompt }, false)) ??
+    respond(model, params, false);
   const model = typeof given === 'string' ? defaultProvider().languageModel(given) : given;
   return sdk().wrapLanguageModel({ model, middleware: { wrapGenerate, wrapStream } });
 }
