@@ -27,7 +27,7 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
       if (item.type !== 'function_call_result') return item;
       const { output } = item;
       const text = cut(typeof output === 'string' ? output : 'text' in output ? output.text : JSON.stringify(output));
-      return text === undefined ? item : { ...item, output: { type: 'text', text } };
+      return text === undefined ? item : { ...item, output: { type: 'text' as const, text } };
     }),
 
   withoutReasoning(items) {
