@@ -85,7 +85,7 @@ describe('guardrails', () => {
     const ask = () => ((asked += 1), new sdk.Runner(runner).run(support(), 'Is it safe?'));
     const app = await replayed(async (prompt, ctx) => {
       const error = await caught(durableRun(ctx, make(ask), prompt, { runner }));
-      return [(error.error ?? error) instanceof sdk[name], (error.error ?? error).result.output.outputInfo];
+      return [(error.error ?? error) instanceof Reflect.get(sdk, name), (error.error ?? error).result.output.outputInfo];
     });
     expect([await app.call(Ask, 'refund A'), asked]).toEqual([[true, 'why'], 1]);
     expect((await spent(app)).tokens).toBe(120 * requests.length);

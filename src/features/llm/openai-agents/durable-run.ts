@@ -10,7 +10,7 @@ import { sdk } from './sdk.ts';
 
 export type { AnyAgent };
 
-type SdkOptions = Omit<NonStreamRunOptions<unknown, AnyAgent>, 'context' | 'sandbox' | 'stream'>;
+type SdkOptions = Omit<NonStreamRunOptions<unknown>, 'context' | 'sandbox' | 'stream'>;
 type ConversationOption = 'session' | 'signal' | 'conversationId' | 'previousResponseId';
 
 /** The options of `durableRun`. It also takes those of the SDK's `run`, such as `session`, `conversationId` and `maxTurns`. */

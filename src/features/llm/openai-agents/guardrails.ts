@@ -58,7 +58,7 @@ async function askOnce<V extends Verdict>(
   { context, toolCall }: GuardrailArguments,
   execute: () => Promise<V>,
 ): Promise<V> {
-  const label = `${stage} guardrail ${String(guardrail).slice(0, NAME_CHARS_MAX)}`;
+  const label = `${stage} guardrail ${(guardrail || 'without a name').slice(0, NAME_CHARS_MAX)}`;
   const name = toolCall === undefined ? label : `${label} ${toolCall.callId.slice(-NAME_CHARS_MAX / 2)}`;
   const ask = async (): Promise<V> => storable(await scope.withNestedRuns(execute));
   const stored = await scope.calls.step(name, context.context, async () => {

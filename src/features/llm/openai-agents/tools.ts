@@ -81,7 +81,7 @@ export class DurableTools {
         run: async (args) => {
           const refusal = { stage: 'tool-output', guardrail: guardrail.name } as const;
           const verdict = await askGuardrail(this.#scope, this.#hooks, refusal, args, (own) => guardrail.run(own));
-          const { behavior = { type: 'allow' } } = verdict;
+          const behavior = verdict.behavior ?? { type: 'allow' };
           if (behavior.type === 'rejectContent') show(args.toolCall.callId, behavior.message);
           if (behavior.type === 'allow' && index === outputGuardrails.length - 1) show(args.toolCall.callId, args.output);
           return verdict;
