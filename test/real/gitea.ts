@@ -46,6 +46,8 @@ export interface GiteaUser {
 
 export interface Gitea extends AsyncDisposable {
   readonly url: string;
+  /** Has git's hooks in `hooks`, and the bare repositories in `data/gitea-repositories`. */
+  readonly directory: string;
   readonly admin: GiteaUser;
   user(name: string): Promise<GiteaUser>;
   /** A public repository. Its branch `main` has a README, unless it `isEmpty`. */
@@ -222,6 +224,7 @@ export async function startGitea(settings = ''): Promise<Gitea> {
 
   return {
     url,
+    directory: top,
     admin,
     async user(name) {
       const fields = { username: name, password: PASSWORD, email: `${name}@example.invalid`, must_change_password: false };
