@@ -39,7 +39,7 @@ export type {
 } from './types.ts';
 export { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from './agents/io/attachments.ts';
 export { noteCall, readCaller, type RunCaller, updateCaller, writeCaller } from './caller.ts';
-export { isQuestion, usageLimitWait } from './core/index.ts';
+export { usageLimitWait } from './core/index.ts';
 export { RunWatch } from './monitoring.ts';
 export { viewFromRecords } from './projection.ts';
 export {
@@ -129,6 +129,7 @@ export type { DraftOptions, PlanDraft } from './tasks/drafting/types.ts';
 export { DRAFT_PREFIX, draftWithAgent } from './tasks/drafting/draft-with-agent.ts';
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';
 export { agentSandboxProblem } from './workspace/agent-sandbox.ts';
+export { type ListedTasks, listTasks, type ReadingOptions } from './tasks/list-tasks.ts';
 export { readTasks } from './tasks/read-tasks.ts';
 export { tokenFiles } from './workspace/io/environment/credentials.ts';
 export { storeVersion } from './history/reputation/archive.ts';

@@ -25,10 +25,11 @@ export {
   type TaskProblem,
   tasksFromMessages,
   type CsvReader,
-  type FolderFile,
   parseFolder,
 } from '../tasks/core/task-file.ts';
-export { type ReadOptions, RECORDS_MAX, TASKS_MAX } from '../tasks/core/draft.ts';
+export { type ReadOptions, RECORDS_MAX, type State, TASKS_MAX } from '../tasks/core/draft.ts';
+export type { Folder, FolderFile } from '../tasks/core/folder.ts';
+export type { ListedTask, TaskListing } from '../tasks/core/listing.ts';
 export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';
 export { failureText } from '../verdict/core/failure-text.ts';
 export { findCompiledOutput, isHandWritten, parseLinguistAttributes } from '../verdict/core/screening/hand-written.ts';
@@ -61,7 +62,6 @@ export { chooseRoutes } from '../plan/core/routing/routes.ts';
 export { trimProbeResult } from '../tasks/core/found-tasks.ts';
 export { hasSecret, newAttempt, newProbe, newRun, newTask, withAttempt } from './records.ts';
 export { interruptedSpending, type Spending, agentSpending, describeAgentFailure } from './outcomes.ts';
-export { isQuestion } from '../agents/core/questions.ts';
 export { usageLimitWait } from './usage-limit-wait.ts';
 export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
 export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
