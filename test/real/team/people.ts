@@ -142,11 +142,15 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
 
   const journal: string[] = [];
   async function perform(name: string, ticket: Ticket, person = people[ticket.draws.below(3)]): Promise<void> {
-    // Gitea refuses some actions, such as a review of a pull request that is closed.
-    const outcome = await act(name, ticket, person).catch((error) => {
-      if (!/: (?:409|412|422) /.test(error.message)) throw error;
-      return false;
-    });
+    // Gitea refuses some actions, such as a review of a pull request that is closed. Under load it also fails some.
+    const attempt = (triesLeft: number) =>
+      act(name, ticket, person).catch((error) => {
+        if (/: (?:409|412|422) /.test(error.message)) return false;
+        if (!/: 500 /.test(error.message) || triesLeft === 0) throw error;
+        count('failed in Gitea');
+        return attempt(triesLeft - 1);
+      });
+    const outcome = await attempt(3);
     count(outcome === false ? 'not possible' : name);
     journal.push(`${new Date().toISOString()} ticket ${ticket.number}: ${person.name}: ${name}${outcome === false ? ' (not possible)' : ''}`);
   }
