@@ -28,7 +28,7 @@ const BYTES_MAX = 128 * 1024 * 1024; // more than the parser accepts in any enco
  */
 export async function readTasks(
   request: Pick<RunRequest, 'cwd' | 'tasksFile' | 'messages' | 'readAs' | 'columns' | 'statuses' | 'tasks'> &
-    Pick<ReadOptions, 'hasStableIds'>,
+    Pick<ReadOptions, 'hasStableIds' | 'onOrigin'>,
   otherIds: readonly string[] = [],
   directory = '',
 ): Promise<Outcome<Tasks>> {
@@ -42,8 +42,8 @@ export async function readTasks(
       : isAbsolute(request.tasksFile)
         ? request.tasksFile
         : relative(request.cwd, path) || '.';
-    const { readAs, columns, statuses, hasStableIds } = request;
-    const options = { readAs, columns, statuses, directory, hasStableIds };
+    const { readAs, columns, statuses, hasStableIds, onOrigin } = request;
+    const options = { readAs, columns, statuses, directory, hasStableIds, onOrigin };
     const read = await parseSource(isPiped ? null : path, shown, otherIds, options);
     if (!read.ok) return read;
     const parsed = read.value;

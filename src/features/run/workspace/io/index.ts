@@ -64,6 +64,7 @@ export {
   LAND_STEPS,
   type LandOptions,
   type LandStep,
+  parseLanding,
 } from './repository/landing.ts';
 export { checkUserIdentity, commitAsUser, type UserIdentity } from './repository/user-commits.ts';
 export { looseObject } from './repository/loose-object.ts';
