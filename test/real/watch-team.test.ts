@@ -27,7 +27,7 @@ it.skipIf(!hasGitea)(
   async ({ annotate, signal }) => {
     await annotate(`a run for every round, and a restart after every kill; SKEIN_CHAOS_SEED=${SEED}`);
     const random = seededRandom(SEED);
-    await using gitea = await startGitea();
+    await using gitea = await startGitea('[actions]\nENABLED = false');
     using site = await teamSite(gitea, SIZE.tickets);
     const people = await team(site, random.stream('people'), SIZE);
     const startedAt = Date.now();

@@ -49,7 +49,7 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     if (kind === 'foreign') script.push('close the ticket', 'stranger reopens', 'approve', ...(staysInactive ? [] : ['relabel']));
     // CI is slow until this many actions are left, so that the last ones race with the merge.
     const ciFrom = kind === 'foreign' ? 1 : draws.below(4);
-    const progress = { pull: 0, base: 'main', dueAt: 0, tested: '', answered: -1, wasRetargeted: false };
+    const progress = { pull: 0, base: 'main', dueAt: 0, tested: '', answered: -1, done: new Set<string>() };
     return { number, draws, script, ciFrom, staysInactive, objectors: new Set<(typeof people)[0]>(), ...progress };
   });
   type Ticket = (typeof tickets)[0];
@@ -99,7 +99,7 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
       case 'retarget': {
         const other = BASES.find((one) => one !== base);
         await person.api('PATCH', `${repository.path}/pulls/${pull}`, { base: other });
-        return Object.assign(ticket, { base: other, wasRetargeted: true });
+        return Object.assign(ticket, { base: other });
       }
       case 'close the ticket':
         return setState(number, 'closed');
@@ -142,15 +142,12 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
 
   const journal: string[] = [];
   async function perform(name: string, ticket: Ticket, person = people[ticket.draws.below(3)]): Promise<void> {
-    // Gitea refuses some actions, such as a review of a pull request that is closed. Under load it also fails some.
-    const attempt = (triesLeft: number) =>
-      act(name, ticket, person).catch((error) => {
-        if (/: (?:409|412|422) /.test(error.message)) return false;
-        if (!/: 500 /.test(error.message) || triesLeft === 0) throw error;
-        count('failed in Gitea');
-        return attempt(triesLeft - 1);
-      });
-    const outcome = await attempt(3);
+    // Gitea refuses some actions, such as a review of a closed pull request. For a new base that equals the head, it answers 500.
+    const outcome = await act(name, ticket, person).catch((error) => {
+      if (!/: (?:409|412|422) /.test(error.message) && !(name === 'retarget' && error.message.includes(': 500 '))) throw error;
+      return false;
+    });
+    if (outcome !== false) ticket.done.add(name);
     count(outcome === false ? 'not possible' : name);
     journal.push(`${new Date().toISOString()} ticket ${ticket.number}: ${person.name}: ${name}${outcome === false ? ' (not possible)' : ''}`);
   }
@@ -168,14 +165,16 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
   }
 
   /** A status of `failed` gets no retry, which would hide a fault. */
-  async function cooperate(ticket: Ticket, { state, summary, detail }): Promise<void> {
+  async function cooperate(ticket: Ticket, { state, summary }): Promise<void> {
     if (state === 'not-done' || state === 'paused') await perform('retry', ticket);
     // The agent's repair of a check drops a person's file, which needs a review.
-    else if (state === 'held' && detail.includes('broken-')) await perform('approve the held change', ticket);
+    else if (state === 'held') await perform('approve the held change', ticket);
     else if (summary.includes('requested changes')) for (const one of ticket.objectors) await perform('approve', ticket, one);
     else if (summary.includes('approving review')) await perform('approve', ticket);
     // Skein leaves a conflict to people if the branch has commits of its earlier base.
-    else if (summary.includes('conflict') && ticket.wasRetargeted) await perform('resolve', ticket);
+    else if (summary.includes('conflict') && ticket.done.has('retarget')) await perform('resolve', ticket);
+    // Skein does not repeat a fix or an update that a person has removed.
+    else if (/conflict| failed$|did not succeed/.test(summary) && ticket.done.has('rewind')) await perform('retry', ticket);
   }
 
   const actions = tickets.reduce((sum, { script }) => sum + script.length, 0);
