@@ -21,7 +21,11 @@ export async function checkTeam(site: Site, witnessed: Witnessed) {
   const races: string[] = [];
   const histories = await readHistories(site);
   for (const history of histories) {
-    const found = [...changedBase(site, history), ...unfinished(site, history), ...(await uncausedCalls(site, history, witnessed))];
+    const found = [
+      ...changedBase(site, history),
+      ...unfinished(site, history),
+      ...(await uncausedCalls(site, history, witnessed)),
+    ];
     const lookedAt = witnessed.lastLooks.get(history.pull?.number) ?? Infinity;
     for (const { text, at } of await objectionsToMerge(site, history))
       if (at < lookedAt) found.push(`merge: ${text}`);
@@ -90,7 +94,8 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
   const tips = new Map<string, string | null>();
   const contents = async (...commits: string[]) => {
     const all = lines(await git('rev-list', ...commits));
-    for (const commit of commits) all.push(...lines(await git('ls-tree', '--name-only', commit)).filter((name) => /^(?:call|note)-/.test(name)));
+    for (const commit of commits)
+      all.push(...lines(await git('ls-tree', '--name-only', commit)).filter((name) => /^(?:call|note)-/.test(name)));
     return new Set(all);
   };
   for (const { by, from, to, branch } of pushes()) {
@@ -104,7 +109,8 @@ async function returnedCommits({ git, pushes, bot }: Site): Promise<string[]> {
       continue;
     }
     for (const one of now) removed.delete(one);
-    if (lost.size > 0) for (const one of lost.difference(await contents(...BASES.map((base) => tips.get(base))))) removed.add(one);
+    if (lost.size > 0)
+      for (const one of lost.difference(await contents(...BASES.map((base) => tips.get(base))))) removed.add(one);
   }
   for (const one of lines(await git('rev-list', '--branches'))) if (removed.has(one)) found.push(`removed: ${one} is reachable`);
   return found;
@@ -166,7 +172,8 @@ async function uncausedCalls(site: Site, { number, onTicket, onPull, rounds }: H
   const comments = (text: string) => named.filter(({ type, body }) => type === 'comment' && body.startsWith(text));
   let failedCommits = 0;
   for (const { to } of pushes)
-    if ((await site.maintainer.api('GET', `${site.repository.path}/commits/${to}/status`)).state === 'failure') failedCommits += 1;
+    if ((await site.maintainer.api('GET', `${site.repository.path}/commits/${to}/status`)).state === 'failure')
+      failedCommits += 1;
   // A round that people have stopped is started again.
   const stops = named.filter(({ type, body }) => type === 'close' || (type === 'label' && body !== '1')).length;
   const occurrences = new Map<string, number>([
@@ -182,9 +189,11 @@ async function uncausedCalls(site: Site, { number, onTicket, onPull, rounds }: H
   ]);
   for (const [cause, count] of occurrences) {
     const claimed = rounds.filter((round) => round.cause.includes(cause)).length;
-    if (claimed > (count === 0 ? 0 : count + stops)) found.push(`cause: ${claimed} rounds name "${cause}", which occurred ${count} times`);
+    if (claimed > (count === 0 ? 0 : count + stops))
+      found.push(`cause: ${claimed} rounds name "${cause}", which occurred ${count} times`);
   }
-  if (rounds.filter(({ cause }) => cause === 'work that was interrupted').length > stops) found.push('cause: nobody interrupted the work');
+  if (rounds.filter(({ cause }) => cause === 'work that was interrupted').length > stops)
+    found.push('cause: nobody interrupted the work');
 
   const isMergeOnly = (cause: string) => /^(?:a push by someone else|an update from|a conflict with|a change in run)/.test(cause);
   for (const { work, cause } of rounds)

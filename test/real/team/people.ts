@@ -95,7 +95,11 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
       case 'rebase':
         return push(person, branch, `git rebase -q --force-rebase -X theirs ${tip(base)}`);
       case 'resolve':
-        return push(person, branch, `git merge -q --no-commit ${tip(base)} || true; sh repair.sh; git add -A; git commit -qm Merge`);
+        return push(
+          person,
+          branch,
+          `git merge -q --no-commit ${tip(base)} || true; sh repair.sh; git add -A; git commit -qm Merge`,
+        );
       case 'retarget': {
         const other = BASES.find((one) => one !== base);
         await person.api('PATCH', `${repository.path}/pulls/${pull}`, { base: other });
@@ -114,16 +118,21 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
       case 'relabel':
         await repository.unlabel(person, number, 'skein');
         return repository.label(person, number, 'skein');
-      case 'approve':
-        await repository.review(person, pull, 'APPROVED', `${CHAT}: thanks, looks good!`);
+      case 'approve': {
+        // Gitea's default for the commit is outdated if there was a push while the pull request was closed.
+        const review = { event: 'APPROVED', body: `${CHAT}: thanks, looks good!`, commit_id: tip(branch) ?? '' };
+        await person.api('POST', `${repository.path}/pulls/${pull}/reviews`, review);
         return void ticket.objectors.delete(person);
+      }
       case 'request changes':
         await repository.review(person, pull, 'REQUEST_CHANGES', 'Please add another file.');
         return ticket.objectors.add(person);
       case 'instruct':
         return repository.comment(person, pull, '/skein add one more file');
       case 'approve the held change': {
-        const comments = [...(await repository.comments(number)), ...(await repository.comments(pull))].toSorted((a, b) => a.id - b.id);
+        const comments = [...(await repository.comments(number)), ...(await repository.comments(pull))].toSorted(
+          (a, b) => a.id - b.id,
+        );
         const commands = comments.flatMap(({ body }) => /`(\/skein approve \w+)`/.exec(body)?.[1] ?? []);
         return repository.comment(person, pull, commands.at(-1));
       }
@@ -142,14 +151,16 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
 
   const journal: string[] = [];
   async function perform(name: string, ticket: Ticket, person = people[ticket.draws.below(3)]): Promise<void> {
-    // Gitea refuses some actions, such as a review of a closed pull request. For a new base that equals the head, it answers 500.
+    // Gitea refuses some actions, such as a review of a closed pull request. It refuses a new base with status 500.
     const outcome = await act(name, ticket, person).catch((error) => {
       if (!/: (?:409|412|422) /.test(error.message) && !(name === 'retarget' && error.message.includes(': 500 '))) throw error;
       return false;
     });
     if (outcome !== false) ticket.done.add(name);
     count(outcome === false ? 'not possible' : name);
-    journal.push(`${new Date().toISOString()} ticket ${ticket.number}: ${person.name}: ${name}${outcome === false ? ' (not possible)' : ''}`);
+    journal.push(
+      `${new Date().toISOString()} ticket ${ticket.number}: ${person.name}: ${name}${outcome === false ? ' (not possible)' : ''}`,
+    );
   }
 
   /** CI fails for a commit that has a `lint-` file. */
@@ -167,7 +178,7 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
   /** A status of `failed` gets no retry, which would hide a fault. */
   async function cooperate(ticket: Ticket, { state, summary }): Promise<void> {
     if (state === 'not-done' || state === 'paused') await perform('retry', ticket);
-    // The agent's repair of a check drops a person's file, which needs a review.
+    // The agent's repair of a check can drop a person's file, which needs a review.
     else if (state === 'held') await perform('approve the held change', ticket);
     else if (summary.includes('requested changes')) for (const one of ticket.objectors) await perform('approve', ticket, one);
     else if (summary.includes('approving review')) await perform('approve', ticket);
@@ -183,7 +194,10 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
     counts,
     journal,
     /** From 0 to 1. */
-    progress: () => 1 - tickets.reduce((sum, one) => sum + one.script.length + (merged.has(one.number) ? 0 : 3), 0) / (actions + 3 * tickets.length),
+    progress: () =>
+      1 -
+      tickets.reduce((sum, one) => sum + one.script.length + (merged.has(one.number) ? 0 : 3), 0) /
+        (actions + 3 * tickets.length),
     isFinished: () => tickets.every((one) => merged.has(one.number) || (one.staysInactive && one.script.length === 0)),
     /** Does whatever is due. People read the statuses from the log, because Gitea runs git for each pull request that it lists. */
     async step(): Promise<void> {
@@ -202,7 +216,8 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
         if (Date.now() < ticket.dueAt) continue;
         if (ticket.script.length > 0) {
           // The log shows a merge only later. Reopening a merged ticket would start it again.
-          if ((await people[0].api('GET', `${repository.path}/pulls/${ticket.pull}/merge`).catch(() => false)) !== false) continue;
+          if ((await people[0].api('GET', `${repository.path}/pulls/${ticket.pull}/merge`).catch(() => false)) !== false)
+            continue;
           await perform(ticket.script.shift(), ticket);
           ticket.dueAt = Date.now() + ticket.draws.below(size.pauseMsMax);
         } else if (ticket.answered !== statuses.length) {

@@ -60,7 +60,8 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
   const { repository, maintainer, stranger } = site;
   const people = [maintainer, await gitea.user('team-second'), await gitea.user('team-third')];
   const names = people.map(({ name }) => name);
-  for (const name of names.slice(1)) await maintainer.api('PUT', `${repository.path}/collaborators/${name}`, { permission: 'write' });
+  for (const name of names.slice(1))
+    await maintainer.api('PUT', `${repository.path}/collaborators/${name}`, { permission: 'write' });
   const bare = join(gitea.directory, 'data/gitea-repositories', maintainer.name, 'team.git');
   writeFileSync(join(gitea.directory, 'hooks/reference-transaction'), RECORD_PUSHES, { mode: 0o755 });
 
@@ -72,14 +73,24 @@ export async function teamSite(gitea: Gitea, ticketCount: number) {
     socket.on('data', (chunk) => {
       if (!(text += chunk).endsWith('\0')) return;
       const [ticket, purpose, found] = text.split(' ', 3);
-      calls.push({ at: Date.now(), ticket: Number(ticket), isMerge: purpose === 'merge', wasFailing: found === 'failing', prompt: text });
+      calls.push({
+        at: Date.now(),
+        ticket: Number(ticket),
+        isMerge: purpose === 'merge',
+        wasFailing: found === 'failing',
+        prompt: text,
+      });
       listeners.call();
       socket.end(`${calls.length}\n`);
     });
   });
   await once(recorder.listen(0, '127.0.0.1'), 'listening');
 
-  const tickets = Array.from({ length: ticketCount }, (_, i) => ({ number: i + 1, kind: KINDS[i % 6], group: Math.floor(i / 6) }));
+  const tickets = Array.from({ length: ticketCount }, (_, i) => ({
+    number: i + 1,
+    kind: KINDS[i % 6],
+    group: Math.floor(i / 6),
+  }));
   const project = scratchProject({ git: true, files: { 'check.sh': CHECK, 'repair.sh': REPAIR, 'agent.sh': AGENT } });
   for (const { group } of tickets)
     project.write({
