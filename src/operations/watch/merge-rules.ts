@@ -60,7 +60,7 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
   if (isOutdated && state.handled.update === update)
     return awaits(`an update from ${seen.base}, which did not succeed`, `Update the branch, or ${RETRY}.`);
   if (ahead === undefined) return { is: 'queue' };
-  if (ahead !== null) return awaitsInQueue(`its turn, after ticket ${ahead}`);
+  if (ahead !== null) return awaitsInQueue('its turn, because tickets merge one at a time');
   if (isOutdated) {
     const cause = `an update from ${seen.base} before the merge; the agent starts only for a conflict or a failing check`;
     return { is: 'round', cause, update: true, handles: { update } };

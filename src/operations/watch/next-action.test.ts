@@ -114,7 +114,11 @@ test.for([
   ["a person's commit that the forge does not show yet", { branch: { head: 'theirs' } }, 'round: a push by someone else'],
   ['a base that has moved', { branch: { isBehind: true } }, 'round: an update from main'],
   ['a new base that has moved', { pull: { base: 'release' }, branch: { isBehind: true } }, 'round: an update from release'],
-  ['a base that has moved, with a ticket ahead', { branch: { isBehind: true }, ahead: '7' }, 'wait: its turn, after ticket 7'],
+  [
+    'a base that has moved, with a ticket ahead',
+    { branch: { isBehind: true }, ahead: '7' },
+    'wait: its turn, because tickets merge one at a time',
+  ],
   [
     'an update that changed nothing',
     { branch: { isBehind: true }, handled: { update: `${HEAD} ${HEAD} base` } },
