@@ -1,5 +1,13 @@
 /** Durations as text. This file imports nothing, because the console's page loads it too. */
 
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+
+/** The milliseconds of a duration such as `30s` or `1.5d`, or null if the text is not one. */
+export function parseDuration(text: string): number | null {
+  const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|[smhd])$/.exec(text) ?? [];
+  return unit === undefined ? null : Number(amount) * UNIT_MS[unit]!;
+}
+
 /** Milliseconds as `0.4 ms`, `230 ms`, `1.5 s`, `45 s`, `2 min 5 s` or `3 h 5 min`. */
 export function formatDuration(ms: number): string {
   if (ms < 9.95 && !Number.isInteger(ms)) return `${ms.toFixed(1)} ms`;

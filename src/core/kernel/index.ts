@@ -52,7 +52,7 @@ export { type Random, seededRandom } from './random.ts';
 export { type Id, type IdSource, idSource, isId } from './id.ts';
 export { Lanes, type Priority } from './lanes.ts';
 export { HighChurnMap } from './high-churn-map.ts';
-export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS } from './duration.ts';
+export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS, parseDuration } from './duration.ts';
 export { editDistance, hint } from './edit-distance.ts';
 export { compareRelease } from './release.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';

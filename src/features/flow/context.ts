@@ -65,6 +65,22 @@ export interface CallAllOptions {
   readonly concurrency?: number;
 }
 
+/** A length of time with its unit, such as `'500ms'`, `'30s'`, `'15m'`, `'1.5h'` or `'2d'`. A day is 24 hours. */
+export type Duration = `${number}${'ms' | 's' | 'm' | 'h' | 'd'}`;
+
+/** The options of `map`. */
+export interface MapOptions<T> {
+  /** Returns what identifies an item in every run, such as its id. Two items must not have the same key. */
+  readonly key: (item: T) => string | number;
+  /** The maximum number of items that have started and not ended, including those that wait. Default: no limit. */
+  readonly concurrency?: number;
+}
+
+/** What `race` resolves with: the name and the result of the winner. Comparing `name` narrows `value`. */
+export type RaceResult<T> = {
+  [K in keyof T & (string | number)]: { readonly name: `${K}`; readonly value: Awaited<T[K]> };
+}[keyof T & (string | number)];
+
 /** What `callback` resolves with. Anyone with its URL or token can complete it, once. */
 export interface Callback {
   /**
@@ -149,8 +165,8 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly patched: (name: string) => boolean;
   /** The current time in milliseconds since the epoch. It is stored like a step's result, so every run gets the same. */
   readonly currentTime: () => Promise<number>;
-  /** Waits for a number of milliseconds or until a date, across restarts and without holding a concurrency slot. */
-  readonly sleep: (duration: number | Date) => Promise<void>;
+  /** Waits for milliseconds, for a duration such as `'2d'` or until a date, across restarts and without holding a concurrency slot. */
+  readonly sleep: (duration: number | Duration | Date) => Promise<void>;
   /**
    * Waits for a signal that is sent to this message, or to the input that led to it. A signal that arrived before the wait counts
    * too. Resolves with its data, or with null once `timeoutMs` has passed.
@@ -172,6 +188,34 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
     list: readonly NoInfer<T | I>[],
     options?: CallAllOptions,
   ) => Promise<R[]>;
+  /**
+   * Runs a function for each item in parallel, and resolves with the results in the order of the items. The function gets a
+   * context of its own, whose stored results, idempotency keys and random values belong to the item's key.
+   *
+   * After an item has thrown, no further item starts. Those that have started run to their end, and the map then rejects with
+   * the error of the first failed item in the list.
+   *
+   * @throws InvalidOptionError if two items have the same key, or an item starts an operation on the outer context.
+   * @example
+   * const receipts = await ctx.map(orders, { key: (order) => order.id, concurrency: 8 }, (order, ctx) =>
+   *   ctx.step('charge', ({ idempotencyKey }) => charge(order, idempotencyKey)),
+   * );
+   */
+  readonly map: <T, R>(
+    items: Iterable<T>,
+    options: MapOptions<T>,
+    run: (item: T, ctx: AgentContext<M, O, G>) => R | PromiseLike<R>,
+  ) => Promise<R[]>;
+  /**
+   * Waits for the first of several operations to end, and stores which one did. It rejects if that one failed. The others end:
+   * a signal wait leaves its signal to the next wait, a call is cancelled, and a step's `signal` is aborted.
+   *
+   * @throws InvalidOptionError if a promise is not that of an operation, or has been in another race.
+   * @example
+   * const first = await ctx.race({ approved: ctx.waitForSignal(Approved), late: ctx.sleep('2d') });
+   * if (first.name === 'approved') console.log(first.value.by);
+   */
+  readonly race: <T extends Readonly<Record<string, Promise<unknown>>>>(operations: T) => Promise<RaceResult<T>>;
   /**
    * Starts an independent request without waiting for its result. The request is sent exactly once, without waiting for the
    * handler to return, and continues if this message ends or is cancelled.
@@ -272,7 +316,7 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly now: number;
   /** The number of this attempt, starting at 1. Continuing after a wait is not a new attempt. */
   readonly attempt: number;
-  /** The same for every attempt at one message. Pass it to external services so that they can drop duplicates. */
+  /** The same for every attempt at one message, or at one item of `map`. Pass it to external services so that they can drop duplicates. */
   readonly idempotencyKey: string;
   /** Aborted on a halt, on timeout, on suspension, when the flow closes, and with a `CancelledError` on cancellation. */
   readonly signal: AbortSignal;

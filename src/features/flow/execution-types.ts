@@ -4,6 +4,7 @@
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Ending, LoggedOperation, Operation } from './core/index.ts';
+import type { MapItem } from './map-items.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
 export type Pause = (ms: number, callback: () => void) => () => void;
@@ -43,7 +44,22 @@ export interface StartedOperation extends Operation {
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
   /** A `dormant` signal wait has lost a `Promise.race` and given its signal back. It starts again if it is awaited again. */
-  state: 'open' | 'dormant' | 'ended';
+  state: 'open' | 'dormant' | 'ended' | 'abandoned';
+  /** The item of a `ctx.map` that has started it. */
+  readonly owner: MapItem | undefined;
+  /** How it ended, and the number of results that the handler had received before. */
+  ending?: Ending;
+  deliveredAt?: number;
+  /** Set once it has been passed to `ctx.race`. */
+  isRaced?: true;
+  /** The promise that the handler got, if that wraps `promise`. */
+  wrapper?: Promise<unknown>;
+  /** Aborts a step that has lost a race. It exists only if the step has read its signal. */
+  controller?: AbortController;
+  /** Whether an earlier run has started it, and this run has not checked yet for a parallel operation of its name. */
+  wasStarted: boolean;
+  /** Set if another operation of its name is open, and neither has a known branch. */
+  isParallel?: true;
   /** The number of results that the handler had received when it first awaited this operation. */
   awaitedAt?: number;
   readonly promise: Promise<unknown>;

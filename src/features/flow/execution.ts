@@ -19,16 +19,19 @@
  * - `SignalWaits` takes signals back from waits that lost a `Promise.race`. Its `graph` records promises to see what is still
  * awaited. `unrecorded` hides this file's own promises from that graph.
  */
-import { type Json, NonDeterminismError } from '../../core/kernel/index.ts';
+import { CancelledError, type Json, NonDeterminismError } from '../../core/kernel/index.ts';
 import { BranchInputs, type Swap } from './branch-inputs.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
   isNumbered,
+  ITEMS,
+  namesakeKey,
   type Operation,
   type OperationKind,
   operationIdentity,
+  RACES,
   type StepEntry,
   StepLog,
   type StepRequest,
@@ -36,6 +39,7 @@ import {
 } from './core/index.ts';
 import type { BeginOperation, DecodeEnding, ExecutionOptions, StartedOperation } from './execution-types.ts';
 import { asFinal } from './failures.ts';
+import { type MapItem, MapItems } from './map-items.ts';
 import { OperationOrder, type PlacedOperation } from './operation-order.ts';
 import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
@@ -47,8 +51,11 @@ const AUDITED_WAITS_MAX = 8;
  * How long a stored result is held back while other branches of the handler may still be in I/O outside steps.
  * - `forEarlierResult`: an earlier result in the log belongs to an operation that the handler has not started yet.
  * - `forNamesake`: a second operation with the same name may still start, and the result could belong to either.
+ * - `forItem`: an item of `ctx.map` has no open operation. This delays the suspension of the run instead of a result.
  */
-const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000 } as const;
+const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000, forItem: 5_000 } as const;
+/** The requests with which an operation makes progress. They are dropped once it has lost a race. */
+const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set(['store', 'pause', 'admit', 'stage', 'call', 'start', 'wait']);
 
 /** The connection between a run and the flow actor. */
 export interface StepLink {
@@ -85,6 +92,10 @@ export class Execution {
   /** The operations of this run by position, in the order in which they were started. */
   readonly started: Map<number, StartedOperation> = new Map();
   lastStarted: StartedOperation | undefined;
+  /** Every operation that the handler has asked for, also after the run has ended. */
+  readonly created: StartedOperation[] = [];
+  /** The promises of calls that were refused before they started. */
+  invalidCalls: Set<unknown> | undefined;
   /** Whether the handler itself has returned or thrown. */
   hasSettled = false;
   /**
@@ -113,6 +124,7 @@ export class Execution {
   #replay: { readonly onCaughtUp: () => void; readonly done: () => void; isOver: boolean } | null = null;
   readonly #order = new OperationOrder(this.log, this.started);
   readonly #signals: SignalWaits;
+  #items: MapItems | undefined;
   /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
   #inputs: BranchInputs | undefined;
   /** New steps and calls whose start is delayed until the stored operations have been checked for swapped inputs. */
@@ -150,13 +162,23 @@ export class Execution {
     return this.#options.canSuspend && this.#busyCount === 0;
   }
 
+  /** The items of `ctx.map`. Read it only once the handler runs. */
+  get items(): MapItems {
+    return (this.#items ??= new MapItems(this.log, this.#order));
+  }
+
+  /** Whether the handler runs only to catch up with the log, so that nothing new may start. */
+  get isReplaying(): boolean {
+    return this.#replay !== null;
+  }
+
   get hasPaused(): boolean {
     return this.#paused.size > 0;
   }
 
   /** Whether the log continues beyond the operations that the handler has started. */
   get isBehindLog(): boolean {
-    return this.#order.next < this.log.extent;
+    return this.#order.next < this.log.extent || this.items.unclaimed.size > 0;
   }
 
   /** Whether the log has results that the handler has not received, of operations that it has not started. */
@@ -181,8 +203,9 @@ export class Execution {
     this.log.loaded();
     this.#order.beginTurn();
     let hasWaited = false;
-    for (const { kind, inputs } of this.log.operations.values()) {
-      hasWaited ||= kind === 'signal';
+    const raced = new Set([...this.log.operations.values()].flatMap(({ contestants = [] }) => contestants));
+    for (const { at, kind, inputs } of this.log.operations.values()) {
+      hasWaited ||= kind === 'signal' && at < ITEMS && !raced.has(at);
       if (inputs !== undefined) this.#inputs ??= new BranchInputs(this.log, this.#options.idempotencyKey);
     }
     return new Promise((resolve) => {
@@ -243,7 +266,7 @@ export class Execution {
    * Starts the handler's next operation, and returns the promise that the handler awaits.
    * - `begin` performs the operation. It is not called if the log already has the operation.
    * - `subject` is the function of a step or the data of a call. It is checked for swapped inputs.
-   * - `compensation` is set only for a compensation, and is its position in the log.
+   * - `position` is set only for a compensation or a race, whose position in the log is fixed.
    */
   start(
     kind: OperationKind,
@@ -251,11 +274,12 @@ export class Execution {
     begin: BeginOperation,
     decode: DecodeEnding,
     subject?: unknown,
-    branch: string | null = currentBranch(),
-    compensation?: number,
+    branch: string | null = this.items.current === undefined ? currentBranch() : null,
+    position?: Pick<Operation, 'at' | 'item'>,
   ): Promise<unknown> {
-    const started = unrecorded(() => this.#start({ kind, name, begin, decode }, subject, branch, compensation));
-    if (kind === 'signal' && this.#end === null && this.#replay === null) this.#signals.add(started);
+    const started = unrecorded(() => this.#start({ kind, name, begin, decode }, subject, branch, position));
+    if (kind === 'signal' && this.#end === null && this.#replay === null && started.owner === undefined)
+      this.#signals.add(started);
     return started.promise;
   }
 
@@ -263,13 +287,16 @@ export class Execution {
     { kind, name, begin, decode }: Pick<StartedOperation, 'kind' | 'name' | 'begin' | 'decode'>,
     subject: unknown,
     branch: string | null,
-    compensation: number | undefined,
+    position: Pick<Operation, 'at' | 'item'> | undefined,
   ): StartedOperation {
-    const isReplayed = this.#replay !== null && compensation === undefined;
+    const isReplayed = this.#replay !== null && (position?.at ?? 0) < COMPENSATIONS;
+    const owner = this.items.current;
     const placed: PlacedOperation =
-      compensation === undefined
-        ? this.#order.place(kind, name, branch)
-        : { at: compensation, kind, name, isAfterIo: false, isUncertain: false };
+      position !== undefined
+        ? { ...position, kind, name, isAfterIo: false, isUncertain: false }
+        : owner === undefined
+          ? this.#order.place(kind, name, branch)
+          : this.items.place(owner, kind, name);
     const { at, isAfterIo, isUncertain } = placed;
     const logged = this.log.operations.get(at);
     const isStored = logged?.state === 'ended';
@@ -281,8 +308,11 @@ export class Execution {
       kind,
       name,
       ...(placed.branch === undefined ? null : { branch: placed.branch }),
+      ...(placed.item === undefined ? null : { item: placed.item }),
+      owner,
       isUncertain,
       isStored,
+      wasStarted: logged?.kind === kind && logged.name === name,
       begin,
       decode,
       promise,
@@ -294,6 +324,7 @@ export class Execution {
     // where it would keep the whole run alive.
     const onAwait = (): void => this.#noteAwaited(started);
     if (promise instanceof WaitPromise) promise.onAwait = onAwait;
+    this.created.push(started);
     if (isReplayed && this.#replay!.isOver) return started;
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
     this.#openCount += 1;
@@ -304,7 +335,8 @@ export class Execution {
       return started;
     }
     this.started.set(at, (this.lastStarted = started));
-    this.#lastFailures = [];
+    if (owner === undefined) this.#lastFailures = [];
+    else this.#noteItemStart(owner);
     this.#signals.noteStart(started, logged);
     if (!this.#isDistinct(started, isAfterIo)) return started;
     if (logged?.inputs !== undefined || (placed.isUnsteady === true && subject !== undefined)) {
@@ -316,9 +348,53 @@ export class Execution {
     if (logged === undefined || logged.state === 'void') this.#begin(started);
     else if (logged.kind !== kind || logged.name !== name) this.#failOnMismatch(logged, `starts ${describeOperation(started)}`);
     else if (logged.state === 'dormant') this.#makeDormant(started);
+    else if (logged.state === 'abandoned') this.#close(started, 'abandoned');
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
     if (logged !== undefined || isReplayed) this.#scheduleTick();
     return started;
+  }
+
+  #noteItemStart(item: MapItem): void {
+    item.failures = [];
+    this.items.countOpen(item, 1);
+    this.#holdBackTimers.get('forItem')?.();
+    this.#holdBackTimers.delete('forItem');
+  }
+
+  /** Call when a map fails. `failures` ended its items, and count as those of the code around it: `parent`, or the handler. */
+  adoptFailures(parent: MapItem | undefined, failures: EndedEntry[]): void {
+    if (parent === undefined) this.#lastFailures = failures;
+    else parent.failures = failures;
+  }
+
+  /** Call when an item has ended, after which the run may be able to suspend. */
+  review(): void {
+    this.#finishIfIdle();
+  }
+
+  /** Leaves it to `ctx.race` to decide whether a wait has lost. */
+  stopInferring(started: StartedOperation): void {
+    this.#signals.remove(started);
+  }
+
+  /** Ends an operation that has lost a race. Resolves with whether that is durable. */
+  abandon(started: StartedOperation, mayRepeat: boolean): Promise<boolean> {
+    this.#close(started, 'abandoned');
+    started.controller?.abort(new CancelledError('the step has lost a race'));
+    return this.send({ do: 'abandon', ...operationIdentity(started), ...(mayRepeat && { mayRepeat }) });
+  }
+
+  isAbandoned(at: number): boolean {
+    return this.started.get(at)?.state === 'abandoned';
+  }
+
+  #close(started: StartedOperation, state: 'ended' | 'abandoned'): void {
+    const wasOpen = started.state === 'open' || started.state === 'dormant';
+    started.state = state;
+    if (!wasOpen) return;
+    this.#openCount -= 1;
+    for (const set of [this.#awaited, this.#paused, this.#unlabelled]) set.delete(started);
+    if (started.owner !== undefined) this.items.countOpen(started.owner, -1);
   }
 
   /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
@@ -334,6 +410,7 @@ export class Execution {
 
   /** Sends a request to the actor, and keeps the run from ending meanwhile. Resolves with whether the request became durable. */
   send(request: StepRequest, chars = 0): Promise<boolean> {
+    if (PROGRESS_REQUESTS.has(request.do) && this.isAbandoned((request as Operation).at)) return Promise.resolve(true);
     const answered = (isDurable: boolean): boolean => {
       this.#pendingRequests -= 1;
       this.#finishIfIdle();
@@ -368,21 +445,31 @@ export class Execution {
     this.#stop({ is: 'threw', error });
   }
 
-  /** Returns false, and fails the run, if a stored result may belong to another open operation of the same name. */
+  /** Returns false, and fails the run, if a stored result or an idempotency key may belong to another operation of the same name. */
   #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
     if (started.kind === 'sleep' || (started.branch !== undefined && !isNumbered(started))) return true;
+    if (started.isUncertain && started.wasStarted && this.log.ambiguous.has(namesakeKey(started)))
+      return this.#failAsAmbiguous(started, false);
     if (isAfterIo)
       for (const other of this.#unlabelled) {
-        const hasSameName = other.kind === started.kind && other.name === started.name;
-        if (!hasSameName || !(other.isUncertain || started.isUncertain) || !(other.isStored || started.isStored)) continue;
-        const error = new NonDeterminismError(
-          `NonDeterminismError: ${describeOperation(started)} is started in parallel after I/O outside a step, so its stored results cannot be told apart; give each its own name or move that I/O into a step, and start the dead letter again`,
-        );
-        this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
-        return false;
+        const hasSameName = other.owner === started.owner && other.kind === started.kind && other.name === started.name;
+        if (!hasSameName || !(other.isUncertain || started.isUncertain)) continue;
+        if (other.isStored || started.isStored) return this.#failAsAmbiguous(started, true);
+        if (!other.isUncertain || !started.isUncertain || !hasEffect(started)) continue;
+        if (other.wasStarted || started.wasStarted) return this.#failAsAmbiguous(started, false);
+        started.isParallel = true;
       }
     this.#unlabelled.add(started);
     return true;
+  }
+
+  /** Without `isMismatch`, a plain retry of the dead letter does not start from the top under new idempotency keys. */
+  #failAsAmbiguous(started: StartedOperation, isMismatch: boolean): false {
+    const error = new NonDeterminismError(
+      `NonDeterminismError: ${describeOperation(started)} is started in parallel after I/O outside a step, so its stored results and idempotency keys cannot be told apart; run the branches with ctx.map, give each its own name or move that I/O into a step, then check what took effect and retry the dead letter with --restart`,
+    );
+    this.#stop({ is: 'threw', error: asFinal(error), ...(isMismatch && { isMismatch }) });
+    return false;
   }
 
   /**
@@ -418,7 +505,11 @@ export class Execution {
   #begin(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
-    if (kind !== 'sleep' && kind !== 'signal' && at < COMPENSATIONS && this.#inputs?.isIncomplete === true) {
+    if (started.state === 'abandoned') return;
+    const isUnidentified = started.isUncertain && hasEffect(started);
+    // An operation of the same name may still start, and this one could have taken its idempotency key.
+    if (isUnidentified && started.wasStarted) return this.#beginAfterNamesakes(started);
+    if (hasEffect(started) && at < ITEMS && this.#inputs?.isIncomplete === true) {
       if (this.#isStillWaiting('forEarlierResult')) return void this.#heldBack.push(started);
       this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
       if (this.isOver) return;
@@ -430,12 +521,22 @@ export class Execution {
     const loggedBefore = logged?.kind === kind && logged.name === started.name ? logged : undefined;
     const begin = (): Promise<void> => started.begin(operationIdentity(started), loggedBefore);
     started.inputs = undefined;
-    if (inputs !== undefined) {
-      // Store the hashes of the operation's inputs before it starts, so that a replay can detect swapped branches.
-      const announced = this.send({ do: 'announce', ...operationIdentity(started), inputs });
-      this.hold(announced.then(() => (this.isOver ? undefined : begin()))).catch(this.fail);
+    if (inputs !== undefined || (isUnidentified && loggedBefore === undefined)) {
+      // Store that the operation starts, with the hashes of its inputs, so that a replay can detect swapped branches.
+      const fields = { ...(inputs && { inputs }), ...(started.isParallel && { isParallel: true as const }) };
+      const announced = this.send({ do: 'announce', ...operationIdentity(started), ...fields });
+      this.hold(announced.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin()))).catch(this.fail);
     } else if (restarts !== 'before') this.hold(begin()).catch(this.fail);
     if (restarts !== null) this.#restart(started);
+  }
+
+  #beginAfterNamesakes(started: StartedOperation): void {
+    const waited = new Promise<void>((resolve) => void this.#options.pause(HOLD_BACK_MS.forNamesake, resolve));
+    const begin = (): void => {
+      started.wasStarted = false;
+      if (!this.isOver) this.#begin(started);
+    };
+    void this.hold(waited.then(begin));
   }
 
   /**
@@ -448,7 +549,7 @@ export class Execution {
   }
 
   #makeDormant(started: StartedOperation | undefined): void {
-    if (started === undefined || started.state === 'ended') return;
+    if (started === undefined || started.state === 'ended' || started.state === 'abandoned') return;
     started.state = 'dormant';
     this.#awaited.delete(started);
     this.#signals.review(started);
@@ -471,6 +572,7 @@ export class Execution {
   }
 
   #pause(started: StartedOperation): void {
+    if (started.state === 'abandoned') return;
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     this.#paused.add(started);
     if (started.kind === 'step') this.#awaited.add(started);
@@ -485,12 +587,15 @@ export class Execution {
       const logged = this.log.operations.get(at);
       if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#failOnMismatch(logged, 'returns');
     }
+    for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.#failOnMismatch(logged, 'returns');
     return this.#end === null;
   }
 
   #failOnMismatch(stored: Operation, instead: string): void {
+    const { at, item } = stored;
+    const place = item === undefined ? `${((at % COMPENSATIONS) % RACES) + 1} of` : `${item.index + 1} of an item of ctx.map in`;
     const error = new NonDeterminismError(
-      `NonDeterminismError: operation ${(stored.at % COMPENSATIONS) + 1} of this message was stored as ${describeOperation(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
+      `NonDeterminismError: operation ${place} this message was stored as ${describeOperation(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
     );
     this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
   }
@@ -517,7 +622,8 @@ export class Execution {
   }
 
   #noteAwaited(started: StartedOperation): void {
-    if (started.state === 'ended' || this.#replay?.isOver === true) return;
+    if (started.state === 'ended') started.awaitedAt ??= this.deliveries;
+    if (started.state === 'ended' || started.state === 'abandoned' || this.#replay?.isOver === true) return;
     if (this.#end !== null) return void (this.isSpoiled = true);
     started.awaitedAt ??= this.deliveries;
     if (started.state === 'dormant') return;
@@ -596,6 +702,7 @@ export class Execution {
       this.#busyCount + this.#pendingRequests + this.#heldBack.length > 0
     )
       return;
+    if (this.items.hasBusyItem && this.#isStillWaiting('forItem')) return;
     const waiting: Operation[] = [];
     for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
     this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
@@ -614,7 +721,7 @@ export class Execution {
     for (const entry of this.log.undelivered.values()) {
       const started = this.started.get(entry.at);
       if (this.#holdsBack(entry, started)) return true;
-      if (started === undefined) continue;
+      if (started === undefined || started.state === 'abandoned') continue;
       this.log.undelivered.delete(entry.at);
       this.#deliver(started, entry);
       return true;
@@ -632,14 +739,15 @@ export class Execution {
       if (this.#end !== null) return;
       this.#awaited.delete(started);
       this.#scheduleTick();
+      if (started.state === 'abandoned') return;
       if (started.kind === 'signal' && !this.#signals.accept(started, resolveOrReject === started.resolve ? entry : null)) return;
-      started.state = 'ended';
+      this.#close(started, 'ended');
+      [started.ending, started.deliveredAt] = [entry, this.deliveries];
       this.lastEnded = started.at;
-      this.#openCount -= 1;
-      this.#unlabelled.delete(started);
       this.#order.beginTurn();
       this.#signals.graph.results = this.deliveries += 1;
-      if (entry.error !== undefined) this.#lastFailures.push(entry);
+      if (started.owner !== undefined) started.owner.deliveries = this.deliveries;
+      if (entry.error !== undefined) (started.owner?.failures ?? this.#lastFailures).push(entry);
       resolveOrReject(value);
     };
     const fail = (error: unknown): void => {
@@ -665,6 +773,12 @@ export class Execution {
   }
 }
 
+function hasEffect({ kind }: Operation): boolean {
+  return kind === 'step' || kind === 'call' || kind === 'callAll';
+}
+
 function describeOperation({ kind, name }: Operation): string {
-  return kind === 'sleep' ? 'a sleep' : `${kind === 'signal' ? 'waitForSignal' : kind} ${JSON.stringify(name)}`;
+  return kind === 'sleep' || kind === 'map'
+    ? `a ${kind}`
+    : `${kind === 'signal' ? 'waitForSignal' : kind} ${JSON.stringify(name)}`;
 }

@@ -29,8 +29,13 @@ export interface PlacedOperation extends Operation {
   readonly isUnsteady?: boolean;
 }
 
+/** The stored operations of the handler itself, or of one item of `ctx.map`. */
+type Sequence = Pick<StepLog, 'operations' | 'extent' | 'hasNumbered'>;
+
 export class OperationOrder {
-  readonly #log: StepLog;
+  readonly #log: Sequence;
+  /** The order that keeps track of turns. The items of `ctx.map` share that of their handler. */
+  readonly #turns: OperationOrder;
   readonly #claimedPositions: ReadonlyMap<number, unknown>;
   /** By kind and name: how many operations outside `Promise.all` were started. */
   readonly #counts = new Map<string, number>();
@@ -43,7 +48,8 @@ export class OperationOrder {
   #isInIoTurn = false;
   #unsteadyBranches: Set<string> | undefined;
 
-  constructor(log: StepLog, taken: ReadonlyMap<number, unknown>) {
+  constructor(log: Sequence, taken: ReadonlyMap<number, unknown>, turns?: OperationOrder) {
+    this.#turns = turns ?? this;
     this.#log = log;
     this.#claimedPositions = taken;
   }
@@ -68,9 +74,9 @@ export class OperationOrder {
    * indexes, an empty string in sequential code, or null if the stack does not lead to the handler.
    */
   place(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
-    const isAfterIo = !this.#isInTurn;
-    this.beginTurn();
-    this.#isInIoTurn ||= isAfterIo;
+    const isAfterIo = !this.#turns.#isInTurn;
+    this.#turns.beginTurn();
+    this.#turns.#isInIoTurn ||= isAfterIo;
     if (indexes !== null && indexes !== '') {
       if (this.#isInIoTurn) (this.#unsteadyBranches ??= new Set()).add(indexes);
       const isUnsteady = this.#unsteadyBranches?.has(indexes) === true;
@@ -116,7 +122,9 @@ export class OperationOrder {
       (each) => isSame(each) && isNumbered(each) && Number(each.branch.slice(1)) === count,
     );
     if (matchingPosition !== undefined) return matchingPosition;
-    if (isHidden) return this.#findUnclaimed((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
+    // A new map must not pass over stored operations, because its items would repeat their work.
+    if (isHidden && kind !== 'map')
+      return this.#findUnclaimed((each) => isSame(each) && each.branch === '') ?? this.#firstFreePosition();
     return this.#findUnclaimed((each) => each === undefined || !isNumbered(each)) ?? this.#firstFreePosition();
   }
 

@@ -15,15 +15,27 @@ import {
   type Json,
   errorMessage,
   type OptionRule,
+  parseDuration,
   sha256Hex,
 } from '../../core/kernel/index.ts';
 import { aContract, referencedBlob, type Contract, isContract } from '../../core/protocol/index.ts';
-import type { Authorization, AuthorizeOptions, CallAllOptions, SignalOptions, StepOptions } from './context.ts';
+import type {
+  Authorization,
+  AuthorizeOptions,
+  CallAllOptions,
+  Duration,
+  MapOptions,
+  SignalOptions,
+  StepOptions,
+} from './context.ts';
 import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type StepRequest, TOOL_TYPE } from './core/index.ts';
 import type { BeginOperation, DecodeEnding, StartedOperation } from './execution-types.ts';
 import { InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
+import { callOnItem, type MapItem } from './map-items.ts';
+import { startMap } from './map.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
+import { startRace } from './race.ts';
 import { somePauses, aLimit, aTimeLimit, timeLimit } from './retry-options.ts';
 import { acceptDeliveryOptions, type DeliveryOptions } from './send-options.ts';
 import { type StepFunction, StepRunner, type StepRunnerOptions } from './step-runner.ts';
@@ -44,6 +56,10 @@ export const aName: OptionRule = is.rule(
   (value) => typeof value === 'string' && value !== '' && value.length <= NAME_CHARS_MAX,
 );
 const aDuration = is.rule('a number of milliseconds', (value) => typeof value === 'number' && !Number.isNaN(value));
+const aSleep = is.rule(
+  "a number of milliseconds, a Date or a duration such as '30s' or '2d'",
+  (value) => aDuration(typeof value === 'string' ? parseDuration(value) : value, '') === null,
+);
 
 const aReason = is.rule(
   `a text of 1 to ${REASON_CHARS_MAX} characters`,
@@ -78,12 +94,22 @@ export interface AddressedContract extends Contract {
   readonly to?: string;
 }
 
+/** `index` counts the earlier compensations of its item, or of the handler itself. */
+interface Compensation {
+  readonly name: string;
+  readonly run: StepFunction;
+  readonly options: StepOptions;
+  readonly item: MapItem | undefined;
+  readonly index: number;
+}
+
 export class Operations {
   readonly steps: StepRunner;
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
-  readonly #compensations: { readonly name: string; readonly run: StepFunction; readonly options: StepOptions }[] = [];
+  readonly #compensations: Compensation[] = [];
+  readonly #handlerCounts = { compensations: 0 };
   readonly #patches = new Map<string, boolean>();
-  /** The newest group of waits, by the name of the signal. */
+  /** The newest group of waits, by item and the name of the signal. */
   readonly #waitGroups = new Map<string, WaitGroup>();
 
   constructor(options: Omit<StepRunnerOptions, 'sleep'>) {
@@ -97,15 +123,36 @@ export class Operations {
 
   onAbort(name: string, run: StepFunction, options?: StepOptions): void {
     const accepted = this.#acceptStep('onAbort', name, run, options);
-    if (this.#compensations.push({ name, run, options: accepted }) === 1)
+    const item = this.#options.execution.items.current;
+    const index = (item ?? this.#handlerCounts).compensations++;
+    if (this.#compensations.push({ name, run, options: accepted, item, index }) === 1)
       void this.#options.execution.send({ do: 'compensates' });
   }
 
   /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
   async compensate(): Promise<void> {
-    for (const [index, { name, run, options }] of [...this.#compensations.entries()].toReversed())
+    for (const { name, run, options, item, index } of this.#compensations.toReversed())
       // oxlint-disable-next-line no-await-in-loop -- one after the other
-      await this.steps.start(name, run, options, COMPENSATIONS + index);
+      await (item === undefined
+        ? this.steps.start(name, run, options, { at: COMPENSATIONS + index })
+        : callOnItem(item, () => this.steps.start(name, run, options, item.items.placeCompensation(item, index))));
+  }
+
+  /** `createContext` builds the context that `run` gets for an item. */
+  map(
+    items: Iterable<unknown>,
+    options: MapOptions<unknown>,
+    run: (value: unknown, ctx: unknown) => unknown,
+    createContext: (item: MapItem) => unknown,
+  ): Promise<unknown[]> {
+    this.steps.checkCaller('map');
+    checkArgument('map', 'run', run, is.function);
+    return startMap(this.#options.execution, items, options, (value, item) => run(value, createContext(item)));
+  }
+
+  race(operations: Readonly<Record<string, Promise<unknown>>>): Promise<unknown> {
+    this.steps.checkCaller('race');
+    return startRace(this.#options.execution, operations);
   }
 
   /**
@@ -130,11 +177,13 @@ export class Operations {
     return true;
   }
 
-  sleep(duration: number | Date): Promise<unknown> {
-    this.steps.rejectInsideStep('sleep');
+  sleep(duration: number | Date | Duration): Promise<unknown> {
+    this.steps.checkCaller('sleep');
     const isDate = duration instanceof Date;
-    checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aDuration);
-    const timing = isDate ? { ms: null, date: duration.getTime() } : { ms: waitMs(duration) };
+    checkArgument('sleep', 'duration', isDate ? duration.getTime() : duration, aSleep);
+    const timing = isDate
+      ? { ms: null, date: duration.getTime() }
+      : { ms: waitMs(typeof duration === 'string' ? parseDuration(duration)! : duration) };
     return this.#wait(
       'sleep',
       '',
@@ -144,7 +193,7 @@ export class Operations {
   }
 
   waitForSignal(signal: Contract | string, options: SignalOptions = {}): Promise<unknown> {
-    this.steps.rejectInsideStep('waitForSignal');
+    this.steps.checkCaller('waitForSignal');
     const contract = isContract(signal) ? signal : null;
     const name = contract?.type ?? (signal as string);
     checkArgument('waitForSignal', 'signal', name, aName);
@@ -160,9 +209,11 @@ export class Operations {
       }
     };
     const ms = waitMs(options.timeoutMs ?? Infinity);
-    const group = this.#waitGroup(name);
+    const item = this.#options.execution.items.current;
+    const groupKey = `${item?.path ?? ''} ${name}`;
+    const group = this.#waitGroup(groupKey, (item ?? this.#options.execution).deliveries);
     const timing = (): WaitTiming => {
-      const { rank } = this.#waitGroups.get(name)!;
+      const { rank } = this.#waitGroups.get(groupKey)!;
       return rank === 0 ? { ms } : { ms, rank };
     };
     const promise = this.#wait('signal', name, timing, ({ value }) =>
@@ -216,7 +267,7 @@ export class Operations {
    */
   authorize(agent: string, tool: string, input: unknown, options: AuthorizeOptions = {}): Promise<unknown> {
     const { execution, environment } = this.#options;
-    this.steps.rejectInsideStep('authorize');
+    this.steps.checkCaller('authorize');
     checkArgument('authorize', 'tool', tool, aName);
     checkOptions<AuthorizeOptions>('authorize', options, { approval: aReason });
     const description = `the input of the tool ${tool}`;
@@ -240,7 +291,7 @@ export class Operations {
   }
 
   #acceptStep(owner: string, name: string, run: StepFunction, options: StepOptions | undefined): StepOptions {
-    this.steps.rejectInsideStep(owner);
+    this.steps.checkCaller(owner);
     checkArgument(owner, 'name', name, aName);
     checkArgument(owner, 'run', run, is.function);
     if (options === undefined) return NO_OPTIONS;
@@ -257,14 +308,13 @@ export class Operations {
    * Returns the group for a new signal wait. If an open wait was already awaited when another operation ended, it has probably
    * lost a `Promise.race`. The new wait then starts a group of a higher rank, so that it receives the signal first.
    */
-  #waitGroup(name: string): WaitGroup {
-    const group = this.#waitGroups.get(name) ?? { rank: 0, open: [] };
-    const { deliveries } = this.#options.execution;
+  #waitGroup(key: string, deliveries: number): WaitGroup {
+    const group = this.#waitGroups.get(key) ?? { rank: 0, open: [] };
     group.open = group.open.filter(({ state }) => state === 'open');
     const next = group.open.some(({ awaitedAt = Infinity }) => awaitedAt < deliveries)
       ? { rank: group.rank + 1, open: [] }
       : group;
-    this.#waitGroups.set(name, next);
+    this.#waitGroups.set(key, next);
     return next;
   }
 
@@ -279,7 +329,7 @@ export class Operations {
   }
 
   #checkCall(owner: string, contract: Contract): void {
-    this.steps.rejectInsideStep(owner);
+    this.steps.checkCaller(owner);
     checkArgument(owner, 'contract', contract, aContract);
     const problem = this.#options.environment().flow?.findUncallable(contract) ?? null;
     if (problem !== null) throw asFinal(new InvalidOptionError(`${owner}: ${problem}`));

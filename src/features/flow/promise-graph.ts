@@ -146,7 +146,13 @@ class PromiseTag extends Identity {
   }
 }
 
-const probations = new WeakMap<object, { promises: number }>();
+/** `waits` counts the handler's signal waits, without those that `ctx.race` has taken over. */
+interface Probation {
+  promises: number;
+  waits: number;
+}
+
+const probations = new WeakMap<object, Probation>();
 /** The job that is running, or null while no recorded code runs. */
 let job: Job | null = null;
 const graphsOn = new Set<PromiseGraph>();
@@ -160,12 +166,12 @@ export class PromiseGraph {
   results = 0;
   /** Called when user code resolves a manual promise, with where that promise's value goes. */
   onResolved: ((reach: Reach) => void) | null = null;
-  readonly probation: { promises: number };
+  readonly probation: Probation;
   readonly #handler: object;
 
   constructor(handler: object) {
     this.#handler = handler;
-    this.probation = probations.get(handler) ?? { promises: PROBATION_PROMISES };
+    this.probation = probations.get(handler) ?? { promises: PROBATION_PROMISES, waits: 0 };
     if (this.probation.promises === PROBATION_PROMISES) probations.set(handler, this.probation);
   }
 
@@ -175,7 +181,7 @@ export class PromiseGraph {
    */
   run(root: () => Promise<void>, hasWaited: boolean): void {
     if (hasWaited) this.probation.promises = Infinity;
-    if (this.probation.promises <= 0) return void root();
+    if (this.probation.promises <= 0 && this.probation.waits === 0) return void root();
     this.isComplete = true;
     this.setRecording(true);
     const outer = job;
@@ -202,12 +208,18 @@ export class PromiseGraph {
 
   /** Adds a wait that the running code has started. Returns the graph that records from now on. */
   addWait(promise: Promise<unknown>): PromiseGraph {
-    this.probation.promises = Infinity;
+    this.probation.waits += 1;
     const graph = this.isOn ? this : new PromiseGraph(this.#handler);
     graph.setRecording(true);
     PromiseTag.add(promise, graph);
     if (job?.graph !== graph) job = { graph, group: { isDecided: false } };
     return graph;
+  }
+
+  /** Takes back `addWait`, for a wait whose fate `ctx.race` decides. */
+  removeWait(): void {
+    this.probation.waits -= 1;
+    if (this.probation.promises <= 0 && this.probation.waits === 0) this.abandon();
   }
 }
 
@@ -320,7 +332,7 @@ function onInit(promise: object, parent: object | undefined): void {
   const source = PromiseTag.of(parent);
   if (job === null) return source && link(source, unknownNode(source.graph));
   const { graph, running } = job;
-  if ((graph.probation.promises -= 1) < 0) {
+  if (graph.probation.waits === 0 && (graph.probation.promises -= 1) < 0) {
     // Also stop recording the handler's other runs. One that is in a step would otherwise keep the hooks installed until the step
     // ends.
     for (const other of graphsOn) if (other.probation === graph.probation) other.abandon();

@@ -44,11 +44,13 @@ import {
 import type { Pause } from './execution-types.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
+import { bindToItem, type MapItem } from './map-items.ts';
 import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { Publisher } from './publisher.ts';
+import { trackWrappedCalls } from './race.ts';
 import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
@@ -334,6 +336,8 @@ class HandlerRun implements SuspendedRun {
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
+      map: (items, options, run) => operations.map(items, options as never, run as never, itemContext),
+      race: (contestants) => operations.race(contestants),
       start: (contract, value, options) => operations.start(contract, value, options),
       callback: (options) => this.#callback(step, options),
       authorize: (tool, input, options) =>
@@ -359,16 +363,26 @@ class HandlerRun implements SuspendedRun {
       idempotencyKey: this.#idempotencyKey,
       runtime,
     } as Omit<AgentContext, 'signal'>;
+    const itemContext = (item: MapItem): AgentContext =>
+      this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
+    return this.#completeContext({ ...fields }, signal);
+  }
+
+  #itemKey({ id }: MapItem): string {
+    return `${this.#idempotencyKey}/k${id}`;
+  }
+
+  /** Adds the abort signal and the methods of a fleet. They change `fields`. */
+  #completeContext(fields: Omit<AgentContext, 'signal'>, signal: () => AbortSignal): AgentContext {
+    const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;
-    return extend === undefined
-      ? ctx
-      : Object.assign(
-          ctx,
-          extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)),
-        );
+    if (extend === undefined) return ctx;
+    const added = extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
+    trackWrappedCalls(this.#execution, Object.assign(ctx, added));
+    return ctx;
   }
 
   async #callback(step: AgentContext['step'], options: SignalOptions | undefined): Promise<Callback> {
@@ -442,13 +456,17 @@ class HandlerRun implements SuspendedRun {
 
   /**
    * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
-   * shift all later values.
+   * shift all later values. So has each item of a map.
    */
   #nextRandomHex(): string {
     const { scope } = this.#operations.steps;
-    return scope === null
+    if (scope !== null) return deterministicHex(scope.step.idempotencyKey, scope.draws++);
+    const { items } = this.#execution;
+    items.rejectOuterContext('random or uuid');
+    const item = items.current;
+    return item === undefined
       ? deterministicHex(this.#idempotencyKey, this.#randomCount++)
-      : deterministicHex(scope.step.idempotencyKey, scope.draws++);
+      : deterministicHex(this.#itemKey(item), item.draws++);
   }
 
   /** Builds the outcome of a handler that has returned: its emitted messages, new state and result. Large values go to blobs. */

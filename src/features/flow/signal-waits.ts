@@ -68,6 +68,12 @@ export class SignalWaits {
     this.#waits.add(wait);
   }
 
+  /** Leaves a wait to `ctx.race`. */
+  remove(wait: StartedOperation): void {
+    if (this.#waits.delete(wait)) this.graph.removeWait();
+    this.#spares.delete(wait);
+  }
+
   /**
    * Call when the handler has started an operation. This shows that it has acted on the signal on trial, so that signal is no
    * longer spare. `logged` is set if an earlier run started the operation too.

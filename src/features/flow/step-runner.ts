@@ -10,7 +10,7 @@
  * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
+import { CancelledError, InvalidOptionError, type Json, seededRandom, TimeoutError } from '../../core/kernel/index.ts';
 import { referencedBlob } from '../../core/protocol/index.ts';
 import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
@@ -19,6 +19,7 @@ import type { AgentPayload, LoggedOperation, ModelNote, Operation, Spend, StepNo
 import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, storedError } from './failures.ts';
+import type { MapItem } from './map-items.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
 import { unrecorded } from './promise-graph.ts';
 import type { Publisher, StepOutput } from './publisher.ts';
@@ -108,14 +109,21 @@ export class StepRunner {
       throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
   }
 
+  /** Throws unless `method` may start an operation here: outside steps, and inside an item only on the item's context. */
+  checkCaller(method: string): void {
+    this.rejectInsideStep(method);
+    this.#options.execution.items.rejectOuterContext(method);
+  }
+
   /** Starts a step. For a compensation, `compensation` is its position in the step log. */
-  start(name: string, run: StepFunction, options: StepOptions, compensation?: number): Promise<unknown> {
+  start(name: string, run: StepFunction, options: StepOptions, compensation?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
     const { maxAttempts, backoff } = options;
-    const branch = compensation === undefined ? currentBranch() : '';
+    const item = this.#options.execution.items.current;
+    const branch = compensation === undefined && item === undefined ? currentBranch() : '';
     const retry =
       maxAttempts === undefined && backoff === undefined ? null : retryPolicy(this.#options.retry, maxAttempts, backoff);
-    const plan = { name, run, retry, idempotencyKey: this.#keyFor(name, branch ?? '', compensation), ...options };
-    if (retry === null || this.#options.payload.named === true || compensation !== undefined)
+    const plan = { name, run, retry, idempotencyKey: this.#keyFor(name, branch ?? '', compensation, item), ...options };
+    if (retry === null || this.#options.payload.named === true || compensation !== undefined || item !== undefined)
       return this.#start(plan, branch, compensation);
     const result = this.#startWithSleeps(plan, retry, 0);
     result.catch(() => {}); // the handler may never await it
@@ -131,6 +139,7 @@ export class StepRunner {
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
     await execution.send({ do: 'admit', ...operation, ...(reserve === undefined ? {} : { reserve }) });
+    if (execution.isAbandoned(operation.at)) return false;
     if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
     if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
@@ -146,16 +155,18 @@ export class StepRunner {
   }
 
   /**
-   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch. The key therefore
+   * The idempotency key of a step. Its number counts only the earlier steps with the same name and branch or item. The key therefore
    * stays the same when other steps are added before it, or start in another order.
    */
-  #keyFor(name: string, branch: string, compensation: number | undefined): string {
+  #keyFor(name: string, branch: string, compensation: Pick<Operation, 'item'> | undefined, item: MapItem | undefined): string {
     const { idempotencyKey, payload, execution } = this.#options;
     const label = `${name.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
     const suffix = payload.repeat === undefined ? '' : `~${payload.repeat.slice(-12)}`;
-    if (payload.named !== true && compensation === undefined)
+    if (payload.named !== true && compensation === undefined && item === undefined)
       return `${idempotencyKey}/${execution.started.size}-${label}${suffix}`;
-    const qualifiedLabel = branch === '' ? label : `${label}~${branch}`;
+    const qualifier =
+      item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
+    const qualifiedLabel = qualifier === '' ? label : `${label}~${qualifier}`;
     const count = this.#counts.get(qualifiedLabel) ?? 0;
     this.#counts.set(qualifiedLabel, count + 1);
     return `${idempotencyKey}/${count}-${qualifiedLabel}${suffix}`;
@@ -174,7 +185,7 @@ export class StepRunner {
     });
   }
 
-  #start(plan: StepPlan, branch?: string | null, at?: number): Promise<unknown> {
+  #start(plan: StepPlan, branch?: string | null, at?: Pick<Operation, 'at' | 'item'>): Promise<unknown> {
     const { execution, environment } = this.#options;
     const { name } = plan;
     // The result is stored as text, so that every run sees the fields in the order in which the step returned them.
@@ -269,8 +280,13 @@ export class StepRunner {
     const timeout = timeoutMs === undefined ? null : new AbortController();
     let signal: AbortSignal | undefined;
     const step: Step = withSignal({ idempotencyKey }, () => {
-      const runSignal = environment.signal.signal;
-      return (signal ??= timeout === null ? runSignal : AbortSignal.any([runSignal, timeout.signal]));
+      const race = (this.#options.execution.started.get(output.at)!.controller ??= new AbortController());
+      if (this.#options.execution.isAbandoned(output.at)) race.abort(new CancelledError('the step has lost a race'));
+      return (signal ??= AbortSignal.any([
+        environment.signal.signal,
+        race.signal,
+        ...(timeout === null ? [] : [timeout.signal]),
+      ]));
     });
     const trace = environment.flow?.trace ?? null;
     const scoped = (): unknown => stepScopes.run({ runner: this, name, step, output, draws: 0 }, run, step);

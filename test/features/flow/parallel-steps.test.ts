@@ -80,3 +80,29 @@ it('does not take a loop for parallel code if the handler is not visibly awaitin
   };
   expect(await runTwice(hiddenLoop, sameName)).toEqual(ITEMS);
 });
+
+it.for([
+  ['both had started', ['a', 'b']],
+  ['one had started', ['a']],
+])('fails a retry rather than exchange the keys of steps of one name: %s', async ([, firstRun]) => {
+  const owners = new Map();
+  const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
+    const [allStarted, turn] = [Promise.withResolvers(), Promise.withResolvers()];
+    const branches = (ctx.attempt === 1 ? firstRun : ['b', 'a']).map(async (who, index) => {
+      if (index === 1) await turn.promise;
+      await delay(1);
+      turn.resolve();
+      await ctx.step('charge', async ({ idempotencyKey }) => {
+        owners.set(idempotencyKey, [...(owners.get(idempotencyKey) ?? []), who]);
+        if (owners.size === firstRun.length) allStarted.resolve();
+        await allStarted.promise;
+        throw new Error('the reply was lost');
+      });
+    });
+    for (const branch of branches) branch.catch(() => {});
+    await Promise.all(branches);
+  });
+  const flow = await flowHome().open({ agents: [worker] });
+  await expect(flow.call(Job, {})).rejects.toThrow(/NonDeterminismError: step "charge".*ctx\.map/);
+  expect([...owners.values()]).toEqual(firstRun.map((who) => [who]));
+});

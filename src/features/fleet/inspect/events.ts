@@ -239,7 +239,9 @@ export class Timeline {
    */
   #addStep(fact: StepFact): void {
     const { item, index, step, at, partition } = fact;
+    if (step.is === 'abandoned') return this.#abandon(item, step.at, at);
     if (step.is !== 'begun' && step.is !== 'ended' && step.is !== 'paused') return;
+    if (step.kind === 'map' || step.kind === 'race') return; // their operations have events of their own
     const progress = this.#itemProgress(item);
     const kind = step.kind === 'callAll' ? 'call' : step.kind;
     const { tookMs, date } = this.#facts.timings.get(commitScopedKey(fact, `${item} ${step.at}`)) ?? {};
@@ -278,6 +280,13 @@ export class Timeline {
       value === undefined || step.name === CALLBACK_STEP
         ? null
         : { stored: value, blobs: partition.blobs, isText: kind === 'step' };
+  }
+
+  #abandon(item: string, position: number, at: number): void {
+    const { running, waits } = this.#itemProgress(item);
+    const event = running.get(position) ?? waits.get(position);
+    for (const events of [running, waits]) events.delete(position);
+    if (event !== undefined) Object.assign(event, { status: 'cancelled', durationMs: at - event.at });
   }
 
   /**

@@ -281,8 +281,20 @@ export class Runs {
         work.items.append(item, { is: 'returned', at: report.at }, out);
         return void work.waits.signal(report.isDirect ? item.id : item.record.correlation, report.name, report.value, out, true);
       // `announce`, `blame` and `patch` only add an entry to the step log; `steps.ts` describes each.
-      case 'announce':
-        return work.items.append(item, { is: 'announced', ...operationIdentity(report), inputs: report.inputs }, out);
+      case 'announce': {
+        const { inputs, isParallel } = report;
+        const fields = { ...(inputs && { inputs }), ...(isParallel && { isParallel }) };
+        return work.items.append(item, { is: 'announced', ...operationIdentity(report), ...fields }, out);
+      }
+      case 'race':
+        return work.items.append(item, { is: 'begun', ...operationIdentity(report), contestants: report.contestants }, out);
+      case 'abandon':
+        work.waits.withdraw(item, [report.at], out);
+        if (work.calls.get(item.key, report.at) !== undefined) {
+          work.cancellation.cancel(work.leaveCalls(item, report.at, out), context, out);
+          if (report.mayRepeat === true) item.record.awaitsCallees = true;
+        }
+        return work.items.append(item, { is: 'abandoned', ...operationIdentity(report) }, out);
       case 'blame':
         return work.items.append(item, { is: 'blamed', positions: report.positions }, out);
       case 'patch':

@@ -3,7 +3,15 @@
  * the replay of its handler. An operation is identified by its position `at`. `steps.ts` describes the entries.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
-import { COMPENSATIONS, isNumbered, type Operation, type OperationKind, type StepEntry } from './steps.ts';
+import {
+  isNumbered,
+  type ItemPosition,
+  ITEMS,
+  namesakeKey,
+  type Operation,
+  type OperationKind,
+  type StepEntry,
+} from './steps.ts';
 
 export type EndedEntry = Extract<StepEntry, { is: 'ended' }>;
 
@@ -16,14 +24,20 @@ export interface LoggedOperation {
   readonly name: string;
   /** The label of its parallel branch (see `operation-order.ts`). Empty in sequential code. */
   readonly branch: string;
+  readonly item?: ItemPosition;
   /**
    * Besides `begun` and `ended`:
    * - `paused`: it waits for its next attempt or for a budget.
    * - `due`: that wait is over.
    * - `void`: it has to start again, and the handler may now start a different operation at this position.
    * - `dormant`: it is a signal wait that lost a `Promise.race` and gave its signal back.
+   * - `abandoned`: it has lost a `ctx.race`.
    */
-  state: 'begun' | 'paused' | 'due' | 'ended' | 'void' | 'dormant';
+  state: 'begun' | 'paused' | 'due' | 'ended' | 'void' | 'dormant' | 'abandoned';
+  /** How it ended. An abandoned wait keeps this until it has given its signal back. */
+  ending?: EndedEntry | undefined;
+  /** For a race: the positions of its operations. */
+  contestants?: readonly number[];
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
@@ -47,6 +61,8 @@ export class StepLog {
   readonly operations: Map<number, LoggedOperation> = new Map();
   /** The endings that the handler has not received, by position and in log order. */
   readonly undelivered: Map<number, EndedEntry> = new Map();
+  /** The `namesakeKey` of the operations that have run in parallel in unknown branches, and so cannot be told apart. */
+  readonly ambiguous: Set<string> = new Set();
   /** The names that the handler has passed to `ctx.patched`. */
   readonly patches: Set<string> = new Set();
   /**
@@ -56,7 +72,7 @@ export class StepLog {
   readonly written: Map<number, number> = new Map();
   /** The number of entries. */
   length = 0;
-  /** One more than the highest position of an operation, not counting compensations (`ctx.onAbort`). */
+  /** One more than the highest position of an operation, not counting those of items, races and compensations. */
   extent = 0;
   /** Whether any branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
   hasNumbered = false;
@@ -87,19 +103,20 @@ export class StepLog {
   /** The steps and calls that have succeeded, in the order in which they did. Call it before any is delivered. */
   finished(): Operation[] {
     return [...this.undelivered.values()].filter(
-      ({ kind, error }) => error === undefined && kind !== 'sleep' && kind !== 'signal',
+      ({ kind, error }) => error === undefined && (kind === 'step' || kind === 'call' || kind === 'callAll'),
     );
   }
 
   /** Discards the first entry of the named step and all later entries. Returns false if the log has no such step. */
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
-    const firstDiscarded = entries.findIndex((one) => 'kind' in one && one.is !== 'announced' && one.name === step);
+    const firstDiscarded = entries.findIndex((one) => 'kind' in one && !('inputs' in one) && one.name === step);
     if (firstDiscarded < 0) return false;
     entries.length = firstDiscarded;
     this.operations.clear();
     this.undelivered.clear();
     this.patches.clear();
+    this.ambiguous.clear();
     this.extent = 0;
     for (const entry of entries) this.#apply(entry);
     return true;
@@ -114,10 +131,14 @@ export class StepLog {
     switch (entry.is) {
       case 'begun':
         logged.until = entry.until;
+        if (entry.contestants !== undefined) logged.contestants = entry.contestants;
         return void (logged.state = 'begun');
+      case 'abandoned':
+        this.undelivered.delete(entry.at);
+        return void (logged.state = 'abandoned');
       case 'ended':
         logged.until = entry.until;
-        this.undelivered.set(entry.at, entry);
+        this.undelivered.set(entry.at, (logged.ending = entry));
         return void (logged.state = 'ended');
       case 'paused':
         logged.pauses += 1;
@@ -128,9 +149,10 @@ export class StepLog {
       case 'forgotten':
         return this.#reopen(logged, 'void');
       case 'returned':
-        return this.#reopen(logged, 'dormant');
+        return this.#reopen(logged, logged.state === 'abandoned' ? 'abandoned' : 'dormant');
       case 'announced':
-        logged.inputs = entry.inputs;
+        if (entry.inputs !== undefined) logged.inputs = entry.inputs;
+        if (entry.isParallel === true) this.ambiguous.add(namesakeKey(entry));
         return void (logged.state = 'void');
       case 'part':
         return void ((logged.parts ??= [])[entry.index] = entry.value);
@@ -139,14 +161,14 @@ export class StepLog {
     }
   }
 
-  #getOrCreateOperation({ at, kind, name, branch = '' }: Operation): LoggedOperation {
+  #getOrCreateOperation({ at, kind, name, branch = '', item }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
-    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0 };
+    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0, ...(item && { item }) };
     this.operations.set(at, logged);
-    this.hasNumbered ||= isNumbered(logged);
+    this.hasNumbered ||= at < ITEMS && isNumbered(logged);
     if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
-    if (at < COMPENSATIONS) this.extent = Math.max(this.extent, at + 1);
+    if (at < ITEMS) this.extent = Math.max(this.extent, at + 1);
     return logged;
   }
 
@@ -157,14 +179,24 @@ export class StepLog {
   #resume(): void {
     for (const logged of this.operations.values()) {
       const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));
-      if (!isOver) this.#reopen(logged, 'void');
+      if (!isOver && logged.state !== 'abandoned') this.#reopen(logged, 'void');
     }
     this.#blamed = [];
   }
 
-  #reopen(logged: LoggedOperation, state: 'void' | 'dormant'): void {
+  #reopen(logged: LoggedOperation, state: 'void' | 'dormant' | 'abandoned'): void {
     logged.state = state;
     logged.failures = 0;
+    logged.ending = undefined;
     this.undelivered.delete(logged.at);
+    for (const at of logged.contestants ?? []) this.#reopenContestant(this.operations.get(at));
+  }
+
+  /** A race that starts again retries its failed operations and continues its losers. A loser that had ended keeps its result. */
+  #reopenContestant(logged: LoggedOperation | undefined): void {
+    if (logged === undefined) return;
+    const { state, ending } = logged;
+    if (ending?.error !== undefined || (state === 'abandoned' && ending === undefined)) return this.#reopen(logged, 'void');
+    if (state === 'abandoned') this.#apply(ending!);
   }
 }

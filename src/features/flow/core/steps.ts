@@ -14,7 +14,7 @@ import type { ErasureRequest } from './erasure-request.ts';
 import type { Attributes, InputOptions } from './input-options.ts';
 import type { StateChange } from './state.ts';
 
-export type OperationKind = 'step' | 'sleep' | 'signal' | 'call' | 'callAll';
+export type OperationKind = 'step' | 'sleep' | 'signal' | 'call' | 'callAll' | 'map' | 'race';
 
 /** Identifies an operation of a handler. `at` is its position, from 0. */
 export interface Operation {
@@ -27,6 +27,13 @@ export interface Operation {
    * `operation-order.ts`.
    */
   readonly branch?: string;
+  readonly item?: ItemPosition;
+}
+
+/** The item of a `ctx.map` that an operation belongs to, and the operation's position within it. See `map-items.ts`. */
+export interface ItemPosition {
+  readonly path: string;
+  readonly index: number;
 }
 
 export interface StoredError {
@@ -68,9 +75,16 @@ export interface Ending {
   readonly error?: StoredError;
 }
 
+interface Announcement {
+  readonly inputs?: readonly string[];
+  readonly isParallel?: true;
+}
+
 export type StepEntry =
-  /** The operation has started. `until` is the deadline of a wait for a duration. */
-  | (Operation & { readonly is: 'begun'; readonly until?: Millis })
+  /** The operation has started. `until` is the deadline of a wait for a duration. A race has the positions of its `contestants`. */
+  | (Operation & { readonly is: 'begun'; readonly until?: Millis; readonly contestants?: readonly number[] })
+  /** The operation has lost a `ctx.race`, and does not start again. */
+  | (Operation & { readonly is: 'abandoned' })
   /**
    * The operation has ended. A wait that received a signal keeps its deadline, and `isDirect` says that the signal was addressed
    * to this message instead of the input that caused it.
@@ -89,9 +103,10 @@ export type StepEntry =
   /**
    * Lets a replay detect parallel branches that have swapped their work. Branches that do I/O outside steps may start in another
    * order, so this entry is written before such a branch starts a step or call. `inputs` are hashes of the values that the
-   * operation uses, which the replay compares.
+   * operation uses, which the replay compares. Without them, the operation's branch is unknown, and `isParallel` says that
+   * another such operation of its name was open.
    */
-  | (Operation & { readonly is: 'announced'; readonly inputs: readonly string[] })
+  | (Operation & Announcement & { readonly is: 'announced' })
   /** A callee has failed or was cancelled. If the call is made again, the message `id` continues from its stored steps. */
   | { readonly is: 'left'; readonly at: number; readonly index: number; readonly id: Id }
   /** The failed operations that ended an attempt. Their failures stay stored until the dead letter is retried. */
@@ -201,7 +216,10 @@ export type StepRequest =
    * too. They are withdrawn first, so that they do not receive the signal in turn.
    */
   | (Operation & { readonly do: 'return'; readonly value: Json; readonly isDirect: boolean; readonly lost?: readonly number[] })
-  | (Operation & { readonly do: 'announce'; readonly inputs: readonly string[] })
+  | (Operation & Announcement & { readonly do: 'announce' })
+  | (Operation & { readonly do: 'race'; readonly contestants: readonly number[] })
+  /** Ends an operation's wait or cancels its callees. With `mayRepeat`, the handler's next run waits until they have stopped. */
+  | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
   | { readonly do: 'spend'; readonly spend: Spend; readonly at?: number; readonly outputTokens?: number }
@@ -238,8 +256,22 @@ export type Report = StepRequest & { readonly key: string; readonly run: number;
 /** The value of `at` in the `stage` requests that carry a handler's emitted messages. */
 export const EMITTED = -1;
 
+/** The position of the first operation in an item of `ctx.map`. */
+export const ITEMS = 10_000_000;
+
+/** The position of a `ctx.race`, less that of its first contestant. */
+export const RACES = 25_000_000;
+
 /** The position of a handler's first compensation. */
 export const COMPENSATIONS = 50_000_000;
+
+/** The position of the first compensation that an item of `ctx.map` has registered. */
+export const ITEM_COMPENSATIONS = 75_000_000;
+
+/** The same for the operations of one kind and name in one item, or in the handler itself. */
+export function namesakeKey({ kind, name, item }: Operation): string {
+  return `${item?.path ?? ''} ${kind} ${name}`;
+}
 
 /** Whether the operation's branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
 export function isNumbered({ branch = '' }: Operation): boolean {
@@ -247,8 +279,9 @@ export function isNumbered({ branch = '' }: Operation): boolean {
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationIdentity({ at, kind, name, branch }: Operation): Operation {
-  return branch === undefined ? { at, kind, name } : { at, kind, name, branch };
+export function operationIdentity({ at, kind, name, branch, item }: Operation): Operation {
+  const identity = branch === undefined ? { at, kind, name } : { at, kind, name, branch };
+  return item === undefined ? identity : { ...identity, item };
 }
 
 /** How a step's error is shown to people. */
