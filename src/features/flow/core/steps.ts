@@ -27,6 +27,8 @@ export interface Operation {
    * `operation-order.ts`.
    */
   readonly branch?: string;
+  /** The hash of its data, for an operation that has some. See `data-hash.ts`. */
+  readonly dataHash?: string;
   readonly item?: ItemPosition;
 }
 
@@ -279,9 +281,10 @@ export function isNumbered({ branch = '' }: Operation): boolean {
 }
 
 /** Copies only the fields that identify an operation. */
-export function operationIdentity({ at, kind, name, branch, item }: Operation): Operation {
+export function operationIdentity({ at, kind, name, branch, dataHash, item }: Operation): Operation {
   const identity = branch === undefined ? { at, kind, name } : { at, kind, name, branch };
-  return item === undefined ? identity : { ...identity, item };
+  const placed = item === undefined ? identity : { ...identity, item };
+  return dataHash === undefined ? placed : { ...placed, dataHash };
 }
 
 /** How a step's error is shown to people. */
