@@ -140,6 +140,10 @@ export class FlowActivities {
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
       replayRules: hooks.replayRules,
+      findBarred: (signal, data) =>
+        agents.flatMap(({ plan: { name } }) =>
+          !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
+        ),
       extendContext: hooks.extendContext,
       blobs: port.blobs,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),

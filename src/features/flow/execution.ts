@@ -22,6 +22,7 @@
 import { CancelledError, type Json, NonDeterminismError } from '../../core/kernel/index.ts';
 import { BranchInputs, type Swap } from './branch-inputs.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
+import { noteFailure } from './caught-failures.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
@@ -43,6 +44,7 @@ import { type MapItem, MapItems } from './map-items.ts';
 import { OperationOrder, type PlacedOperation } from './operation-order.ts';
 import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
+import { findAbandoned, StepPromise } from './unawaited.ts';
 import { WaitPromise } from './wait-promise.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
@@ -55,7 +57,16 @@ const AUDITED_WAITS_MAX = 8;
  */
 const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000, forItem: 5_000 } as const;
 /** The requests with which an operation makes progress. They are dropped once it has lost a race. */
-const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set(['store', 'pause', 'admit', 'stage', 'call', 'start', 'wait']);
+const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
+  'store',
+  'pause',
+  'admit',
+  'stage',
+  'call',
+  'start',
+  'address',
+  'wait',
+]);
 
 /** The connection between a run and the flow actor. */
 export interface StepLink {
@@ -106,6 +117,8 @@ export class Execution {
   deliveries = 0;
   /** The position of the operation whose result was delivered last, or -1. */
   lastEnded = -1;
+  /** The steps that the handler had not waited for when it returned. */
+  abandoned: readonly StartedOperation[] = [];
   readonly #options: ExecutionOptions;
   #link: StepLink;
   #signal: AbortSignal;
@@ -213,6 +226,7 @@ export class Execution {
       const settled = (end: RunEnd): void => {
         this.hasSettled = this.isSpoiled = true;
         if (end.is === 'returned' && this.#replay === null) this.#checkAllStarted();
+        if (end.is === 'returned') this.abandoned = findAbandoned(this.started.values(), this.log, this.#order.turn);
         this.#stop(end);
       };
       const root = (): Promise<void> =>
@@ -301,8 +315,9 @@ export class Execution {
     const logged = this.log.operations.get(at);
     const isStored = logged?.state === 'ended';
     let [resolve, reject]: StartedOperation['resolve'][] = [];
-    const promise = new (kind === 'step' ? Promise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
+    const promise = new (kind === 'step' ? StepPromise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
     promise.catch(ignore); // an operation that the handler never awaits must not end the process
+    promise.isUsed = false;
     const started: StartedOperation = {
       at,
       kind,
@@ -313,6 +328,7 @@ export class Execution {
       isUncertain,
       isStored,
       wasStarted: logged?.kind === kind && logged.name === name,
+      turn: this.#order.turn,
       begin,
       decode,
       promise,
@@ -400,6 +416,12 @@ export class Execution {
     this.#openCount -= 1;
     for (const set of [this.#awaited, this.#paused, this.#unlabelled]) set.delete(started);
     if (started.owner !== undefined) this.items.countOpen(started.owner, -1);
+  }
+
+  /** Marks the operation that has just returned this promise as `isRequest`. */
+  markRequest(promise: Promise<unknown>): Promise<unknown> {
+    if (this.lastStarted?.promise === promise) this.lastStarted.isRequest = true;
+    return promise;
   }
 
   /** Keeps the handler from being suspended, and a failed attempt from ending, until the promise has settled. */
@@ -752,7 +774,11 @@ export class Execution {
       this.#order.beginTurn();
       this.#signals.graph.results = this.deliveries += 1;
       if (started.owner !== undefined) started.owner.deliveries = this.deliveries;
-      if (entry.error !== undefined) (started.owner?.failures ?? this.#lastFailures).push(entry);
+      if (entry.error !== undefined) {
+        (started.owner?.failures ?? this.#lastFailures).push(entry);
+        noteFailure(value, entry, this.log);
+      }
+      if (started.isStored) this.#options.onProgress();
       resolveOrReject(value);
     };
     const fail = (error: unknown): void => {

@@ -191,7 +191,7 @@ export function runInItem<T>(item: MapItem, run: () => T): T {
 }
 
 /** Calls a method of an item's context. Inside an item that is nested in it, the call stays unbound, so that it is refused. */
-export function callOnItem<T>(item: MapItem, call: () => T): T {
+function callOnItem<T>(item: MapItem, call: () => T): T {
   let outer = scopes.getStore()?.item.parent;
   while (outer !== undefined && outer !== item) outer = outer.parent;
   return outer === item ? call() : scopes.run({ item, isBound: true }, call);

@@ -35,7 +35,7 @@ type Sequence = Pick<StepLog, 'operations' | 'extent' | 'hasNumbered'>;
 export class OperationOrder {
   readonly #log: Sequence;
   /** The order that keeps track of turns. The items of `ctx.map` share that of their handler. */
-  readonly #turns: OperationOrder;
+  readonly #root: OperationOrder;
   readonly #claimedPositions: ReadonlyMap<number, unknown>;
   /** By kind and name: how many operations outside `Promise.all` were started. */
   readonly #counts = new Map<string, number>();
@@ -44,14 +44,20 @@ export class OperationOrder {
   /** Set by the first `?` label. From then on, every operation outside `Promise.all` gets a numbered label. */
   #isNumbering = false;
   #isInTurn = false;
+  #turns = 0;
   /** Whether the current turn was triggered by I/O outside steps. */
   #isInIoTurn = false;
   #unsteadyBranches: Set<string> | undefined;
 
-  constructor(log: Sequence, taken: ReadonlyMap<number, unknown>, turns?: OperationOrder) {
-    this.#turns = turns ?? this;
+  constructor(log: Sequence, taken: ReadonlyMap<number, unknown>, root?: OperationOrder) {
+    this.#root = root ?? this;
     this.#log = log;
     this.#claimedPositions = taken;
+  }
+
+  /** The number of the current turn, or -1 between turns. */
+  get turn(): number {
+    return this.#isInTurn ? this.#turns : -1;
   }
 
   get next(): number {
@@ -65,6 +71,7 @@ export class OperationOrder {
    */
   beginTurn(): void {
     if (this.#isInTurn) return;
+    this.#turns += 1;
     this.#isInTurn = true;
     afterMicrotasks(this.#endTurn);
   }
@@ -74,9 +81,9 @@ export class OperationOrder {
    * indexes, an empty string in sequential code, or null if the stack does not lead to the handler.
    */
   place(kind: OperationKind, name: string, indexes: string | null): PlacedOperation {
-    const isAfterIo = !this.#turns.#isInTurn;
-    this.#turns.beginTurn();
-    this.#turns.#isInIoTurn ||= isAfterIo;
+    const isAfterIo = !this.#root.#isInTurn;
+    this.#root.beginTurn();
+    this.#root.#isInIoTurn ||= isAfterIo;
     if (indexes !== null && indexes !== '') {
       if (this.#isInIoTurn) (this.#unsteadyBranches ??= new Set()).add(indexes);
       const isUnsteady = this.#unsteadyBranches?.has(indexes) === true;

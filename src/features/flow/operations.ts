@@ -6,6 +6,7 @@
  * result. `execution.send` sends a request to the flow actor. The arguments of a call may not fit into one request, so they are
  * sent first, in `stage` requests. `steps.admit` asks whether the budgets allow an operation to start.
  */
+import { AsyncResource } from 'node:async_hooks';
 import {
   canonicalJson,
   checkArgument,
@@ -32,7 +33,7 @@ import { COMPENSATIONS, type Ending, findInvalidReserve, type RepeatedCall, type
 import type { BeginOperation, DecodeEnding, StartedOperation } from './execution-types.ts';
 import { InvalidSignal } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
-import { callOnItem, type MapItem } from './map-items.ts';
+import type { MapItem } from './map-items.ts';
 import { startMap } from './map.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { startRace } from './race.ts';
@@ -69,6 +70,7 @@ const aReason = is.rule(
 const STEP_RULES = {
   maxAttempts: aLimit,
   backoff: somePauses,
+  shouldRetry: is.function,
   timeoutMs: aTimeLimit,
   reserve: findInvalidReserve,
   ledger: is.boolean,
@@ -94,19 +96,12 @@ export interface AddressedContract extends Contract {
   readonly to?: string;
 }
 
-/** `index` counts the earlier compensations of its item, or of the handler itself. */
-interface Compensation {
-  readonly name: string;
-  readonly run: StepFunction;
-  readonly options: StepOptions;
-  readonly item: MapItem | undefined;
-  readonly index: number;
-}
-
 export class Operations {
   readonly steps: StepRunner;
+  /** The contract type of each message that `start` has returned, by id. */
+  readonly children: Map<string, string> = new Map();
   readonly #options: Omit<StepRunnerOptions, 'sleep'>;
-  readonly #compensations: Compensation[] = [];
+  readonly #compensations: (() => Promise<unknown>)[] = [];
   readonly #handlerCounts = { compensations: 0 };
   readonly #patches = new Map<string, boolean>();
   /** The newest group of waits, by item and the name of the signal. */
@@ -125,17 +120,16 @@ export class Operations {
     const accepted = this.#acceptStep('onAbort', name, run, options);
     const item = this.#options.execution.items.current;
     const index = (item ?? this.#handlerCounts).compensations++;
-    if (this.#compensations.push({ name, run, options: accepted, item, index }) === 1)
-      void this.#options.execution.send({ do: 'compensates' });
+    const start = AsyncResource.bind(() =>
+      this.steps.start(name, run, accepted, item?.items.placeCompensation(item, index) ?? { at: COMPENSATIONS + index }),
+    );
+    if (this.#compensations.push(start) === 1) void this.#options.execution.send({ do: 'compensates' });
   }
 
   /** Runs the compensations (the undo functions that `ctx.onAbort` registered), the last one first. */
   async compensate(): Promise<void> {
-    for (const { name, run, options, item, index } of this.#compensations.toReversed())
-      // oxlint-disable-next-line no-await-in-loop -- one after the other
-      await (item === undefined
-        ? this.steps.start(name, run, options, { at: COMPENSATIONS + index })
-        : callOnItem(item, () => this.steps.start(name, run, options, item.items.placeCompensation(item, index))));
+    // oxlint-disable-next-line no-await-in-loop -- one after the other
+    for (const start of this.#compensations.toReversed()) await start();
   }
 
   /** `createContext` builds the context that `run` gets for an item. */
@@ -257,7 +251,13 @@ export class Operations {
       const stored = staysInline(copy, contract) ? copy : await storePayload(blobs, copy, description, contract);
       void execution.send({ do: 'start', ...operation, type, data: stored, options }, JSON.stringify(stored).length);
     };
-    return execution.start('step', `start ${type}`, begin, ({ value }) => ({ id: JSON.parse(value as string) as string }), copy);
+    const decode = ({ value, error }: Ending): { readonly id: string } => {
+      if (error !== undefined) throw errorFrom(error);
+      const id = JSON.parse(value as string) as string;
+      this.children.set(id, type);
+      return { id };
+    };
+    return execution.markRequest(execution.start('step', `start ${type}`, begin, decode, copy));
   }
 
   /**

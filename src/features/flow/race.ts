@@ -36,6 +36,7 @@ export function startRace(execution: Execution, given: Readonly<Record<string, P
   for (const { name, operation } of contestants) {
     if (operation.isRaced === true) throw refusal(`${JSON.stringify(name)} is already in a race; start a new operation for each`);
     operation.isRaced = true;
+    if (operation.promise instanceof WaitPromise) operation.promise.isUsed = true;
     execution.stopInferring(operation);
   }
   return unrecorded(() => runRace(execution, contestants));

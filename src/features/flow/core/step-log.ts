@@ -41,6 +41,10 @@ export interface LoggedOperation {
   /** How often it was paused, and how many of those pauses followed a failed attempt. */
   pauses: number;
   failures: number;
+  /** Its failed attempts since the dead letter was last retried. Unlike `failures`, this includes those that its handler retried. */
+  failedAttempts: number;
+  /** What its latest ending has. */
+  endedWith?: 'value' | 'error' | 'nothing';
   until?: Millis | undefined;
   /**
    * The hashes of the values that the operation used. A replay compares them to detect parallel branches that have swapped their
@@ -109,10 +113,16 @@ export class StepLog {
     );
   }
 
-  /** Discards the first entry of the named step and all later entries. Returns false if the log has no such step. */
+  /**
+   * Discards the first entry of the named step and all later entries. `#7` names the seventh operation. Returns false if the log
+   * has no such step.
+   */
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
-    const firstDiscarded = entries.findIndex((one) => 'kind' in one && !('inputs' in one) && one.name === step);
+    const findFirst = (matches: (operation: Operation) => boolean): number =>
+      entries.findIndex((one) => 'kind' in one && !('inputs' in one) && matches(one));
+    const byName = findFirst(({ name }) => name === step);
+    const firstDiscarded = byName >= 0 ? byName : findFirst(({ at }) => `#${at + 1}` === step);
     if (firstDiscarded < 0) return false;
     entries.length = firstDiscarded;
     this.operations.clear();
@@ -141,11 +151,16 @@ export class StepLog {
         return void (logged.state = 'abandoned');
       case 'ended':
         logged.until = entry.until;
+        logged.endedWith = entry.error !== undefined ? 'error' : entry.value !== undefined ? 'value' : 'nothing';
+        if (entry.error !== undefined) logged.failedAttempts += 1;
         this.undelivered.set(entry.at, (logged.ending = entry));
         return void (logged.state = 'ended');
       case 'paused':
         logged.pauses += 1;
-        if (entry.error !== undefined) logged.failures += 1;
+        if (entry.error !== undefined) {
+          logged.failures += 1;
+          logged.failedAttempts += 1;
+        }
         return void (logged.state = 'paused');
       case 'due':
         return void (logged.state = 'due');
@@ -167,7 +182,17 @@ export class StepLog {
   #getOrCreateOperation({ at, kind, name, branch = '', item }: Operation): LoggedOperation {
     const known = this.operations.get(at);
     if (known?.kind === kind && known.name === name && (known.state !== 'void' || known.branch === branch)) return known;
-    const logged: LoggedOperation = { at, kind, name, branch, state: 'begun', pauses: 0, failures: 0, ...(item && { item }) };
+    const logged: LoggedOperation = {
+      at,
+      kind,
+      name,
+      branch,
+      state: 'begun',
+      pauses: 0,
+      failures: 0,
+      failedAttempts: 0,
+      ...(item && { item }),
+    };
     this.operations.set(at, logged);
     this.hasNumbered ||= at < ITEMS && isNumbered(logged);
     if (known === undefined) this.#blamed = []; // a new operation shows that the handler caught the blamed failures and continued
@@ -183,6 +208,7 @@ export class StepLog {
     for (const logged of this.operations.values()) {
       const isOver = logged.state === 'dormant' || (logged.state === 'ended' && !this.#blamed.includes(logged.at));
       if (!isOver && logged.state !== 'abandoned') this.#reopen(logged, 'void');
+      logged.failedAttempts = 0;
     }
     this.#blamed = [];
   }
