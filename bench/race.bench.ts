@@ -13,10 +13,10 @@ const Job = defineContract('job', Type.Number(), { result: Type.Number() });
 function awaiting(before: (ctx: AgentContext) => Promise<unknown>): Agent {
   return agent('work', { offers: [Job] }, async (count, ctx) => {
     await before(ctx);
-    const began = performance.now();
+    const began = performance.now(); // skein-ignore
     // oxlint-disable-next-line no-await-in-loop -- this is what is measured
     for (let n = 0; n < count; n++) await Promise.resolve(n);
-    return ((performance.now() - began) * 1000) / count;
+    return ((performance.now() - began) * 1000) / count; // skein-ignore
   });
 }
 
@@ -24,10 +24,10 @@ const plain = awaiting((ctx) => ctx.sleep(1));
 const raced = awaiting((ctx) => ctx.race({ stop: ctx.waitForSignal('stop'), late: ctx.sleep(1) }));
 const inferred = awaiting((ctx) => Promise.race([ctx.waitForSignal('stop'), ctx.sleep(1)]));
 const mapped = agent('work', { offers: [Job], timeoutMs: Infinity }, async (count, ctx) => {
-  const began = performance.now();
+  const began = performance.now(); // skein-ignore
   const items = Array.from({ length: count }, (_, n) => n);
   await ctx.map(items, { key: (n) => n, concurrency: 64 }, (n, item) => item.step('work', () => n));
-  return performance.now() - began;
+  return performance.now() - began; // skein-ignore
 });
 
 async function measure(one: Agent, count: number): Promise<number> {
