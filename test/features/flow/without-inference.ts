@@ -27,7 +27,7 @@ const work = agent('work', { offers: [Job] }, async (isWarmUp, ctx) => {
     const rate = await ctx.step('rate', () => (ran.push(currency), currency));
     const { value } = await ctx.race({ paid: ctx.waitForSignal('paid'), late: ctx.sleep('1d') });
     counts.hooksWhileAwaiting += hooks;
-    return `${currency}: ${rate}, ${value}`;
+    return `${currency}: ${rate}, ${String(value)}`;
   });
   isInMap = false;
   return [name, rates, (await ctx.race({ approved: ctx.waitForSignal('approved') })).value];
@@ -36,7 +36,7 @@ const work = agent('work', { offers: [Job] }, async (isWarmUp, ctx) => {
 const flow = await openFlow({ name: 'test', home: process.argv[2], agents: [work] });
 await flow.call(Job, true);
 promiseHooks.createHook = () => ((hooks += 1), () => (hooks -= 1));
-const { captureStackTrace } = Error;
+const captureStackTrace = Error.captureStackTrace.bind(Error);
 Error.captureStackTrace = (target, above) => {
   if (target instanceof Error) captureStackTrace(target, above);
   else if (isInMap) counts.stacksInMap += 1;
