@@ -26,7 +26,7 @@ export class MessageOperations {
   }
 
   sendSignal(to: string, signal: Contract | string, data: unknown = true): Promise<unknown> {
-    this.#operations.steps.rejectInsideStep('sendSignal');
+    this.#operations.steps.checkCaller('sendSignal');
     checkArgument('sendSignal', 'id', to, aMessageId);
     const contract = isContract(signal) ? signal : null;
     const name = contract?.type ?? (signal as string);
@@ -57,7 +57,7 @@ export class MessageOperations {
 
   /** The contract type of a message that the handler has started. Throws for any other id. */
   #childType(owner: string, id: Id): string {
-    this.#operations.steps.rejectInsideStep(owner);
+    this.#operations.steps.checkCaller(owner);
     checkArgument(owner, 'id', id, aMessageId);
     return this.#operations.children.get(id) ?? refuse(`${owner}: ${id} is not an id that ctx.start returned to this message`);
   }
