@@ -78,12 +78,13 @@ export async function answerTurn<Item, O extends DurableOptions>(
   };
   const uncompacted = turns.map(({ items }) => items);
   let history = await compaction.forPrompt(uncompacted);
+  const newest = turns.length - 1;
   let text = REFUSED_TEXT;
   try {
     const { items, ...answer } = await sdk.answer({ history: history.flat(), message, ctx, options, hooks, client });
     // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
     // state only by what that turn appends.
-    history = history.with(-1, [...history.at(-1)!, ...(JSON.parse(JSON.stringify(items)) as Item[])]);
+    history = history.with(newest, [...history[newest]!, ...(JSON.parse(JSON.stringify(items)) as Item[])]);
     ({ text } = answer);
     await writeMetadata(ctx, chat, { message, ...answer });
   } catch (error) {
@@ -91,8 +92,8 @@ export async function answerTurn<Item, O extends DurableOptions>(
     if (refusal === undefined) throw error;
     publishRefusal(ctx, refusal);
     // A refused message must not reach the model with the next one, not even in a summary, nor trip the guardrail again.
-    if (refusal.stage === 'input') history = uncompacted.with(-1, []);
-    else history = history.with(-1, [...history.at(-1)!, sdk.format.item('assistant', refusalNote(calledTools))]);
+    if (refusal.stage === 'input') history = uncompacted.with(newest, []);
+    else history = history.with(newest, [...history[newest]!, sdk.format.item('assistant', refusalNote(calledTools))]);
   }
 
   const kept = await compaction.forState(history);

@@ -4,7 +4,7 @@
  */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { BadRequest, type Fields, readBytes } from './requests.ts';
-import type { UiChunk } from './ui-chunks.ts';
+import { FILE_PIECE, type UiChunk } from './ui-chunks.ts';
 
 /** In base64, the files must fit into one message and leave room in the chat's state. */
 const FILES_BYTES_MAX = 8 * 2 ** 20;
@@ -13,8 +13,6 @@ const NAME_CHARS_MAX = 255;
 /** A chunk of a stream has at most 4 MiB, so a file is written in pieces. */
 const PIECE_CHARS = 3 * 2 ** 20;
 const MEDIA_TYPE = /^[\w.+-]{1,127}\/[\w.+-]{1,127}$/;
-
-export const FILE_PIECE = 'user-file';
 
 /** A file that the user has attached to a message. */
 export interface ChatFile {

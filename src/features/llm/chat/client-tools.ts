@@ -4,11 +4,8 @@
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
-import { NonRetryableError } from '../../flow/failures.ts';
-import type { UiChunk } from './ui-chunks.ts';
-
-/** The type of the chunk which says that a call has passed the policy and its approval, so that the page may run it. */
-export const CLIENT_WAIT = 'client-tool-wait';
+import { NonRetryableError } from '../../flow/open.ts';
+import { CLIENT_WAIT, type UiChunk } from './ui-chunks.ts';
 
 /** What a page has passed to `addToolOutput`. */
 export type ClientResult = { readonly output: unknown } | { readonly errorText: string };

@@ -7,8 +7,6 @@
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
-import { FILE_PIECE } from './attachments.ts';
-import { CLIENT_WAIT } from './client-tools.ts';
 import { REFUSAL_PART } from './refused-turn.ts';
 
 export interface UiChunk {
@@ -22,6 +20,11 @@ export interface UiChunk {
   readonly reason?: string;
   readonly [field: string]: unknown;
 }
+
+/** The type of the chunks that store the files of the user's message. */
+export const FILE_PIECE = 'user-file';
+/** The type of the chunk which says that a call has passed the policy and its approval, so that the page may run it. */
+export const CLIENT_WAIT = 'client-tool-wait';
 
 export type EndState = 'completed' | 'failed' | 'cancelled';
 
