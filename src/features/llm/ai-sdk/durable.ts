@@ -20,8 +20,7 @@ import {
   findUnknownTool,
   type ModelSettings,
   type OnlySettings,
-  type SettingName,
-  type TypedSettings,
+  type PreparedSettings,
 } from './settings.ts';
 
 export type { ModelSettings } from './settings.ts';
@@ -72,18 +71,17 @@ export function durable<
   S extends CallSettings,
   Tools extends ToolSet = ToolSet,
   Context extends Record<string, unknown> = Record<string, unknown>,
+  Name extends string = string,
 >(
   ctx: DurableContext,
-  settings: S & TypedSettings<Tools, Context> & NoInfer<OnlySettings<S>>,
+  settings: S & PreparedSettings<Tools, Context, Name> & NoInfer<OnlySettings<S>>,
   options?: DurableCallOptions<NoInfer<Tools>>,
 ): S;
-/** For settings in a variable, which may be generic or have properties of the application's own. */
-export function durable<S extends CallSettings = ModelSettings, Tools extends ToolSet = ToolSet>(
+/** For settings without `prepareStep`. */
+export function durable<S extends CallSettings>(
   ctx: DurableContext,
-  settings: CallSettings & { readonly tools?: Tools | undefined } & {
-    readonly [Name in Exclude<SettingName, keyof CallSettings>]?: unknown;
-  },
-  options?: DurableCallOptions<NoInfer<Tools>>,
+  settings: S & NoInfer<OnlySettings<S>>,
+  options?: DurableCallOptions<NoInfer<NonNullable<S['tools']>>>,
 ): S;
 export function durable(ctx: DurableContext, given: CallSettings, allOptions: DurableCallOptions = {}): unknown {
   checkArgument('durable', 'options', allOptions, is.object);

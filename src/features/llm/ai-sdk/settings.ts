@@ -7,6 +7,8 @@ import type {
   generateText,
   ImageModel,
   LanguageModel,
+  PrepareStepFunction,
+  PrepareStepResult,
   streamText,
   ToolLoopAgentSettings,
   ToolSet,
@@ -47,17 +49,37 @@ export type SettingName =
   | 'schemaDescription'
   | 'enum';
 
-/** Makes a property that is no setting of the SDK a type error. */
-export type OnlySettings<S> = { readonly [Name in Exclude<keyof S, SettingName>]: 'is not a setting of the AI SDK' };
+/**
+ * Makes a property that is no setting of the SDK a type error. The compiler resolves this lookup for a generic `S` by its
+ * constraint, whereas it would reject every generic `S` for a conditional type.
+ */
+export type OnlySettings<S> = {
+  readonly known: unknown;
+  readonly unknown: { readonly [Name in Exclude<keyof S, SettingName>]: 'is not a setting of the AI SDK' };
+}[S extends unknown ? ([Exclude<keyof S, SettingName>] extends [never] ? 'known' : 'unknown') : never];
 
-/** Gives the callbacks among the settings the types of the tools and of the runtime context. */
-export type TypedSettings<Tools extends ToolSet, Context extends Record<string, unknown>> = {
+/** What `prepareStep` returns. The parameter keeps the names of tools from being widened to `string`. */
+type PreparedStep<Name> =
+  | (Omit<NonNullable<PrepareStepResult<ToolSet>>, 'activeTools' | 'toolChoice' | 'toolOrder' | 'toolsContext'> & {
+      readonly activeTools?: readonly Name[] | undefined;
+      readonly toolOrder?: readonly Name[] | undefined;
+      readonly toolChoice?: 'auto' | 'none' | 'required' | { readonly type: 'tool'; readonly toolName: Name } | undefined;
+      readonly toolsContext?: unknown;
+    })
+  | undefined;
+
+type CallbackName =
+  `${'' | 'experimental_'}${`on${string}` | 'stopWhen' | 'toolApproval' | 'repairToolCall' | 'refineToolInput' | 'transform'}`;
+type Callbacks<All> = Pick<All, keyof All & (CallbackName | 'activeTools' | 'toolChoice')>;
+
+/** Settings with `prepareStep`, whose callbacks get the types of the tools and of the runtime context. */
+export type PreparedSettings<Tools extends ToolSet, Context extends Record<string, unknown>, Name> = {
   readonly tools?: Tools | undefined;
   readonly runtimeContext?: Context;
-} & Pick<
-  ToolLoopAgentSettings<never, NoInfer<Tools>, NoInfer<Context>>,
-  'prepareStep' | 'activeTools' | 'toolChoice' | 'toolApproval' | 'onStepEnd' | 'onStepFinish' | 'onEnd' | 'onFinish'
->;
+  readonly prepareStep: (
+    step: Parameters<PrepareStepFunction<NoInfer<Tools>, NoInfer<Context>>>[0],
+  ) => PreparedStep<Name> | PromiseLike<PreparedStep<Name>>;
+} & NoInfer<Callbacks<Parameters<typeof streamText<Tools, Context>>[0]>>;
 
 /** Describes the first name in `toolSteps` that is not a tool, or returns null. */
 export function findUnknownTool(owner: string, toolSteps: object | undefined, tools: ToolSet | undefined): string | null {
