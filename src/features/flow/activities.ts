@@ -139,6 +139,10 @@ export class FlowActivities {
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
+      findBarred: (signal, data) =>
+        agents.flatMap(({ plan: { name } }) =>
+          !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],
+        ),
       replayRules: hooks.replayRules,
       extendContext: hooks.extendContext,
       blobs: port.blobs,

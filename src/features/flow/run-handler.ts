@@ -28,6 +28,7 @@ import {
 import { aContract, referencedBlob, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
+import { findRethrown, type RethrownFailure } from './caught-failures.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
 import {
   type AgentPayload,
@@ -45,6 +46,7 @@ import {
 import type { Pause } from './execution-types.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
+import { MessageOperations } from './message-operations.ts';
 import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
@@ -58,6 +60,7 @@ import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
 import { acceptSpend, withoutObserved } from './usage.ts';
+import { describeLeftovers } from './unawaited.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** How many step names of a run are listed in the ledger. */
@@ -106,7 +109,7 @@ export function createAgentRuntime(
 /**
  * Converts what a run threw into an `ActivityError`. If a step has used up its own attempts, the handler is not retried either.
  */
-function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>): unknown {
+function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 'threw' }>, rethrown?: RethrownFailure): unknown {
   try {
     if (error instanceof ActivityError) return error;
   } catch {
@@ -117,7 +120,7 @@ function toActivityError({ error, failed, isMismatch }: Extract<RunEnd, { is: 't
   const failure: Failure = {
     error: errorInfo(stored),
     ...(retryAfterMs === undefined ? {} : { retryAfterMs }),
-    ...(failed === undefined ? {} : { step: failed.name }),
+    ...(failed === undefined ? rethrown : { step: failed.name }),
     ...(isMismatch === undefined ? {} : { isMismatch }),
     ...(failed?.error?.isExhausted === true && !isFinal(error) && { isExhausted: true }),
   };
@@ -247,7 +250,7 @@ class HandlerRun implements SuspendedRun {
     if (this.#cleanup !== null) await this.#cleanup.finish();
     const pendingWrites = io.signal.aborted ? null : this.#publisher.flush();
     if (pendingWrites !== null) await pendingWrites;
-    if (end.is === 'threw') throw toActivityError(end);
+    if (end.is === 'threw') throw toActivityError(end, findRethrown(end.error, this.#execution.log));
     if (end.is === 'lost') throwInterrupted(end.error);
     if (end.is === 'suspended') {
       if (flow === undefined) throw new Error(`the handler waits for a ${end.outcome.waiting[0]!.kind} that never ended`);
@@ -339,6 +342,7 @@ class HandlerRun implements SuspendedRun {
       this.#hasReadAbortSignal = true;
       return cancelled ?? this.#environment.signal.signal;
     };
+    const messages = (): MessageOperations => new MessageOperations(this.#execution, operations, () => this.#environment);
     const fields = {
       emit,
       say: emit,
@@ -366,6 +370,9 @@ class HandlerRun implements SuspendedRun {
       call: (contract, value) => operations.call(contract, value),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
       start: (contract, value, options) => operations.start(contract, value, options),
+      sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
+      result: (id) => messages().result(id),
+      cancel: (id) => messages().cancel(id),
       callback: (options) => this.#callback(step, options),
       authorize: (tool, input, options) =>
         flow?.isFleet === false ? needsFleet('authorize', 'policy') : operations.authorize(this.#plan.name, tool, input, options),
@@ -521,6 +528,9 @@ class HandlerRun implements SuspendedRun {
     if (steps.length > 0) done.steps = steps;
     const { results } = this.#operations.steps;
     if (results.length > 0) done.results = results;
+    const { abandoned, started, log } = this.#execution;
+    const leftovers = describeLeftovers(abandoned, started.values(), log);
+    if (leftovers !== undefined) done.leftovers = leftovers;
     return done;
   }
 
