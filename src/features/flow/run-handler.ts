@@ -46,6 +46,7 @@ import {
 import type { Pause } from './execution-types.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
+import { bindToItem, type MapItem } from './map-items.ts';
 import { MessageOperations } from './message-operations.ts';
 import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
@@ -53,6 +54,7 @@ import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { storedMarkers } from './markers.ts';
 import { Publisher } from './publisher.ts';
+import { trackWrappedCalls } from './race.ts';
 import { ReplayCheck } from './replay-check.ts';
 import { RunCleanup } from './run-cleanup.ts';
 import { RunEnvironment } from './run-environment.ts';
@@ -269,7 +271,11 @@ class HandlerRun implements SuspendedRun {
   /** Whether a simulation wants to compare the handler's outcome with that of a replay. That needs every operation's result. */
   #wantsReplay(returned: unknown): boolean {
     const [{ observer }, { started }] = [this.#replayCheck, this.#execution];
-    if (observer === undefined || started.size === 0 || [...started.values()].some(({ state }) => state !== 'ended'))
+    if (
+      observer === undefined ||
+      started.size === 0 ||
+      [...started.values()].some(({ state }) => state !== 'ended' && state !== 'abandoned')
+    )
       return false;
     const outputs = this.#emitted.map(({ contract, data }) => [contract.type, data]);
     return observer.wantsReplay({ outputs, state: this.#newState, result: this.#acceptResult(returned) });
@@ -369,6 +375,8 @@ class HandlerRun implements SuspendedRun {
       waitForSignal: (name: Contract | string, options?: object) => operations.waitForSignal(name, options),
       call: (contract, value) => operations.call(contract, value),
       callAll: (contract, list, options) => operations.callAll(contract, list, options),
+      map: (items, options, run) => operations.map(items, options as never, run as never, itemContext),
+      race: (contestants) => operations.race(contestants),
       start: (contract, value, options) => operations.start(contract, value, options),
       sendSignal: (id: string, name: Contract | string, value?: unknown) => messages().sendSignal(id, name, value),
       result: (id) => messages().result(id),
@@ -397,17 +405,27 @@ class HandlerRun implements SuspendedRun {
       idempotencyKey: this.#idempotencyKey,
       runtime,
     } as Omit<AgentContext, 'signal'>;
+    const itemContext = (item: MapItem): AgentContext =>
+      this.#completeContext({ ...bindToItem(fields, item), idempotencyKey: this.#itemKey(item) }, signal);
+    return this.#completeContext({ ...fields }, signal);
+  }
+
+  #itemKey({ id }: MapItem): string {
+    return `${this.#idempotencyKey}/k${id}`;
+  }
+
+  /** Adds the abort signal and the methods of a fleet. They change `fields`. */
+  #completeContext(fields: Omit<AgentContext, 'signal'>, signal: () => AbortSignal): AgentContext {
+    const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     storedMarkers.set(ctx.message, this.#execution.log.patches);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;
-    return extend === undefined
-      ? ctx
-      : Object.assign(
-          ctx,
-          extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task)),
-        );
+    if (extend === undefined) return ctx;
+    const added = extend(ctx, this.#plan, (task) => void this.#beforeCommit.push(task));
+    trackWrappedCalls(this.#execution, Object.assign(ctx, added));
+    return ctx;
   }
 
   async #callback(step: AgentContext['step'], options: SignalOptions | undefined): Promise<Callback> {
@@ -482,13 +500,17 @@ class HandlerRun implements SuspendedRun {
 
   /**
    * The next deterministic random value. Each step has its own sequence, because a replay skips the step and would otherwise
-   * shift all later values.
+   * shift all later values. So has each item of a map.
    */
   #nextRandomHex(): string {
     const { scope } = this.#operations.steps;
-    return scope === null
+    if (scope !== null) return deterministicHex(scope.step.idempotencyKey, scope.draws++);
+    const { items } = this.#execution;
+    items.rejectOuterContext('random or uuid');
+    const item = items.current;
+    return item === undefined
       ? deterministicHex(this.#idempotencyKey, this.#randomCount++)
-      : deterministicHex(scope.step.idempotencyKey, scope.draws++);
+      : deterministicHex(this.#itemKey(item), item.draws++);
   }
 
   /** Builds the outcome of a handler that has returned: its emitted messages, new state and result. Large values go to blobs. */

@@ -47,7 +47,7 @@ export function findAbandoned(started: Iterable<StartedOperation>, log: StepLog,
   const abandoned: StartedOperation[] = [];
   for (const operation of started) {
     const { promise, state, kind, at } = operation;
-    if (at >= COMPENSATIONS || (kind !== 'step' && operation.isRequest !== true)) continue;
+    if (at >= COMPENSATIONS || operation.isRaced === true || (kind !== 'step' && operation.isRequest !== true)) continue;
     const hasNoRival = promise instanceof StepPromise && promise.chains === 0 && operation.turn === turn;
     const hasFailed = log.operations.get(at)?.endedWith === 'error';
     if (state === 'ended' ? !isUsed(promise) && hasFailed : !isUsed(promise) || hasNoRival) abandoned.push(operation);
@@ -70,7 +70,7 @@ export function describeLeftovers(
   });
   const [unread, waits]: [string[], Leftovers['waits'][number][]] = [[], []];
   for (const { at, kind, name, state, promise } of started) {
-    if (kind !== 'signal' || state === 'dormant' || (state === 'ended' && isUsed(promise))) continue;
+    if (kind !== 'signal' || state === 'dormant' || state === 'abandoned' || (state === 'ended' && isUsed(promise))) continue;
     const logged = log.operations.get(at);
     if (logged?.state === 'ended' && logged.endedWith === 'value') unread.push(name);
     else if (logged?.state === 'begun') waits.push({ at, name, until: logged.until ?? null });
