@@ -220,6 +220,21 @@ describe('in the project of an application', () => {
     expect([...new Set(String(stdout).match(/^\S+\(\d+,/gm))], String(stdout)).toEqual(marked);
   });
 
+  it("the types report mistakes in the AI SDK's settings, and accept valid ones", async ({ annotate }) => {
+    await annotate('runs the compiler');
+    const cwd = project('ai-types');
+    const paths = { ai: [join(MODULES, 'ai/dist/index.d.ts')] };
+    const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, target: 'es2024', module: 'nodenext', paths };
+    writeFileSync(join(cwd, 'package.json'), '{ "type": "module" }');
+    writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['settings.ts'] }));
+    symlinkSync(join(MODULES, 'zod'), join(cwd, 'node_modules/zod'));
+    copyFileSync(new URL('../public-api/types/ai-sdk.ts', import.meta.url), join(cwd, 'settings.ts'));
+    const { stdout } = spawnSync(TSC, ['--typeRoots', TYPES, '--types', 'node'], { cwd });
+    const lines = readFileSync(join(cwd, 'settings.ts'), 'utf8').split('\n');
+    const marked = lines.flatMap((line, i) => (line.includes('// Mistake:') ? `settings.ts(${i + 2},` : []));
+    expect([...new Set(String(stdout).match(/^\S+\(\d+,/gm))], String(stdout)).toEqual(marked);
+  });
+
   it('skein/client is a small bundle that needs only the APIs of the web', async () => {
     const stdin = { contents: "export { createClient } from 'skein/client';", resolveDir: project('client') };
     const how = { stdin, bundle: true, minify: true, write: false, platform: 'browser', globalName: 'skein' } as const;

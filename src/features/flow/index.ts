@@ -62,7 +62,7 @@ export {
   type FlagValue,
   type ReadFlagOptions,
 } from './flag.ts';
-export { asFinal, asStorageFailure } from './failures.ts';
+export { asFinal, asStorageFailure, isFinal, takeDetail, withDetail } from './failures.ts';
 export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions } from './flow.ts';
 export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
@@ -153,8 +153,9 @@ export {
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
 export { acceptSpend, aiUsage, type ModelUsage, type TokenPrice } from './usage.ts';
+export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
-export { noteStepInput } from './step-runner.ts';
+export { failRunningStep, noteStepInput, tokensSpentInStep } from './step-runner.ts';
 export type {
   ActCounts,
   ActOptions,

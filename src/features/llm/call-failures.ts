@@ -76,7 +76,7 @@ export function restoreFailure(error: unknown, sdk: object): Circumstances & { r
 function describe(error: Error, room: { chars: number }, causes: number): ErrorShape {
   const classes: string[] = [];
   for (let one: unknown = error; (one = Object.getPrototypeOf(one)) instanceof Error;) classes.push(one.constructor.name);
-  const fields: Record<string, unknown> = { name: String(error.name) };
+  const fields: Record<string, unknown> = { name: error.name };
   for (const [key, { value, enumerable }] of Object.entries(Object.getOwnPropertyDescriptors(error)))
     if (enumerable && !UNSTORED_FIELDS.has(key)) setField(fields, key, ifStorable(value, room));
   const markers = Object.getOwnPropertySymbols(error).flatMap((key) =>

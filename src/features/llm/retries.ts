@@ -59,7 +59,7 @@ function isOutage(status: number): boolean {
 }
 
 function isConnectionError(error: Fields): boolean {
-  return NETWORK_CODE.test(String(error.code)) || CONNECTION_ERROR.test(String(error.constructor?.name));
+  return NETWORK_CODE.test(String(error.code)) || CONNECTION_ERROR.test(error.constructor?.name);
 }
 
 function httpStatus(chain: readonly Fields[]): number | undefined {

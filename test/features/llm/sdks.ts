@@ -38,8 +38,11 @@ export const SDKS = [
   {
     name: 'the AI SDK',
     ask: async (ctx, url, tools, prompt, options) =>
-      (await new ai.ToolLoopAgent(aiSdk.durable(ctx, aiSettings(url, tools), { price: PRICE, ...options })).generate({ prompt }))
-        .text,
+      (
+        await new ai.ToolLoopAgent(
+          aiSdk.durable(ctx, aiSettings(url, tools), { price: PRICE, stream: true, ...options }),
+        ).generate({ prompt })
+      ).text,
     chatAgent: (url, tools, options) => aiSdk.chatAgent('support', aiSettings(url, tools), { price: PRICE, ...options }),
   },
   {

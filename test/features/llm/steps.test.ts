@@ -33,7 +33,7 @@ describe.each(SDKS)('with $name', ({ ask }) => {
   it('retries an outage and a response that is cut off, and charges an estimate for the latter', async () => {
     const failures = [{ status: 503 }, { status: 429 }, { text: 'a b c', cut: 'end' }, { text: 'a b c', cut: 'destroy' }];
     const server = await modelServer((body, number) => failures[number - 1] ?? shop(body));
-    const app = await open((prompt, ctx) => ask(ctx, server.url, {}, prompt, { modelStep: QUICK, stream: true }));
+    const app = await open((prompt, ctx) => ask(ctx, server.url, {}, prompt, { modelStep: QUICK }));
     expect(await app.call(Ask, 'hello')).toBe('You said: hello');
     expect(server.requests).toHaveLength(5);
     expect((await app.status()).budget.total.tokens).toBeGreaterThan(120);

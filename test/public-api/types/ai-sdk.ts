@@ -1,4 +1,4 @@
-/** Programs that must compile, and mistakes that must not. They are type-checked, and never run. */
+// Compiled by `test/packed/packed.test.ts`, and never run. The compiler must report each marked line, and no other.
 import {
   embed,
   type EmbeddingModel,
@@ -52,11 +52,11 @@ export const generic = <S extends ModelSettings>(settings: S): S => durable(ctx,
 export const chat = chatAgent('support', { model, tools }, options);
 export const perUser = chatAgent('support', () => ({ model, tools }), { toolSteps: { refund: false } });
 
-// @ts-expect-error -- a misspelled tool
+// Mistake: a misspelled tool
 durable(ctx, { model, tools }, { toolSteps: { refnud: false } });
-// @ts-expect-error -- a misspelled tool
+// Mistake: a misspelled tool
 chatAgent('support', { model, tools }, { toolSteps: { refnud: false } });
-// @ts-expect-error -- a misspelled setting
+// Mistake: a misspelled setting
 durable(ctx, { model, tools, instruction: 'Be brief.' });
 export const withContext = new ToolLoopAgent(
   durable(ctx, {
@@ -77,7 +77,7 @@ export const spread = streamText({
 export const mixed = generateText({ ...durable(ctx, { model, activeTools: ['refund' as const] }), tools, prompt });
 declare const whole: ToolLoopAgentSettings<never, typeof tools>;
 export const fromVariable = new ToolLoopAgent(durable(ctx, whole));
-export const genericTools = <T extends ToolSet>(tools: T) => durable(ctx, { model, tools }, options);
+export const genericTools = <T extends ToolSet>(given: T) => durable(ctx, { model, tools: given }, options);
 export const explicit = durable<ModelSettings>(ctx, { model, tools });
 export const withCallbacks = streamText(
   durable(ctx, { model, tools, prompt, onFinish: ({ text }) => void text, onChunk: ({ chunk }) => void chunk }),

@@ -70,6 +70,7 @@ export const someSettings: ReturnType<typeof is.rule> = is.rule(
 export function durable<
   S extends CallSettings,
   Tools extends ToolSet = ToolSet,
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- inferred from `runtimeContext`, for the callbacks
   Context extends Record<string, unknown> = Record<string, unknown>,
   Name extends string = string,
 >(

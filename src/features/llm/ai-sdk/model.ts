@@ -92,7 +92,7 @@ export function defaultProvider(): ReturnType<typeof wrapProvider> {
   return sdk().wrapProvider({
     provider: globalThis.AI_SDK_DEFAULT_PROVIDER ?? sdk().gateway,
     languageModelMiddleware: [],
-  } as never);
+  });
 }
 
 export function unsupportedModel(id: string): Error {

@@ -28,7 +28,7 @@ export interface ModelSettings {
 
 /** The settings of any call that `durable` supports. */
 export interface CallSettings {
-  readonly model: LanguageModel | EmbeddingModel | ImageModel;
+  readonly model: LanguageModel | Exclude<EmbeddingModel, string> | Exclude<ImageModel, string> | (string & {});
   readonly tools?: ToolSet | undefined;
 }
 
