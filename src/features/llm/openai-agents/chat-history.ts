@@ -33,7 +33,7 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
   withoutReasoning(items) {
     const kept = items.filter(({ type }) => type !== 'reasoning' && type !== 'hosted_tool_call');
     // The Responses API rejects an item with an id if the reasoning that preceded it is missing.
-    return kept.length === items.length ? kept : kept.map(({ id: _, ...item }) => item as AgentInputItem);
+    return kept.length === items.length ? kept : kept.map(({ id: _id, ...item }) => item as AgentInputItem);
   },
 
   withoutFiles: (items) =>
