@@ -1,7 +1,7 @@
 /** Parallel code whose I/O outside steps ends in another order when the handler runs again. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { agent, defineContract, Type } from '../../../src/index.ts';
+import { agent, defineContract, NonRetryableError, Type } from '../../../src/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
 const Job = defineContract('test.intent.job.v1', Type.Object({}));
@@ -105,4 +105,30 @@ it.for([
   const flow = await flowHome().open({ agents: [worker] });
   await expect(flow.call(Job, {})).rejects.toThrow(/NonDeterminismError: step "charge".*ctx\.map/);
   expect([...owners.values()]).toEqual(firstRun.map((who) => [who]));
+});
+
+it('keeps a step that ended while the step ran from which a retry starts', async () => {
+  const ran = [];
+  const worker = agent('worker', { offers: [Job] }, async (_, ctx) => {
+    const [mailing, charged] = [Promise.withResolvers(), Promise.withResolvers()];
+    const mail = delay(1).then(() =>
+      ctx.step('mail', async () => {
+        ran.push('mail');
+        mailing.resolve();
+        await charged.promise;
+        if (ran.length === 2) throw new NonRetryableError('bounced');
+      }),
+    );
+    const charge = (ran.length === 0 ? mailing.promise : delay(1))
+      .then(() => ctx.step('charge', () => void ran.push('charge')))
+      .then(charged.resolve);
+    for (const branch of [mail, charge]) branch.catch(() => {});
+    await Promise.all([mail, charge]);
+  });
+  const flow = await flowHome().open({ agents: [worker] });
+  const { id } = await flow.send(Job, {});
+  await expect(flow.result(id)).rejects.toThrow('bounced');
+  await flow.retry((await flow.deadLetters())[0].key, { from: 'mail' });
+  await flow.result(id);
+  expect(ran).toEqual(['mail', 'charge', 'mail']);
 });

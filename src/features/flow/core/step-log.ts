@@ -119,8 +119,11 @@ export class StepLog {
    */
   #rewind(step: string): boolean {
     const entries = this.#entries ?? [];
+    // Starting at an announcement would repeat the steps that ended meanwhile. Only ambiguous operations need theirs discarded.
+    const isKept = (one: OperationEntry): boolean =>
+      one.is === 'announced' && (one.inputs !== undefined || !this.ambiguous.has(namesakeKey(one)));
     const findFirst = (matches: (operation: Operation) => boolean): number =>
-      entries.findIndex((one) => 'kind' in one && !('inputs' in one) && matches(one));
+      entries.findIndex((one) => 'kind' in one && !isKept(one) && matches(one));
     const byName = findFirst(({ name }) => name === step);
     const firstDiscarded = byName >= 0 ? byName : findFirst(({ at }) => `#${at + 1}` === step);
     if (firstDiscarded < 0) return false;
