@@ -218,7 +218,6 @@ class HandlerRun implements SuspendedRun {
     if (referencedBlob(message.data) !== null || io.isCheck === true) this.#checkInput(data);
     const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
-    this.#replayCheck.observer?.onContext(ctx);
     const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
     return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
   }
@@ -417,6 +416,7 @@ class HandlerRun implements SuspendedRun {
   #completeContext(fields: Omit<AgentContext, 'signal'>, signal: () => AbortSignal): AgentContext {
     const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
+    this.#replayCheck.observer?.onContext(ctx);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;

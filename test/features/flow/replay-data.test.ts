@@ -182,6 +182,19 @@ describe('simulateFleet', () => {
     await expect(simulate(handler, { strictReplay: true })).rejects.toThrow('agent work changes its result when it is replayed');
   });
 
+  it('finds nothing in a retry of an item of ctx.map that uses its context', async () => {
+    let failures = 0;
+    const handler = (_, outer) =>
+      outer.map(['a'], { key: String }, async (_item, ctx) => {
+        const { attempt } = ctx;
+        await ctx.step('id', () => ctx.uuid());
+        await ctx.step('attempt', () => attempt);
+        return ctx.step('flaky', () => (failures++ === 0 ? Promise.reject(new Error('down')) : 'done'));
+      });
+    const [run] = await simulate(handler, { strictReplay: true });
+    expect([run.value, failures]).toEqual([['done'], 2]);
+  });
+
   it('finds nothing in a handler that obeys the rules, under faults and retries', async () => {
     const warnings = collectWarnings();
     class Client {
