@@ -14,6 +14,7 @@ import {
   type ItemRecord,
   decodeMessageRecord,
   PAYLOAD_TABLE,
+  shardRequestKey,
   STATE_TABLE,
   stateOwner,
   type StatePart,
@@ -145,14 +146,16 @@ async function readPayload(store: RecordReader, key: string, record: ItemRecord,
   for (const owner of lane === undefined ? [] : Object.values(stateOwner(plan.name, lane)))
     // oxlint-disable-next-line no-await-in-loop -- the second is rarely needed
     if (state.length === 0) state = await readValues(store, STATE_TABLE, statePrefix(owner));
-  const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat }).filter(
+  const message = decodeMessageRecord(stored);
+  const requestKey = plan.isShard === true ? shardRequestKey(record.caller?.key ?? record.owner, message) : undefined;
+  const optional = Object.entries({ edition: edition && plan.next?.edition, named, restart, repeat, requestKey }).filter(
     ([, one]) => one !== undefined,
   );
   // `unlisted` counts the failed attempts that were dropped from `tries`.
   const attempt = record.tries.length + (record.unlisted ?? 0) + 1;
   const steps = await readSteps(store, key);
   return {
-    message: decodeMessageRecord(stored),
+    message,
     now,
     attempt,
     run,

@@ -97,6 +97,7 @@ export {
   findUndeclared,
   type FlowMessage,
   type RunOutcome,
+  shardRequestKey,
   type Completed,
   type Suspended,
 } from './run-payload.ts';

@@ -10,7 +10,7 @@ import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { ApprovalState } from './approval-decision.ts';
 import type { Attributes } from './input-options.ts';
-import type { FlowAgent } from './plan.ts';
+import { BROKER_AGENT, type FlowAgent } from './plan.ts';
 import type { StateChange, StatePart } from './state.ts';
 import type { Leftovers, Operation, StepEntry } from './steps.ts';
 
@@ -134,4 +134,12 @@ export type RunOutcome = (Completed | Suspended | Interrupted) & { readonly trac
 export function findUndeclared({ name, says }: FlowAgent, type: string): string | null {
   if (says.some((one) => one.type === type)) return null;
   return `${name} emitted ${type}, which is not in its outputs (${says.map((one) => one.type).join(', ') || 'none'})`;
+}
+
+/**
+ * For a request from the broker: an idempotency key that is the same for every shard. It includes the time of the message, because
+ * an id that the sender chose can be reused later.
+ */
+export function shardRequestKey(caller: string | undefined, { time }: Pick<FlowMessage, 'time'>): string | undefined {
+  return caller?.startsWith(`${BROKER_AGENT}/`) === true ? `${caller}/${time}` : undefined;
 }

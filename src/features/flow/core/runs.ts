@@ -35,13 +35,14 @@ import type { Item } from './items.ts';
 import { awaitsAllowance } from './key-limits.ts';
 import { reportLeftovers } from './leftovers.ts';
 import type { AgentQueue } from './agent-queue.ts';
-import { BROKER_AGENT, isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
+import { isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
 import {
   type AgentPayload,
   type Emitted,
   findUndeclared,
   type RunOutcome,
+  shardRequestKey,
   type Completed,
   type Suspended,
 } from './run-payload.ts';
@@ -194,10 +195,8 @@ export class Runs {
     if (version !== undefined) payload.edition = version;
     if (record.trace !== undefined) payload.trace = record.trace;
     if (record.log !== undefined) payload.hasSteps = true;
-    const caller = queue.agent.isShard === true ? work.recovery.callerKey(item) : undefined;
-    // For a request from the broker, use a key that is the same for every shard. It includes the time of the message, because an
-    // id that the sender chose can be reused later.
-    if (caller?.startsWith(`${BROKER_AGENT}/`) === true) payload.requestKey = `${caller}/${message.time}`;
+    const requestKey = queue.agent.isShard === true ? shardRequestKey(work.recovery.callerKey(item), message) : undefined;
+    if (requestKey !== undefined) payload.requestKey = requestKey;
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;

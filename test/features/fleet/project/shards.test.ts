@@ -308,6 +308,24 @@ describe('shards in a fleet', () => {
     expect(await listed('--fleet', 'other')).toEqual([]);
   });
 
+  it('have the same idempotency key when their open messages are checked', async () => {
+    const [keys, called] = [[], Promise.withResolvers()];
+    const handler = async (_, ctx) => {
+      keys.push(ctx.idempotencyKey);
+      await ctx.call(Alert, {});
+      called.resolve();
+      await ctx.waitForSignal('go');
+    };
+    const agents = [named('a', {}, handler), agent('pager', { offers: [Alert] }, () => {})];
+    const app = await open(agents, { strictReplay: true });
+    await app.send(Fix, {});
+    await called.promise;
+    await app.close();
+    keys.length = 1;
+    const { failing } = await fleet({ name: 'ops', agents, strictReplay: true }).replay({ home: fixture.home });
+    expect([failing, keys]).toEqual([undefined, [keys[0], keys[0]]]);
+  });
+
   it('refuse what cannot work', async () => {
     expect(() => named('a', { kind: 'geographic' })).toThrow('needs a region');
     expect(() => named('a', { maxCostUsd: Number.NaN })).toThrow('maxCostUsd');
