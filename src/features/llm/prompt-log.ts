@@ -8,8 +8,8 @@ const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
 
 /**
- * By handler context, the number of prompt logs created so far. Each log takes the next number as its `thread`, which identifies
- * its conversation in the journal.
+ * By `ctx.message`, which the items of `ctx.map` share with their handler: the number of prompt logs created in that run. Each log
+ * takes the next number as its `thread`, which identifies its conversation in the journal.
  */
 const threads = new WeakMap<object, number>();
 
@@ -17,9 +17,10 @@ export class PromptLog {
   readonly #thread: number;
   #instructions = '';
 
-  constructor(ctx: object) {
-    this.#thread = (threads.get(ctx) ?? 0) + 1;
-    threads.set(ctx, this.#thread);
+  constructor(ctx: { readonly message?: object }) {
+    const run = ctx.message ?? ctx;
+    this.#thread = (threads.get(run) ?? 0) + 1;
+    threads.set(run, this.#thread);
   }
 
   /**

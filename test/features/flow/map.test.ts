@@ -1,6 +1,7 @@
 /** `ctx.map`: each item keeps its results, idempotency keys and random values, whatever happens to the order. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, it } from 'vitest';
+import { PromptLog } from '../../../src/features/llm/prompt-log.ts';
 import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
 import { flowHome, suspended } from './fixture.ts';
 
@@ -203,4 +204,9 @@ it('runs thousands of items once each, across a restart', async ({ annotate }) =
     });
   expect(await simulate(handler, async (app, id) => (await app.advance(DAY), app.crash(), app.result(id)))).toEqual(list);
   expect(count).toBe(list.length);
+});
+
+it('records the model conversation of each item as a thread of its own', async () => {
+  const handler = (_, outer) => outer.map(['a', 'b'], byName, (_name, ctx) => new PromptLog(ctx).next('small', []).model.thread);
+  expect(await simulate(handler)).toEqual([1, 2]);
 });
