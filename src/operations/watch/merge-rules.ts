@@ -12,6 +12,7 @@ import { code, listed, RETRY } from './ticket-text.ts';
 
 /** If some CI checks have passed on a commit, those that only the previous commit had are awaited for this long. */
 export const MISSING_CHECK_MS = 600_000;
+const LAG_MS = 30_000;
 
 /** An observation with an open pull request. `withheld` has only the texts that nobody has replaced or handled. */
 type Open = Observation & { readonly pull: NonNullable<Observation['pull']> };
@@ -20,7 +21,8 @@ type Open = Observation & { readonly pull: NonNullable<Observation['pull']> };
 export function mergeAction(state: TicketState, observation: Open, verdict: CodingVerdict, rules: Rules, now: number): Action {
   const { pull, branch, ahead } = observation;
   const seen = state.seen!;
-  const blocked = objection(observation, verdict);
+  if (pull.head !== (verdict.branchHead ?? verdict.commit)) return lagging(now);
+  const blocked = objection(observation);
   if (blocked !== null) return blocked;
 
   const approvals = latestDecisions(observation.remarks);
@@ -40,7 +42,7 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
 
   if (branch === undefined) return { is: 'inspect' };
   if (branch.baseHead === null) return awaits(`its base ${seen.base}, which no longer exists`, 'Choose another base.');
-  if (branch.head !== pull.head) return awaitsInQueue('the forge to show the latest commit');
+  if (branch.head !== pull.head) return lagging(now);
   const valid = approvals.filter(({ id }) => branch.stillApproved.includes(seen.approvals[id]!));
   if (valid.length === 0 && (needsReview || !hasCi)) return unapproved();
   const foreign = foreignCommits(branch, seen, valid);
@@ -65,12 +67,13 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
     const cause = `an update from ${seen.base} before the merge; the agent starts only for a conflict or a failing check`;
     return { is: 'round', cause, update: true, handles: { update } };
   }
-  return pull.hasConflict === null ? awaitsInQueue('the forge to examine the latest commit') : { is: 'merge', head: pull.head };
+  // A branch that contains its base cannot conflict, so the forge's own check is not awaited: a poll can miss its end. If the
+  // forge is not ready, it refuses, and the merge is tried again.
+  return { is: 'merge', head: pull.head };
 }
 
 /** What prevents the merge whoever approves it, or null. */
-function objection({ pull, branch, blockers, remarks, withheld, objectors }: Open, verdict: CodingVerdict): WaitAction | null {
-  if (pull.head !== (verdict.branchHead ?? verdict.commit)) return awaitsInQueue('the forge to show the latest commit');
+function objection({ pull, branch, blockers, remarks, withheld, objectors }: Open): WaitAction | null {
   if (pull.isDraft === true) return awaits('the pull request to be marked as ready');
   if (pull.hasConflict === true) {
     const carried = listed(branch?.carriedFrom ?? []);
@@ -123,6 +126,11 @@ function checkNames(checks: readonly CommitCheck[], state: CommitCheck['state'])
 /** `remedy` is what a person has to do, if that is not obvious from the forge. They are notified of it. */
 function awaits(obstacle: string, remedy?: string): WaitAction {
   return wait({ state: 'in-review', obstacle, ...(remedy === undefined ? {} : { remedy }) });
+}
+
+/** A poll may already have seen the commit that a later read still lacks, so this wait needs a timer. */
+function lagging(now: number): WaitAction {
+  return { ...awaitsInQueue('the forge to show the latest commit'), until: now + LAG_MS };
 }
 
 function awaitsInQueue(obstacle: string): WaitAction {

@@ -106,7 +106,7 @@ test.for([
   ['one check that is late', { ...checks(check('passed', 'b')), state: expectsCi(9) }, 'wait: CI to report'],
   ['one check that no longer runs', { ...checks(check('passed', 'b')), state: expectsCi(10) }, 'merge'],
 
-  ['an undecided conflict', { pull: { hasConflict: null } }, 'wait: the forge to examine'],
+  ['an undecided conflict', { pull: { hasConflict: null } }, 'merge'],
   ['a new conflict', { pull: { hasConflict: true } }, 'round: a conflict with main'],
   ['a conflict that stayed', { pull: { hasConflict: true }, handled: { conflictHead: HEAD } }, 'wait: a conflict'],
   ['an earlier commit on the forge', { pull: { head: OLD } }, 'wait: the forge to show'],
