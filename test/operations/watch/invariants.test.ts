@@ -71,7 +71,7 @@ test.for([
   ['which is of the kind chat', (service) => (service.comments = 'all')],
   ['the agent never got', comments((one) => (one.thread === undefined ? one : []))],
   ['has 0 answers', comments((one) => (one.text === '/skein status' ? [] : one))],
-  ['never merges', distort('forge', 'read', () => ({ hasConflict: null }))],
+  ['never merges', distort('forge', 'read', () => ({ isDraft: true }))],
 ])('the checker finds the planted fault "%s"', async ([violation, plant]) => {
   const search = async () => {
     for (let n = 0; n < 200; n++) await runSequence(`planted/${n}`, plant);
