@@ -138,7 +138,8 @@ export class UiChunks {
    * Shows the call of a client tool without `tool-input-available`, at which `useChat` runs it. The call may yet be denied, or a
    * page may be reading an answer again whose tools have already run.
    */
-  #showClientCall({ isClient: _, ...input }: UiChunk): UiChunk[] {
+  #showClientCall(chunk: UiChunk): UiChunk[] {
+    const { isClient: _, ...input } = chunk;
     const { toolCallId = '', toolName = '', dynamic } = input;
     this.#clientCalls.set(toolCallId, { input });
     return [

@@ -33,7 +33,7 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
   withoutReasoning(items) {
     const kept = items.filter(({ type }) => type !== 'reasoning' && type !== 'hosted_tool_call');
     // The Responses API rejects an item with an id if the reasoning that preceded it is missing.
-    return kept.length === items.length ? kept : kept.map(({ id: _, ...item }) => item as AgentInputItem);
+    return kept.length === items.length ? kept : kept.map(withoutId);
   },
 
   withoutFiles: (items) =>
@@ -47,6 +47,11 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
       return { ...item, content };
     }),
 };
+
+function withoutId(item: AgentInputItem): AgentInputItem {
+  const { id: _, ...fields } = item;
+  return fields as AgentInputItem;
+}
 
 function filePart(file: ChatFile): UserPart {
   const { mediaType, url, filename = 'file' } = file;
