@@ -2,17 +2,23 @@
 
 // # AI SDK
 export { durable, type ModelSettings } from './features/llm/ai-sdk/durable.ts';
+export type { CallSettings, DurableCallOptions } from './features/llm/ai-sdk/settings.ts';
 export { chatAgent } from './features/llm/ai-sdk/chat.ts';
 export { learnFacts, type LearnFactsOptions } from './features/llm/ai-sdk/facts.ts';
 
 // # Models and chats
 export {
+  type AnsweredTurn,
   type ChatAgent,
+  type ChatFile,
   type ChatFleet,
   chatHandler,
   type ChatHandlerOptions,
   type ChatLimits,
   type ChatMessage,
+  type ChatOptions,
+  type CompactionContext,
+  type CompactionRule,
   currentStep,
   type DurableOptions,
   type PerTurn,

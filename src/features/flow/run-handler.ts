@@ -52,6 +52,7 @@ import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
+import { storedMarkers } from './markers.ts';
 import { Publisher } from './publisher.ts';
 import { trackWrappedCalls } from './race.ts';
 import { ReplayCheck } from './replay-check.ts';
@@ -60,8 +61,8 @@ import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
+import { acceptSpend, withoutObserved } from './usage.ts';
 import { describeLeftovers } from './unawaited.ts';
-import { acceptSpend } from './usage.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
 /** How many step names of a run are listed in the ledger. */
@@ -417,6 +418,7 @@ class HandlerRun implements SuspendedRun {
     const { io, flow } = this.#environment;
     const ctx: AgentContext = withSignal(fields, signal);
     this.#replayCheck.observer?.onContext(ctx);
+    storedMarkers.set(ctx.message, this.#execution.log.patches);
     // `meters` is where a metered agent's handler looks up its `Meter`, by its context.
     if (this.#plan.isMetered === true) meters.set(ctx, this.#meter());
     const extend = flow?.extendContext ?? io.extendContext;
@@ -458,10 +460,11 @@ class HandlerRun implements SuspendedRun {
    * and they are skipped so that nothing is charged twice.
    */
   #spend(report: SpendReport): void {
-    const spend = acceptSpend(report);
-    const { spends = 0, compensating } = this.#payload;
-    const [{ scope }, { outputTokens }] = [this.#operations.steps, report];
+    const { scope } = this.#operations.steps;
+    const spend = scope === null ? acceptSpend(report) : withoutObserved(scope, report);
+    const [{ spends = 0, compensating }, { outputTokens }] = [this.#payload, report];
     if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
+    if (scope !== null) scope.tokens = (scope.tokens ?? 0) + (spend.tokens === 0 && spend.usd > 0 ? Infinity : spend.tokens);
     void this.#execution.send({
       do: 'spend',
       spend,

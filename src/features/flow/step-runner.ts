@@ -52,6 +52,10 @@ export interface StepScope {
   readonly output: StepOutput;
   /** How many deterministic random values the step has drawn. */
   draws: number;
+  /** The tokens that the step has reported with `ctx.spend`. Infinity after a cost without tokens, which may cover any. */
+  tokens?: number;
+  /** What the calls that Skein has observed in the step were charged, and the step has not reported itself. */
+  observed?: Required<Spend>;
 }
 
 export interface StepRunnerOptions {
@@ -90,6 +94,29 @@ export function noteStepInput(input: (() => unknown) | undefined, model?: ModelN
   scope?.runner.note({ at: scope.output.at, name: scope.name, tookMs: 0, ...(model && { model }) }, input);
 }
 
+/** Makes the message a dead letter at the running step, with an error that neither the step nor the handler can catch. */
+export function failRunningStep(error: Error): void {
+  const scope = stepScopes.getStore();
+  scope?.runner.fail(error, { at: scope.output.at, kind: 'step', name: scope.name });
+}
+
+/** The step whose function is running, and its position in the step log. */
+export function runningStep(): { readonly step: Step; readonly at: number } | undefined {
+  const scope = stepScopes.getStore();
+  return scope?.output.isOpen === true ? { step: scope.step, at: scope.output.at } : undefined;
+}
+
+const refusingSteps = new WeakSet<Step>();
+
+/** Whether the step's function has tried an operation that cannot be used inside a step, even if it caught the error. */
+export function hasRefusedOperation(step: Step): boolean {
+  return refusingSteps.has(step);
+}
+
+export function tokensSpentInStep(): number {
+  return stepScopes.getStore()?.tokens ?? 0;
+}
+
 export class StepRunner {
   /** The results that steps have asked to be recorded in the ledger. */
   readonly results: { readonly step: string; readonly value: Json }[] = [];
@@ -116,8 +143,9 @@ export class StepRunner {
    */
   rejectInsideStep(description: string): void {
     const { scope } = this;
-    if (scope !== null)
-      throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
+    if (scope === null) return;
+    refusingSteps.add(scope.step);
+    throw asFinal(new InvalidOptionError(`${description} cannot be used inside step "${scope.name}": move it after the step`));
   }
 
   /** Throws unless `method` may start an operation here: outside steps, and inside an item only on the item's context. */
@@ -156,6 +184,10 @@ export class StepRunner {
     if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
     void execution.send({ do: 'pause', ...operation, ms: Math.ceil(Math.random() * CONTENDED_MS) });
     return false;
+  }
+
+  fail(error: Error, operation: Operation): void {
+    this.#options.execution.fail(error, operation);
   }
 
   /** Sends a note for the step's timeline. The step does not wait for it, and ignores its failure. */

@@ -73,6 +73,25 @@ export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> 
   return { ...counts, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
 }
 
+const observedReports = new WeakSet<SpendReport>();
+
+/** Marks the report of a call that Skein has observed in a step. The step's own code may report the same call again. */
+export function asObserved(report: SpendReport): SpendReport {
+  observedReports.add(report);
+  return report;
+}
+
+/** The part of a step's report that its observed calls have not been charged for yet. Updates `step.observed`. */
+export function withoutObserved(step: { observed?: Required<Spend> }, report: SpendReport): Required<Spend> {
+  const [spend, { tokens = 0, usd = 0 } = {}] = [acceptSpend(report), step.observed];
+  if (observedReports.has(report)) {
+    step.observed = { tokens: tokens + spend.tokens, usd: usd + spend.usd };
+    return spend;
+  }
+  step.observed = { tokens: Math.max(0, tokens - spend.tokens), usd: Math.max(0, usd - spend.usd) };
+  return { tokens: Math.max(0, spend.tokens - tokens), usd: Math.max(0, spend.usd - usd) };
+}
+
 /** Validates a report, and returns the amounts that count against budgets. Throws an `InvalidDataError` if it is invalid. */
 export function acceptSpend(report: SpendReport): Required<Spend> {
   const problem = findInvalidSpend(report);

@@ -5,36 +5,32 @@
  * The calls also write to the output stream of the message being handled. The answer's text is written as strings, and everything
  * else as chunks of the AI SDK's UI message protocol.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import {
-  checkArgument,
-  checkOptions,
-  is,
-  type Json,
-  errorMessage,
-  type OptionRule,
-  SkeinError,
-} from '../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '../../core/kernel/index.ts';
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
-import { parseToolValue } from '../flow/model-messages.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { noteStepInput } from '../flow/step-runner.ts';
-import { aiUsage, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
-import { encodeValue } from '../flow/values.ts';
+import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
+import { aiUsage, asObserved, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { failedCall, restoreFailure } from './call-failures.ts';
+import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
 import { PromptLog } from './prompt-log.ts';
-import { isModelRetryable, isToolRetryable, notRetried, STEP_DEFAULTS } from './retries.ts';
+import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
+import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
+
+export { currentStep, type ToolCall } from './tool-step.ts';
 
 const CHARS_PER_TOKEN = 4;
 const REASON_CHARS_MAX = 400;
 const SHOWN_OUTPUT_CHARS_MAX = 1_000_000;
-const NAME_CHARS_MAX = 100; // a step's name combines a tool name and a call id, each cut to this length
 
 /** How model and tool calls run. */
 export interface DurableOptions {
   /** The model's prices, or a function that finds them by its id. A budget in dollars needs them. Default: only tokens are counted. */
   readonly price?: TokenPrice | ((model: string) => TokenPrice | undefined);
-  /** Whether to stream from the model and write to the message's stream. Default: true. */
+  /**
+   * With `true` the model is asked to stream, and with `false` it is not, and nothing is written to the message's stream. Default:
+   * `durable` streams if the SDK's call does, and everything else streams.
+   */
   readonly stream?: boolean;
   /** Whether the journal keeps the new messages of each prompt, which the console shows to viewers. Default: true. */
   readonly recordPrompts?: boolean;
@@ -48,7 +44,10 @@ export interface DurableOptions {
 }
 
 /** The part of a handler's context that the adapters use. */
-export type DurableContext = Pick<AgentContext, 'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime'>;
+export type DurableContext = Pick<
+  AgentContext,
+  'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime' | 'patched' | 'busy'
+>;
 
 type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
 
@@ -57,9 +56,17 @@ export interface ModelAttempt {
   readonly signal: AbortSignal;
   /** Appends a piece of the answer's text, or a UI message chunk. */
   write(chunk: string | object): Promise<void>;
+  /** Notes that the response has begun, with this many characters that are not written. A failed attempt is then charged. */
+  received(chars?: number): void;
+  /** Notes the usage that the provider has reported. If the attempt then fails, it is charged this instead of an estimate. */
+  report(usage: ModelUsage): void;
 }
 
 export interface ModelCall<T> {
+  /** Set for a model that is not a language model. It names the step, which writes nothing to the stream. */
+  readonly kind?: 'embedding' | 'image';
+  /** In US dollars. */
+  readonly pricePerImage?: number | undefined;
   readonly model: string;
   readonly provider?: string;
   /** Used only to estimate the tokens if the provider reports no usage. */
@@ -67,15 +74,11 @@ export interface ModelCall<T> {
   /** The SDK's messages, with the instructions. */
   readonly messages: readonly unknown[];
   readonly signal: AbortSignal | undefined;
-  run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage }>;
-}
-
-export interface ToolCall {
-  readonly id: string;
-  readonly name: string;
-  readonly input: unknown;
-  /** Whether the tool's types are unknown when the application is compiled, as with the tools of an MCP server. */
-  readonly isDynamic?: boolean;
+  /** The step inside which the call is made. The call is then only counted: it is not stored, retried or streamed. */
+  readonly step?: Step | undefined;
+  /** Called before the error of a call that `signal` has aborted, also on a replay, where the signal is not aborted. */
+  readonly onAborted?: (() => void) | undefined;
+  run(attempt: ModelAttempt): Promise<{ readonly output: T; readonly usage: ModelUsage; readonly images?: number }>;
 }
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
@@ -95,23 +98,9 @@ export const DURABLE_RULES: Readonly<Record<keyof DurableOptions, OptionRule>> =
   toolSteps: anObject,
 };
 
-const toolSteps = new AsyncLocalStorage<Step>();
 /** By handler context: how many tool calls have asked for authorization. This numbers their approval ids. */
 const authorizations = new WeakMap<object, number>();
 const warned = new Set<string>();
-
-/**
- * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call.
- *
- * @throws SkeinError with the code `not-in-step` outside a tool that an adapter runs.
- * @example
- * execute: ({ order }) => payments.refund(order, { idempotencyKey: currentStep().idempotencyKey })
- */
-export function currentStep(): Step {
-  const step = toolSteps.getStore();
-  if (step !== undefined) return step;
-  throw new SkeinError('not-in-step', 'currentStep() works only in a tool that runs as a step of a durable agent');
-}
 
 /**
  * Whether a stored approval request is the one that the user sees as `approvalId`. They are matched by the tool call's number,
@@ -131,48 +120,128 @@ export function isToolApprovalRequest(
 
 export class DurableCalls {
   readonly streams: boolean;
+  /** Set if the run answers the turn of a chat. */
+  readonly turn: TurnHooks | undefined;
   readonly #ctx: DurableContext;
   readonly #options: DurableOptions;
   readonly #prompts: PromptLog;
+  readonly #sdk: () => object;
+  readonly #tools: ToolSteps;
 
-  constructor(owner: string, ctx: DurableContext, options: DurableOptions) {
+  /** `sdk` returns the exports of the SDK, among which a stored error finds its class again. */
+  constructor(owner: string, ctx: DurableContext, options: DurableOptions, sdk: () => object = () => ({})) {
     checkArgument(owner, 'ctx', ctx, aContext);
     checkOptions<DurableOptions>(owner, options, DURABLE_RULES);
     this.#ctx = ctx;
     this.#options = options;
+    this.#sdk = sdk;
+    this.#tools = new ToolSteps(ctx, sdk);
     this.#prompts = new PromptLog(ctx);
     this.streams = options.stream !== false;
+    this.turn = (options as WithTurnHooks)[TURN_HOOKS];
   }
 
-  /** Runs a model call as a step. Resolves with the call's output, which is all that the step stores. */
+  /**
+   * Runs a model call as a step. Resolves with the call's output, which is all that the step stores. Inside a tool's step, the
+   * call is a part of that step.
+   */
   async model<T>(call: ModelCall<T>): Promise<T> {
-    const price = this.#findPrice(call.model);
-    const promptRecord = this.#prompts.next(call.model, call.messages);
+    if (this.#tools.failure !== undefined) throw this.#tools.failure;
+    const price = this.#findPrice(call);
+    const step = call.step ?? enclosingTool(this.#ctx)?.step;
+    if (step !== undefined) return await this.#callModel(call, price, step.signal, false);
+    const promptRecord = call.kind === undefined ? this.#prompts.next(call.model, call.messages) : undefined;
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
-      noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
-      let chars = 0;
-      const write = (chunk: string | object): Promise<void> => {
-        chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
-        return this.#write(chunk);
-      };
-      const spend = (usage: ModelUsage): void =>
-        this.#ctx.spend({ ...aiUsage(usage, price), model: call.model, provider: call.provider });
+      if (promptRecord)
+        noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
       try {
-        await write({ type: 'start-step' });
-        const { output, usage } = await call.run({ signal: combineSignals(signal, call.signal), write });
-        const isReported = (usage.inputTokens ?? 0) + (usage.outputTokens ?? 0) + (usage.totalTokens ?? 0) > 0;
-        if (!isReported)
-          warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
-        spend(isReported ? usage : estimateUsage(call.prompt, JSON.stringify(output).length));
-        return output;
+        return await this.#callModel(call, price, signal, call.kind === undefined);
       } catch (error) {
-        // A provider bills an answer that was cut off but reports usage only at its end, so charge an estimate.
-        if (chars > 0) spend(estimateUsage(call.prompt, chars));
-        throw call.signal?.aborted !== true && isModelRetryable(error) ? error : notRetried(error);
+        const wasAborted = call.signal?.aborted === true;
+        throw failedCall(error, !wasAborted && isModelRetryable(error), { wasAborted });
       }
     };
-    return await this.#ctx.step('model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+    try {
+      return await this.#ctx.step(call.kind ?? 'model', attempt, { ...STEP_DEFAULTS, ...this.#options.modelStep });
+    } catch (error) {
+      const { thrown, wasAborted } = restoreFailure(error, this.#sdk());
+      if (wasAborted === true) call.onAborted?.();
+      throw thrown;
+    }
+  }
+
+  /** Makes every further model or tool call of this run throw the error. */
+  failNextCall(error: Error): void {
+    this.#tools.failure = error;
+  }
+
+  /** Charges a model call that a tool has made by itself. */
+  charge(model: string, provider: string, usage: ModelUsage): void {
+    let price: TokenPrice | undefined;
+    try {
+      price = this.#findPrice({ model });
+    } finally {
+      this.#ctx.spend({ ...aiUsage(usage, price), model, provider });
+    }
+  }
+
+  /** Makes one attempt at a model call, and charges it whether or not it succeeds. `isShown`: it writes to the stream. */
+  async #callModel<T>(call: ModelCall<T>, price: TokenPrice | undefined, stepSignal: AbortSignal, isShown: boolean): Promise<T> {
+    let chars = 0;
+    let hasBegun = false;
+    let reported: ModelUsage = {};
+    const received = (more = 0): void => {
+      hasBegun = true;
+      chars += more;
+    };
+    const report = (usage: ModelUsage): void => {
+      hasBegun = true;
+      reported = usage;
+    };
+    const write = (chunk: string | object): Promise<void> => {
+      chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
+      return isShown ? this.#write(chunk) : Promise.resolve();
+    };
+    const spend = (usage: ModelUsage, images = 0): void => {
+      const cost = aiUsage(usage, price);
+      const charged = { ...cost, usd: cost.usd + images * (call.pricePerImage ?? 0), model: call.model, provider: call.provider };
+      this.#ctx.spend(call.step === undefined ? charged : asObserved(charged));
+    };
+    const signal = combineSignals(stepSignal, call.signal);
+    signal.throwIfAborted();
+    try {
+      await write({ type: 'start-step' });
+      const { output, usage, images } = await call.run({ signal, write, received, report });
+      const isReported = hasTokens(usage) || call.kind === 'image';
+      if (!isReported)
+        warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
+      spend(isReported ? usage : estimateUsage(call.prompt, call.kind === undefined ? answerChars(output) : 0), images);
+      return output;
+    } catch (error) {
+      // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
+      if (hasTokens(reported)) spend(reported);
+      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
+      throw error;
+    }
+  }
+
+  /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
+  meter(model: string): (usage: ModelUsage) => void {
+    const price = this.#findPrice({ model });
+    return (usage) => this.#ctx.spend({ ...aiUsage(usage, price), model });
+  }
+
+  /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */
+  async step<T>(name: string, context: unknown, run: () => T): Promise<Awaited<T>> {
+    const call = { id: '', name, stepName: name, input: null, context };
+    return (await this.#tools.run(
+      call,
+      undefined,
+      undefined,
+      () => run(),
+      () => {},
+    )) as Awaited<T>;
   }
 
   /**
@@ -182,6 +251,8 @@ export class DurableCalls {
    */
   async authorize(call: ToolCall, { approval, denial }: { approval?: string | undefined; denial?: string }): Promise<Verdict> {
     const { id: toolCallId, name } = call;
+    const outer = enclosingTool(this.#ctx)?.name;
+    if (outer !== undefined) throw refuseInToolStep(outer, `the tool ${name} cannot be called inside the tool ${outer}`);
     const input = toJson(call.input);
     const number = (authorizations.get(this.#ctx) ?? 0) + 1;
     authorizations.set(this.#ctx, number);
@@ -203,78 +274,72 @@ export class DurableCalls {
   }
 
   /** Runs a tool call that has been authorized. */
-  async tool(
-    call: ToolCall,
-    callerSignal: AbortSignal | undefined,
-    run: (signal: AbortSignal | undefined) => unknown,
-  ): Promise<unknown> {
+  async tool(call: ToolCall, callerSignal: AbortSignal | undefined, run: RunTool): Promise<unknown> {
     const { id: toolCallId, name } = call;
+    if (this.#tools.failure !== undefined) throw this.#tools.failure;
+    run = this.turn?.startTool(call) ?? run;
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
-    const attempt = async (step: Step): Promise<unknown> => {
-      noteStepInput(() => parseToolValue(toJson(call.input)));
-      try {
-        return toStorable(await toolSteps.run(step, run, combineSignals(step.signal, callerSignal)));
-      } catch (error) {
-        throw callerSignal?.aborted !== true && isToolRetryable(error) ? error : notRetried(error);
-      }
-    };
-    const stepName = `${name.slice(0, NAME_CHARS_MAX)} ${toolCallId.slice(1 - NAME_CHARS_MAX)}`;
+    const show = (output: unknown): void =>
+      void this.#write({ type: 'tool-output-available', toolCallId, output: output ?? null, preliminary: true });
     let output: unknown;
     try {
-      output = await (options === false
-        ? run(callerSignal)
-        : this.#ctx.step(stepName, attempt, { ...STEP_DEFAULTS, ...options }));
+      output = await (options === false || call.isAgent === true
+        ? run(callerSignal, (one) => call.onProgress?.([one]))
+        : this.#tools.run(call, options, callerSignal, run, show));
     } catch (error) {
       void this.#write({ type: 'tool-output-error', toolCallId, errorText: errorMessage(error) });
       throw error;
     }
+    if (call.isWithheld !== true) this.showOutput(toolCallId, output);
+    return output;
+  }
+
+  /** Writes the output of a tool call to the stream. */
+  showOutput(toolCallId: string, output: unknown): void {
     const isShown = !this.streams || JSON.stringify(toJson(output)).length <= SHOWN_OUTPUT_CHARS_MAX;
     const shown = isShown
       ? (output ?? null)
       : `The output has more than ${SHOWN_OUTPUT_CHARS_MAX} characters, so only the model gets it.`;
     void this.#write({ type: 'tool-output-available', toolCallId, output: shown });
-    return output;
   }
 
   /**
    * Writes to the message's stream. `ctx.write` throws synchronously instead of rejecting, so the promise need not be awaited.
    */
   #write(chunk: string | object): Promise<void> {
-    return this.streams && chunk !== '' ? this.#ctx.write(typeof chunk === 'string' ? chunk : toJson(chunk)) : Promise.resolve();
+    let written = Promise.resolve();
+    if (!this.streams || chunk === '') return written;
+    for (const one of this.turn?.rewrite(chunk as never) ?? [chunk])
+      written = this.#ctx.write(typeof one === 'string' ? one : toJson(one));
+    return written;
   }
 
-  #findPrice(model: string): TokenPrice | undefined {
+  #findPrice({
+    model,
+    kind,
+    pricePerImage,
+  }: Pick<ModelCall<unknown>, 'model' | 'kind' | 'pricePerImage'>): TokenPrice | undefined {
     const { price } = this.#options;
     const found = typeof price === 'function' ? price(model) : price;
     if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, aPrice);
-    else if (this.#ctx.runtime.hasDollarBudget)
-      throw new NonRetryableError(
-        `the model ${model} has no price, so the budget in dollars cannot limit it: pass "price", with 0 for a free model`,
-      );
-    return found;
+    const [option, given] = kind === 'image' ? ['pricePerImage', pricePerImage] : ['price', found];
+    if (given !== undefined || !this.#ctx.runtime.hasDollarBudget) return found;
+    const error = new NonRetryableError(
+      `the model ${model} has no price, so the budget in dollars cannot limit it: pass "${option}", with 0 for a free model`,
+    );
+    if (enclosingTool(this.#ctx) !== undefined) failRunningStep(error);
+    throw error;
   }
 }
 
-function toJson(value: unknown): Json {
-  return JSON.parse(JSON.stringify(value, (_, one: unknown) => (typeof one === 'bigint' ? String(one) : one)) ?? 'null') as Json;
+function hasTokens({ inputTokens = 0, outputTokens = 0, totalTokens = 0 }: ModelUsage): boolean {
+  return inputTokens + outputTokens + totalTokens > 0;
 }
 
-/**
- * Converts a tool's output to a value that a step can store. An instance of a class becomes the JSON that the model would get.
- */
-function toStorable(output: unknown): unknown {
-  try {
-    if (output !== undefined) encodeValue(output, 'the output');
-    return output;
-  } catch {
-    try {
-      return toJson(output);
-    } catch {
-      // The step cannot store this, so the message becomes a dead letter; it is not retried, because the tool did run.
-      return output;
-    }
-  }
+/** The length of a stored response, without the parts that only describe how it was sent. */
+function answerChars(output: unknown): number {
+  return JSON.stringify((output as { readonly content?: unknown } | null)?.content ?? output).length;
 }
 
 function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {
@@ -283,11 +348,7 @@ function estimateUsage(prompt: unknown, outputChars: number): ModelUsage {
   return { inputTokens: tokens(JSON.stringify(prompt, withoutFiles).length), outputTokens: tokens(outputChars) };
 }
 
-function combineSignals(signal: AbortSignal, other: AbortSignal | undefined): AbortSignal {
-  return other === undefined ? signal : AbortSignal.any([signal, other]);
-}
-
-function warnOnce(message: string): void {
+export function warnOnce(message: string): void {
   if (warned.has(message)) return;
   warned.add(message);
   process.emitWarning(message, 'SkeinWarning');
