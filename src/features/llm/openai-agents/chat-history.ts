@@ -50,7 +50,7 @@ export const HISTORY: HistoryFormat<AgentInputItem> = {
 
 function withoutId(item: AgentInputItem): AgentInputItem {
   const { id: _, ...fields } = item;
-  return fields as AgentInputItem;
+  return fields;
 }
 
 function filePart(file: ChatFile): UserPart {
