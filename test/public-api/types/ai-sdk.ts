@@ -76,7 +76,7 @@ export const spread = streamText({
 });
 export const mixed = generateText({ ...durable(ctx, { model, activeTools: ['refund' as const] }), tools, prompt });
 declare const whole: ToolLoopAgentSettings<never, typeof tools>;
-export const fromVariable: typeof whole = durable(ctx, whole);
+export const fromVariable = new ToolLoopAgent(durable(ctx, whole));
 export const genericTools = <T extends ToolSet>(given: T) => durable(ctx, { model, tools: given }, options);
 export const explicit = durable<ModelSettings>(ctx, { model, tools });
 export const withCallbacks = streamText(

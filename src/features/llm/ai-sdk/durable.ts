@@ -80,8 +80,9 @@ export function durable<
 ): S;
 /** For settings without `prepareStep`. */
 export function durable<S extends CallSettings>(
-  ctx: DurableContext,
-  settings: S & NoInfer<OnlySettings<S>>,
+  // The check is on `ctx`, because in an intersection `S` would lose the alias from which the SDK infers its own types.
+  ctx: DurableContext & NoInfer<OnlySettings<S>>,
+  settings: S,
   options?: DurableCallOptions<NoInfer<NonNullable<S['tools']>>>,
 ): S;
 export function durable(ctx: DurableContext, given: CallSettings, allOptions: DurableCallOptions = {}): unknown {

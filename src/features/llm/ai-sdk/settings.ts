@@ -55,7 +55,9 @@ export type SettingName =
  */
 export type OnlySettings<S> = {
   readonly known: unknown;
-  readonly unknown: { readonly [Name in Exclude<keyof S, SettingName>]: 'is not a setting of the AI SDK' };
+  readonly unknown: {
+    readonly [Name in Exclude<keyof S, SettingName> & string as `${Name} is not a setting of the AI SDK`]: never;
+  };
 }[S extends unknown ? ([Exclude<keyof S, SettingName>] extends [never] ? 'known' : 'unknown') : never];
 
 /** What `prepareStep` returns. The parameter keeps the names of tools from being widened to `string`. */
