@@ -7,8 +7,6 @@
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
-import { FILE_PIECE } from './attachments.ts';
-import { CLIENT_WAIT } from './client-tools.ts';
 import { REFUSAL_PART } from './refused-turn.ts';
 
 export interface UiChunk {
@@ -22,6 +20,11 @@ export interface UiChunk {
   readonly reason?: string;
   readonly [field: string]: unknown;
 }
+
+/** The type of the chunks that store the files of the user's message. */
+export const FILE_PIECE = 'user-file';
+/** The type of the chunk which says that a call has passed the policy and its approval, so that the page may run it. */
+export const CLIENT_WAIT = 'client-tool-wait';
 
 export type EndState = 'completed' | 'failed' | 'cancelled';
 
@@ -135,7 +138,8 @@ export class UiChunks {
    * Shows the call of a client tool without `tool-input-available`, at which `useChat` runs it. The call may yet be denied, or a
    * page may be reading an answer again whose tools have already run.
    */
-  #showClientCall({ isClient: _, ...input }: UiChunk): UiChunk[] {
+  #showClientCall(chunk: UiChunk): UiChunk[] {
+    const { isClient: _, ...input } = chunk;
     const { toolCallId = '', toolName = '', dynamic } = input;
     this.#clientCalls.set(toolCallId, { input });
     return [
