@@ -256,13 +256,15 @@ export class DurableCalls {
     const input = toJson(call.input);
     const number = (authorizations.get(this.#ctx) ?? 0) + 1;
     authorizations.set(this.#ctx, number);
-    const approvalId = `${this.#ctx.message.id}-${number}`;
+    // The items of `ctx.map` count separately, and their idempotency keys end with what tells them apart.
+    const tag = `${number}${/\/k([^/]+)$/.exec(this.#ctx.idempotencyKey)?.[1]?.replace(/^/, '-') ?? ''}`;
+    const approvalId = `${this.#ctx.message.id}-${tag}`;
     const request = { type: 'tool-approval-request', approvalId, toolCallId };
     void this.#write({ type: 'tool-input-available', toolCallId, toolName: name, input, dynamic: call.isDynamic });
     if (approval !== undefined) void this.#write({ ...request, reason: approval });
     const shortened =
       approval !== undefined && approval.length > REASON_CHARS_MAX ? `${approval.slice(0, REASON_CHARS_MAX)}…` : approval;
-    const options = shortened === undefined ? {} : { approval: `${shortened.toWellFormed()} [call ${number}]` };
+    const options = shortened === undefined ? {} : { approval: `${shortened.toWellFormed()} [call ${tag}]` };
     const verdict: Verdict =
       denial === undefined ? await this.#ctx.authorize(name, input, options) : { allowed: false, reason: denial };
     if (verdict.allowed && approval === undefined) return verdict;

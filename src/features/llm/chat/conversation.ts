@@ -31,7 +31,8 @@ const PROMPT_WAIT_MS = 500;
 /** An open fleet, or a client from `connectFleet`. */
 export type ChatFleet = Pick<Flow, 'stream' | 'describe' | 'find' | 'cancel' | 'approvals' | 'approve' | 'reject'> & {
   send(contract: Contract<ChatMessage, string>, data: ChatMessage, options: object): Promise<{ readonly id: string }>;
-  signal(id: string, signal: string, data: unknown, key: string): Promise<boolean>;
+  /** Needed for tools that run in the browser. */
+  signal?(id: string, signal: string, data: unknown, key: string): Promise<boolean>;
 };
 
 export type TurnInfo = Awaited<ReturnType<Flow['describe']>>;
@@ -94,6 +95,8 @@ export class Conversation {
 
   /** Passes the page's result to a client tool's call. Only the first result for a signal counts. */
   async deliver(turnId: string, signal: string, result: ClientResult): Promise<void> {
+    if (this.fleet.signal === undefined)
+      throw new TypeError('a tool that runs in the browser needs a fleet with the method signal');
     await this.fleet.signal(turnId, signal, result, signal);
   }
 
