@@ -1,7 +1,8 @@
+import { once } from 'node:events';
 import * as openai from '@openai/agents';
 import { validateUIMessages } from 'ai';
 import { fleet } from 'skein/fleet';
-import { chatAgent } from 'skein/openai-agents';
+import { chatAgent, currentStep } from 'skein/openai-agents';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
@@ -57,6 +58,27 @@ it.each([true, false])('a refused message is left out of later prompts, with run
   await chat.sendMessage({ text: 'hello' });
   expect(lines(await history())).toEqual(['my homework', REFUSED, 'hello', 'You said: hello']);
   expect([JSON.stringify(requests.at(-1)).includes('homework'), await app.deadLetters()]).toEqual([false, []]);
+});
+
+it('a message that was stopped before its verdict does not make the guardrail refuse every later one', async () => {
+  const asked = Promise.withResolvers();
+  const { name, execute } = blocks('homework', 'input');
+  let count = 0;
+  const slow = async (args) => {
+    if (++count > 1) return execute(args);
+    asked.resolve();
+    await once(currentStep().signal, 'abort');
+    throw new Error('stopped');
+  };
+  const { page, requests } = await setUp({ inputGuardrails: [{ name, execute: slow, runInParallel: false }] });
+  const stopped = (await page()).sendMessage({ text: 'my homework' });
+  await asked.promise;
+  const chat = await page();
+  await chat.sendMessage({ text: 'sorry' });
+  await stopped;
+  expect(lines(chat.messages).at(-1)).toBe(REFUSED);
+  await chat.sendMessage({ text: 'hello' });
+  expect([lines(chat.messages).at(-1), JSON.stringify(requests).includes('homework')]).toEqual(['You said: hello', false]);
 });
 
 it('an answer that is stopped before the guardrail of a handoff has seen it stays private', async () => {

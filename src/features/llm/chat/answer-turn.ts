@@ -92,7 +92,9 @@ export async function answerTurn<Item, O extends DurableOptions>(
     if (refusal === undefined) throw error;
     publishRefusal(ctx, refusal);
     // A refused message must not reach the model with the next one, not even in a summary, nor trip the guardrail again.
-    if (refusal.stage === 'input') history = uncompacted.with(newest, []);
+    // The guardrail may have objected to an unfinished turn, which it had not judged before, so those are left out too.
+    const isUnjudged = (i: number): boolean => i === newest || !stateCtx.state.some(({ id }) => id === turns[i]!.id);
+    if (refusal.stage === 'input') history = uncompacted.map((items, i) => (isUnjudged(i) ? [] : items));
     else history = history.with(newest, [...history[newest]!, sdk.format.item('assistant', refusalNote(calledTools))]);
   }
 
