@@ -178,6 +178,16 @@ describe('errors', () => {
     expect((await run((ctx) => ai.streamText(durable(ctx, settings)).text)).error).toContain('Chunk timeout of 5ms');
   });
 
+  it('continues a message that had stored steps before an unknown tool in toolSteps was refused', async () => {
+    const { url, requests } = await modelServer();
+    let runs = 0;
+    const { result, isReplayed } = await run(async (ctx) => {
+      const toolSteps = ++runs === 1 ? {} : { refnud: false };
+      return (await ai.generateText(durable(ctx, { model: aiModel(url), prompt: 'hello' }, { toolSteps }))).text;
+    });
+    expect([result, isReplayed, requests.length]).toEqual(['You said: hello', true, 1]);
+  });
+
   it('refuses an unknown tool in toolSteps', async () => {
     const settings = { model: aiModel((await modelServer()).url), tools: { refund: tool(() => '') } };
     const problem = 'toolSteps names "refnud", but the tools are refund';

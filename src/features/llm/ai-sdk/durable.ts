@@ -6,6 +6,7 @@ import { isDeepStrictEqual, types } from 'node:util';
 import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolApprovalStatus, ToolSet } from 'ai';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
+import { runningStep } from '../../flow/step-runner.ts';
 import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall, warnOnce } from '../durable-calls.ts';
 import { enclosingTool } from '../tool-step.ts';
 import { durableModel, type ResponseSettings, unsupportedModel } from './model.ts';
@@ -98,7 +99,10 @@ export function durable(ctx: DurableContext, given: CallSettings, allOptions: Du
   if (typeof model === 'object' && 'maxImagesPerCall' in model!)
     return { ...given, model: durableImageModel(calls, model as ImageModel, pricePerImage), maxRetries: 0 };
   const settings = given as Settings;
-  if (settings.prepareCall === undefined) checkToolSteps('durable', options.toolSteps, settings.tools);
+  const problem = settings.prepareCall === undefined ? findUnknownTool('durable', options.toolSteps, settings.tools) : null;
+  // A message that stored its steps under a release without this check continues.
+  if (problem !== null && runningStep() === undefined && !ctx.patched('skein: toolSteps are checked')) warnOnce(problem);
+  else if (problem !== null) checkToolSteps('durable', options.toolSteps, settings.tools);
   return durableSettings(ctx, calls, settings, options as DurableOptions);
 }
 
