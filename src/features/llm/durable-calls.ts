@@ -46,7 +46,7 @@ export interface DurableOptions {
 /** The part of a handler's context that the adapters use. */
 export type DurableContext = Pick<
   AgentContext,
-  'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime' | 'patched' | 'busy'
+  'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime' | 'patched' | 'busy' | 'idempotencyKey'
 >;
 
 type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
