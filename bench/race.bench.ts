@@ -10,7 +10,7 @@ const AWAITS = 200_000;
 const Job = defineContract('job', Type.Number(), { result: Type.Number() });
 
 /** An agent that returns the microseconds that each `await` takes after `before`. */
-function awaiting(before: (ctx: AgentContext) => Promise<unknown>): Agent {
+function awaiting(before: (ctx: Pick<AgentContext, 'sleep' | 'race' | 'waitForSignal'>) => Promise<unknown>): Agent {
   return agent('work', { offers: [Job] }, async (count, ctx) => {
     await before(ctx);
     const began = performance.now(); // skein-ignore

@@ -47,7 +47,8 @@ export interface DurableOptions {
 export type DurableContext = Pick<
   AgentContext,
   'step' | 'spend' | 'write' | 'authorize' | 'message' | 'runtime' | 'patched' | 'busy'
->;
+> &
+  Partial<Pick<AgentContext, 'idempotencyKey'>>;
 
 type Verdict = Awaited<ReturnType<AgentContext['authorize']>>;
 
@@ -257,7 +258,7 @@ export class DurableCalls {
     const number = (authorizations.get(this.#ctx) ?? 0) + 1;
     authorizations.set(this.#ctx, number);
     // The items of `ctx.map` count separately, and their idempotency keys end with what tells them apart.
-    const tag = `${number}${/\/k([^/]+)$/.exec(this.#ctx.idempotencyKey)?.[1]?.replace(/^/, '-') ?? ''}`;
+    const tag = `${number}${/\/k([^/]+)$/.exec(this.#ctx.idempotencyKey ?? '')?.[1]?.replace(/^/, '-') ?? ''}`;
     const approvalId = `${this.#ctx.message.id}-${tag}`;
     const request = { type: 'tool-approval-request', approvalId, toolCallId };
     void this.#write({ type: 'tool-input-available', toolCallId, toolName: name, input, dynamic: call.isDynamic });
