@@ -156,7 +156,6 @@ export { acceptSpend, aiUsage, asObserved, type ModelUsage, type TokenPrice } fr
 export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
 export { failRunningStep, noteStepInput, tokensSpentInStep, hasRefusedOperation, runningStep } from './step-runner.ts';
-export { handlerStorage } from './handler-storage.ts';
 export { Withdrawal } from './publisher.ts';
 export type {
   ActCounts,

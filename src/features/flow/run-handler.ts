@@ -46,7 +46,6 @@ import {
 import type { Pause } from './execution-types.ts';
 import { Execution, type RunEnd, type StepLink } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
-import { withEmptyStorages } from './handler-storage.ts';
 import { bindToItem, type MapItem } from './map-items.ts';
 import { MessageOperations } from './message-operations.ts';
 import { type Meter, meters } from './meter.ts';
@@ -221,8 +220,7 @@ class HandlerRun implements SuspendedRun {
     const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
     const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
-    const main = cancelled === null ? handler : (): unknown => this.#compensate(handler, cancelled);
-    return this.#finish(await withEmptyStorages(() => this.#execution.run(main)));
+    return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
   }
 
   /**

@@ -9,7 +9,7 @@
  * - `payload.named` is false only for a message that started under an older record format, which numbered steps by position.
  * - `payload.repeat` is a salt. It gives the steps new keys when a dead letter is retried from a given step.
  */
-import { AsyncResource } from 'node:async_hooks';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import {
   CancelledError,
   errorMessage,
@@ -26,7 +26,6 @@ import type { AgentPayload, LoggedOperation, ModelNote, Operation, Spend, StepNo
 import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from './failures.ts';
-import { handlerStorage } from './handler-storage.ts';
 import type { MapItem } from './map-items.ts';
 import { loadPayload, staysInline, storePayload } from './payloads.ts';
 import { unrecorded } from './promise-graph.ts';
@@ -84,7 +83,7 @@ interface StepPlan extends StepOptions {
   readonly earlierFailures?: number;
 }
 
-const stepScopes = handlerStorage<StepScope>();
+const stepScopes = new AsyncLocalStorage<StepScope>();
 
 /**
  * Records the input of the running step for its timeline. The input is left out in a flow with encrypted fields, whose values it

@@ -1,8 +1,8 @@
 /** Runs a tool as a step, which stores its output or error together with its progress and its changes to the run's context. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { errorMessage, getField, InvalidOptionError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { isFinal } from '../flow/failures.ts';
-import { handlerStorage } from '../flow/handler-storage.ts';
 import { parseToolValue } from '../flow/model-messages.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
@@ -39,7 +39,7 @@ export type RunTool = (signal: AbortSignal | undefined, progress: (output: unkno
 
 type ToolContext = Pick<AgentContext, 'step' | 'message'>;
 
-const runningTools = handlerStorage<{ readonly step: Step; readonly name: string; readonly message: object }>();
+const runningTools = new AsyncLocalStorage<{ readonly step: Step; readonly name: string; readonly message: object }>();
 
 /**
  * The step of the tool that is running, with an idempotency key that is the same in every attempt at this call.

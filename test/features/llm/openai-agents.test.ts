@@ -298,18 +298,6 @@ describe('a sub-agent', () => {
     expect((await spent(app)).tokens).toBe(365);
   });
 
-  it('of another message, which a tool has started, is not charged to the tool', async () => {
-    const { url, requests } = await modelServer(delegating);
-    const runner = openaiRunner(url);
-    const app = await open(async (prompt, ctx) => {
-      if (prompt === 'other') return (await new sdk.Runner(runner).run(support(), 'hello')).finalOutput;
-      const clerk = tool('clerk', () => app.call(Ask, 'other'));
-      return (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner })).finalOutput;
-    });
-    expect([await app.call(Ask, 'go'), requests.length]).toEqual(['The tool said: You said: hello', 3]);
-    expect((await spent(app)).tokens).toBe(240);
-  });
-
   it('that is durable needs a tool that is not a step', async () => {
     const { url } = await modelServer(delegating);
     const app = await open((prompt, ctx) => {

@@ -2,7 +2,7 @@
  * Counts the model calls that a tool makes without `durable`, such as those of a sub-agent. The SDK reports them to a telemetry
  * integration, which is registered when the first tool runs.
  */
-import { handlerStorage } from '../../flow/handler-storage.ts';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { tokensSpentInStep } from '../../flow/step-runner.ts';
 import { aiUsage, type ModelUsage } from '../../flow/usage.ts';
 import type { DurableCalls } from '../durable-calls.ts';
@@ -14,7 +14,7 @@ interface ObservedCall {
   readonly usage: ModelUsage;
 }
 
-const observed = handlerStorage<ObservedCall[]>();
+const observed = new AsyncLocalStorage<ObservedCall[]>();
 const observe = ({ modelId, provider, usage }: ObservedCall): void =>
   void observed.getStore()?.push({ modelId, provider, usage });
 let isRegistered = false;

@@ -2,8 +2,8 @@
  * Intercepts the runs that a tool or a guardrail starts with the SDK's own `run` or `asTool`. The SDK has no hook for them, so
  * `Runner.prototype.run` is wrapped. Anywhere else, the wrapper only calls the original.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import type { AgentInputItem, IndividualRunOptions, Runner, RunResult, RunState, StreamedRunResult } from '@openai/agents';
-import { handlerStorage } from '../../flow/handler-storage.ts';
 import type { AnyAgent } from './scope.ts';
 import { sdk } from './sdk.ts';
 
@@ -14,7 +14,7 @@ export type StartRun = (runner: Runner, agent: AnyAgent, input: RunInput, option
 
 type RunMethod = (this: Runner, agent: AnyAgent, input: RunInput, options?: RunOptions) => Promise<AnyResult>;
 
-const interceptors = handlerStorage<{ start: StartRun | null }>();
+const interceptors = new AsyncLocalStorage<{ start: StartRun | null }>();
 let original: RunMethod | undefined;
 
 /** Calls `run`, and passes the SDK runs that it starts before it ends to `start`. */
