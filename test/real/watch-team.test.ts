@@ -56,7 +56,7 @@ it.skipIf(!hasGitea)(
 
     await plantViolations(site);
     const rules = (await checkTeam(site, service)).violations.map((one) => one.split(':')[0]);
-    expect([...new Set(rules)].toSorted()).toEqual(['base', 'cause', 'check', 'merge', 'progress', 'removed']);
+    expect(new Set(rules)).toEqual(new Set(['base', 'cause', 'check', 'merge', 'progress', 'removed']));
   },
 );
 
