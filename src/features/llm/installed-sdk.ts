@@ -31,7 +31,7 @@ export function installedSdk<T>(name: string, supported: string, entryPoint: str
       throw new SkeinError('missing-package', `${entryPoint} needs ${name} ${supported}, and found ${version}: ${install}`);
     if (order > 0)
       process.emitWarning(`${entryPoint} is tested with ${name} ${supported}, and found ${version}`, {
-        code: 'SKEIN_UNTESTED_SDK',
+        code: 'skein-untested-sdk',
       });
     return createRequire(import.meta.url)(path) as T;
   };
