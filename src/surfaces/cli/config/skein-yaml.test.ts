@@ -230,7 +230,7 @@ test.for([
 });
 
 test.each([
-  ['forge: GitHub', /^skein.yaml:1: forge must be one of github, gitea/],
+  ['forge: GitHub', /^skein.yaml:1: forge must be one of github, gitlab, gitea/],
   ['routing: fastest', /routing must be one of adaptive, /],
   ['checks: [{ command: make, sarif-level: all }]', /sarif-level must be one of note, warning, error/],
   ['watch:\n  people: [a, @octocat]', /^skein.yaml:2: a value that starts with @ must be in quotes: write "@octocat"/],

@@ -27,7 +27,8 @@ describe('--candidates', () => {
       differencesOmitted: 0,
     });
     expect(git(top, 'diff', '--name-only', 'main', 'skein/1')).toBe('parse.js\nspaces.test.js');
-    expect(one.prompts()[1]).toBe(one.prompts()[0]);
+    // Only the first is told how to ask, because a question cannot stop a task that already has a passing change.
+    expect(one.prompts()[1]).toBe(one.prompts()[0].replace(/If you cannot do the task.*\n\n/, ''));
   });
 
   it('prefers the change that passes the reproduction to one with tests of its own', async () => {
