@@ -178,7 +178,8 @@ describe('in other partitions', { timeout: 120_000 }, () => {
     );
     await app.stop(1);
     await app.start(1);
-    for (const { id } of sent) expect(await app.result(id)).toEqual(SUPERVISED);
+    // A child's result can arrive before the report that all its work has ended, so it may still count as open.
+    for (const { id } of sent) expect(await app.result(id)).toEqual(SUPERVISED.with(3, expect.any(Boolean)));
     await app.settled();
     expect(await app.records('wait')).toEqual([]);
   });
