@@ -111,6 +111,7 @@ export async function pushAndStoreVerdict(
   const { root, sound } = orFail(await call.runs.verify(run));
   const note = `run ${run}: ${verdict.state}${commit === null ? '' : ` at ${commit}`}, ${formatDollars(cost)} in all; its ledger ${sound ? 'has the root' : 'does not verify, with the root'} ${root}`;
   const kept = {
+    awaitsBudget: false,
     merging: undefined,
     summary: commit === null ? undefined : summaryOf(outcome),
     mergesInto: awaitsItsMerge(call, view) ? call.state.mergesInto : undefined,

@@ -64,16 +64,18 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | null
     const session = await nextSession(call, currentRun, pushed);
     if (session === null || (isFree && session.isMerge !== true)) return null;
     const { costMax, costDayMax = null } = await call.runRequest();
-    const granted = isFree ? 0 : reserved === null ? Infinity : Math.round(reserved.usd * 1e6);
-    const taskMax = Math.min(costMax, before + granted);
+    const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
     // The run's cost limit is the task's limit minus what its other runs have cost. If a new run starts, that is all runs so
     // far.
     const state = currentRun === null ? withNewRun(call.state, '') : call.state;
     const costOfOtherRuns = totalCost(state) - (state.counted[state.runId!]?.cost ?? 0);
     call.signal.throwIfAborted();
-    const live = await session.start({ costMax: Math.max(0, taskMax - costOfOtherRuns), costDayMax });
+    // A free session stops as soon as it needs an agent. Say so beforehand, so that the next step continues it after a crash too.
+    if (isFree) await call.save({ ...call.state, awaitsBudget: true });
+    const runMax = isFree ? (currentRun?.view.run.spent ?? 0) : Math.max(0, taskMax - costOfOtherRuns);
+    const live = await session.start({ costMax: runMax, costDayMax });
     if (live === null) return null;
-    const view = await followSession(call, live);
+    const view = await followSession(call, live, isFree);
     const { reason, detail } = view.run;
     // `mergesInto` means that the new run exists only for a merge, and `startRun` has stopped it on purpose.
     if (currentRun === null && call.state.mergesInto !== undefined) return null;
@@ -84,10 +86,7 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | null
       return limit.until;
     }
     if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
-    if (isFree) {
-      if (reason === 'budget' && hasWorkLeft(view)) await call.save({ ...call.state, awaitsBudget: true });
-      return null;
-    }
+    if (isFree) return null;
     // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
     // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
     const mayProgress = totalCost(call.state) > before || (reason === 'budget' && reserved?.isWhole === false);
@@ -160,12 +159,12 @@ async function approveHeld(call: TaskCall, { run, view }: CurrentRun): Promise<b
 }
 
 /** Waits for the end of a session, and commits its costs and attempts as they occur. */
-async function followSession(call: TaskCall, live: LiveRun): Promise<RunView> {
+async function followSession(call: TaskCall, live: LiveRun, awaitsBudget: boolean): Promise<RunView> {
   const ended = call.stopOnAbort(() => live.kill(), live.ended);
   let recording = Promise.resolve();
   const record = (task: () => Promise<void>): void => void (recording = recording.then(task).catch(() => live.kill()));
   record(async () => {
-    await call.save({ ...call.state, call: call.callRecord(), verdict: null, change: undefined, awaitsBudget: false }, [
+    await call.save({ ...call.state, call: call.callRecord(), verdict: null, change: undefined, awaitsBudget }, [
       { note: `working in run ${live.run} of ${call.runs.repository}` },
     ]);
     noteCall(call.workplace.places, live.run, call.ctx.message.id);
