@@ -17,6 +17,8 @@ export interface BranchFacts {
   readonly baseHead: string | null;
   /** Whether the base has commits that `head` lacks. */
   readonly isBehind: boolean;
+  /** Whether git merges the base into `head` without a conflict. Absent if they cannot be compared. */
+  readonly mergesCleanly?: boolean;
   /**
    * The branches from which `head` has commits that the base lacks. That is the base itself if it was rewritten, or an earlier
    * base of the pull request.
@@ -46,7 +48,9 @@ export async function readBranchFacts(remote: Remote, question: BranchQuestion, 
   for (const commit of new Set(question.approved))
     if (commit === head || (COMMIT.test(commit) && (await isUpdateOf(remote, commit, head, forkPoint))))
       stillApproved.push(commit);
-  return { head, baseHead, isBehind: forkPoint !== baseHead, carriedFrom: [...carriedFrom], stillApproved };
+  const isBehind = forkPoint !== baseHead;
+  const mergesCleanly = !isBehind || (await remote.mergedTree(head, baseHead)) !== null;
+  return { head, baseHead, isBehind, mergesCleanly, carriedFrom: [...carriedFrom], stillApproved };
 }
 
 /**

@@ -4,7 +4,7 @@ import { isQuestion } from '../../core/protocol/questions.ts';
 import { type CodingVerdict, TEXT_CHARS_MAX } from '../coding/contract.ts';
 import { ANSWER_IN_THREADS, editText, remarkText, threadContext } from './agent-text.ts';
 import { isPlain, type Observation, type Remark } from './observation.ts';
-import { type Action, wait } from './rules.ts';
+import { type Action, type Rules, wait } from './rules.ts';
 import { type Handled, isHandled, lastReply, type Listener, type TicketState } from './ticket-state.ts';
 import { commentKey, listed, refusalComment } from './ticket-text.ts';
 
@@ -106,7 +106,12 @@ export function roundForComments(state: TicketState, observation: Observation): 
 }
 
 /** A round that resolves a merge conflict or fixes failed CI checks, once for each head commit and check. */
-export function roundForPullRequest(state: TicketState, observation: Observation, verdict: CodingVerdict): Action | null {
+export function roundForPullRequest(
+  state: TicketState,
+  observation: Observation,
+  verdict: CodingVerdict,
+  rules: Rules,
+): Action | null {
   const { pull, branch } = observation;
   const { handled } = state;
   // Skip a pull request that has no work or does not show the latest commit. Also skip a held change, which a reply would
@@ -116,7 +121,8 @@ export function roundForPullRequest(state: TicketState, observation: Observation
   if (pull.hasConflict === true && handled.conflictHead !== pull.head) {
     if (branch === undefined) return { is: 'inspect' };
     // The conflict may be with commits that are not the ticket's. A person has to remove those.
-    if (branch.carriedFrom.length === 0)
+    // A slow check of the forge can look like a conflict. If git finds none, the update before the merge is enough.
+    if (branch.carriedFrom.length === 0 && (rules.merge === false || branch.mergesCleanly !== true))
       return { is: 'round', cause: `a conflict with ${state.seen!.base}`, update: true, handles: { conflictHead: pull.head } };
   }
   const failures = pull.checks.filter((check) => check.state === 'failed');

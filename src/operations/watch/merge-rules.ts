@@ -75,7 +75,7 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
 /** What prevents the merge whoever approves it, or null. */
 function objection({ pull, branch, blockers, remarks, withheld, objectors }: Open): WaitAction | null {
   if (pull.isDraft === true) return awaits('the pull request to be marked as ready');
-  if (pull.hasConflict === true) {
+  if (pull.hasConflict === true && branch?.mergesCleanly !== true) {
     const carried = listed(branch?.carriedFrom ?? []);
     const remedy = `The branch has earlier commits of ${code(carried)}, so Skein does not update it. Rebase it onto its base.`;
     return awaits('a conflict to be resolved', carried === '' ? undefined : remedy);

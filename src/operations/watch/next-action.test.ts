@@ -106,6 +106,7 @@ test.for([
   ['one check that is late', { ...checks(check('passed', 'b')), state: expectsCi(9) }, 'wait: CI to report'],
   ['one check that no longer runs', { ...checks(check('passed', 'b')), state: expectsCi(10) }, 'merge'],
 
+  ['a conflict that git does not find', { pull: { hasConflict: true }, branch: { mergesCleanly: true } }, 'merge'],
   ['an undecided conflict', { pull: { hasConflict: null } }, 'merge'],
   ['a new conflict', { pull: { hasConflict: true } }, 'round: a conflict with main'],
   ['a conflict that stayed', { pull: { hasConflict: true }, handled: { conflictHead: HEAD } }, 'wait: a conflict'],

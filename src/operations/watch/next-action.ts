@@ -60,7 +60,7 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
   if (answer !== null || action !== null) return answer ?? action!;
 
-  const feedback = comments ?? roundForPullRequest(state, observation, verdict);
+  const feedback = comments ?? roundForPullRequest(state, observation, verdict, rules);
   // Once there is a pull request, feedback rounds are limited.
   if (feedback?.is === 'round' && pull !== null)
     return state.feedbackRounds < rules.rounds
