@@ -39,6 +39,7 @@ regenerate:
 routing: adaptive
 commit-message: 'fix({id}): {title}'
 questions: true
+waitForUsageLimit: true
 scopes: [client/acme]
 
 forge: github
