@@ -4,6 +4,12 @@ import { compactJavaScript } from '../../tools/pack/compact.ts';
 it('packed code loses its comments and spaces, but not those in its literals', () => {
   const literals = '`a\n    b ${c}\n        // d` + "e\\\n    f"';
   expect(compactJavaScript(`function f() {\n  // why\n  return ${literals};\n}`)).toBe(
-    `function f() {\n\treturn ${literals};\n}\n`,
+    `function f(){\n\treturn ${literals};\n}\n`,
+  );
+});
+
+it('packed code loses the spaces around punctuation, except in strings and patterns', () => {
+  expect(compactJavaScript("const a = b ? { c: 'd, e' } : /f, g/ ?? `h = ${i} }`;")).toBe(
+    "const a=b?{c:'d, e'}:/f, g/??`h = ${i} }`;\n",
   );
 });

@@ -4,9 +4,32 @@ import ts from 'typescript-classic';
 // The compiler's own `removeComments` would also remove the TSDoc from the declarations.
 const printer = ts.createPrinter({ removeComments: true, newLine: ts.NewLineKind.LineFeed });
 
-/** Removes comments, and indents with tabs. */
+/** Tokens that need no space on either side, because none of them can join a neighbour to form another token. */
+const TIGHT = new Set([',', ':', '=', '=>', '===', '!==', '&&', '||', '??', '?']);
+
+/** Removes comments and the spaces around punctuation, and indents with tabs. Lines and names stay, for stack traces. */
 export function compactJavaScript(code: string): string {
-  return indentWithTabs(printer.printFile(parse(code)));
+  return withoutSpaces(indentWithTabs(printer.printFile(parse(code))));
+}
+
+function withoutSpaces(code: string): string {
+  const file = parse(code);
+  const parts: string[] = [];
+  let previous = '';
+  const visit = (node: ts.Node): void => {
+    if (!ts.isToken(node)) {
+      for (const child of node.getChildren(file)) visit(child);
+      return;
+    }
+    const start = node.getStart(file);
+    const [gap, token] = [code.slice(node.pos, start), code.slice(start, node.end)];
+    const isTight = TIGHT.has(previous) || TIGHT.has(token) || previous === '{' || token === '}';
+    const isBracket = (previous === ')' && token === '{') || (token === '(' && (previous === 'if' || previous === 'for'));
+    parts.push(gap === ' ' && (isTight || isBracket) ? '' : gap, token);
+    previous = token;
+  };
+  visit(file);
+  return parts.join('');
 }
 
 /** Also for declarations. Text inside literals is unchanged. */
