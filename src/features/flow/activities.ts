@@ -152,7 +152,7 @@ export class FlowActivities {
       onSignalContract: (contract) => void this.signalContracts.set(contract.type, contract),
     });
     this.#port = port;
-    this.#writers = new StreamWriters(port, (key, write, chars) => this.#send({ key, run: 0, ...write }, chars));
+    this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
@@ -328,9 +328,9 @@ export class FlowActivities {
 
   /**
    * Adds a request to the current batch. Handlers that were woken by the same commit make their next requests in the same tick,
-   * and a batch delivers them to the actor as one input.
+   * and a batch delivers them to the actor as one input. The requests that `onSend` makes for the same item join the same batch.
    */
-  #send(report: Report, chars: number): Promise<void> {
+  #send(report: Report, chars: number, onSend?: () => void): Promise<void> {
     // Shortly after a rejected commit, a batch contains the requests of only one item, so that the next rejection identifies the
     // item.
     if (this.#isolatesUntil > 0 && this.#batch?.requests[0]!.key !== report.key && this.#port.now() < this.#isolatesUntil)
@@ -341,7 +341,9 @@ export class FlowActivities {
     }
     const batch = this.#batch;
     batch.chars += chars;
-    if (batch.requests.push(report) >= BATCH_REQUESTS_MAX || batch.chars >= BATCH_CHARS_MAX) this.#flush();
+    batch.requests.push(report);
+    onSend?.();
+    if (batch.requests.length >= BATCH_REQUESTS_MAX || batch.chars >= BATCH_CHARS_MAX) this.#flush();
     return batch.sent.promise;
   }
 

@@ -102,7 +102,7 @@ export class Publisher {
 
   /**
    * Call when the function of a step has ended. Returns false if a later run has discarded its chunks, so that its result must
-   * not be used. Call `flush` before its result or its failure is stored.
+   * not be used. Its result or its failure must be sent after `flush`, or through `flushWith`.
    */
   endStep(step: StepOutput, hasSucceeded: boolean): boolean {
     step.isOpen = false;
@@ -121,6 +121,11 @@ export class Publisher {
   /** Returns a promise that resolves when all writes are durable, or null if they already are. */
   flush(): Promise<void> | null {
     return this.#writer?.flush() ?? null;
+  }
+
+  /** Calls `send` so that its request becomes durable no earlier than the writes so far. Only for a step that has written. */
+  async flushWith(send: () => void): Promise<void> {
+    return this.#writer === undefined ? send() : await this.#writer.flushWith(send);
   }
 
   /**

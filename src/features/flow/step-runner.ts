@@ -263,6 +263,7 @@ export class StepRunner {
     // does not run.
     let result = flow?.unstored.get(idempotencyKey);
     let tookMs = 0;
+    let hasWritten = false;
     if (result === undefined) {
       if (this.barrier !== null) await this.barrier;
       if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve)) : execution.isOver) return;
@@ -307,15 +308,18 @@ export class StepRunner {
       }
       if (!publisher.endStep(output, true)) return execution.failAttempt(new Error('a later run has repeated this step'));
       flow?.unstored.set(idempotencyKey, result);
-      if (output.hasWritten) await publisher.flush();
+      hasWritten = output.hasWritten;
     }
     const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, description);
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
-    void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {
-      if (!isDurable) return;
-      flow?.unstored.delete(idempotencyKey);
-      publisher.stored(operation.at);
-    });
+    const send = (): void =>
+      void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {
+        if (!isDurable) return;
+        flow?.unstored.delete(idempotencyKey);
+        publisher.stored(operation.at);
+      });
+    if (hasWritten) await publisher.flushWith(send);
+    else send();
   }
 
   /** Calls the step's function within its scope, tracing span and time limit. */

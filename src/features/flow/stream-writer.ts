@@ -29,13 +29,16 @@ export interface Published {
    * `count` is the number of its writes so far, or null if they are discarded.
    */
   readonly part?: readonly [at: number, count: number | null] | undefined;
+  /** Set by `flushWith`. It is called when the batch is sent, and again with each retry. */
+  readonly onSend?: () => void;
 }
 
 export class StreamWriters {
   /** The number of writers that have something to send. */
   active = 0;
   readonly port: FlowPort;
-  readonly send: (item: string, write: StreamWrite, chars: number) => Promise<void>;
+  /** The requests that `onSend` makes for the item are committed together with the write. */
+  readonly send: (item: string, write: StreamWrite, chars: number, onSend: () => void) => Promise<void>;
   readonly #byItem = new Map<string, StreamWriter>();
   #isClosed = false;
 
@@ -101,9 +104,32 @@ export class StreamWriter {
     return this.#sending;
   }
 
+  /**
+   * Like `flush` followed by `send`, but saves a commit: `send` is called with the last waiting write, so that its request is
+   * committed together with that write. Resolves once `send` has been called.
+   */
+  async flushWith(send: () => void): Promise<void> {
+    if (this.#queue.length === 0) {
+      await this.flush();
+      return send();
+    }
+    const { promise, resolve } = Promise.withResolvers<void>();
+    let isSent = false;
+    const onSend = (): void => {
+      if (isSent) return;
+      isSent = true;
+      send();
+      resolve();
+    };
+    this.#queue.push({ onSend });
+    this.#chars += estimateChars({});
+    this.#endPause?.();
+    await promise;
+  }
+
   close(): void {
     this.#isClosed = true;
-    this.#queue.length = 0;
+    notifySent(this.#queue.splice(0));
     this.#endPause?.();
     this.#spaceAvailable?.resolve();
   }
@@ -114,15 +140,18 @@ export class StreamWriter {
     await Promise.resolve(); // lets further writes of the same turn join the first batch
     while (this.#queue.length > 0) {
       const startedAt = writers.port.now();
+      const batch = this.#takeBatch();
       // oxlint-disable-next-line no-await-in-loop -- in order
-      await this.#send(this.#takeBatch());
+      await this.#send(batch);
       if (this.#chars <= BUFFER_CHARS_MAX) {
         this.#spaceAvailable?.resolve();
         this.#spaceAvailable = null;
       }
       const pauseMs = Math.max(PAUSE_MS, (writers.active * 1000) / BATCHES_PER_SECOND_MAX);
       const leftMs = Math.min(pauseMs, startedAt + pauseMs - writers.port.now());
-      const shouldPause = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !this.#isUrgent && this.#chars < BATCH_CHARS_MAX;
+      // As after a flush, the write that follows a step is sent at once. It may announce what the handler does next.
+      const isUrgent = this.#isUrgent || batch.some(endsStep) || this.#queue.some(endsStep);
+      const shouldPause = (this.#batches += 1) >= EAGER_BATCHES && leftMs > 0 && !isUrgent && this.#chars < BATCH_CHARS_MAX;
       // oxlint-disable-next-line no-await-in-loop -- in order
       if (shouldPause) await this.#pause(leftMs);
     }
@@ -158,13 +187,14 @@ export class StreamWriter {
         const stored = staysInline(text) ? text : await storePayload(port.blobs, text, 'a chunk');
         const chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
         // oxlint-disable-next-line no-await-in-loop -- until it succeeds
-        return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars);
+        return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars, () => notifySent(batch));
       } catch {
         // Retry below. The host itself reports why its storage fails.
       }
       // oxlint-disable-next-line no-await-in-loop -- until it succeeds
       await this.#pause(backoffMs(failures, RETRY_MS, RETRY_MS_MAX));
     }
+    notifySent(batch);
   }
 
   async #pause(ms: number): Promise<void> {
@@ -176,6 +206,14 @@ export class StreamWriter {
     this.#endPause = null;
     cancel();
   }
+}
+
+function endsStep({ onSend }: Published): boolean {
+  return onSend !== undefined;
+}
+
+function notifySent(batch: readonly Published[]): void {
+  for (const { onSend } of batch) onSend?.();
 }
 
 function estimateChars({ entry = '', status = '' }: Published): number {
