@@ -30,3 +30,15 @@ it('says what it leaves out of a long prompt', () => {
   expect(text.length).toBeLessThan(50_000);
   expect(text).toMatch(/48 of the messages.*4000 more characters/);
 });
+
+it('records changed instructions wherever they are, and does not count them as earlier messages', () => {
+  const log = new PromptLog({});
+  const system = (content) => ({ role: 'system', content });
+  const history = [system('first'), user('old'), system('second'), { role: 'assistant', content: 'old' }];
+  const record = (prompt) => {
+    const { model, messages } = log.next('small', prompt);
+    return [model.earlier, ...messages().map(({ parts }) => parts[0].text)];
+  };
+  expect(record([...history, user('new'), system('third')])).toEqual([2, 'first', 'second', 'third', 'new']);
+  expect(record([...history, user('new'), system('third')])).toEqual([2, 'new']);
+});

@@ -29,13 +29,19 @@ export class PromptLog {
    * call, including replayed ones. `prompt` has messages of the AI SDK or items of the OpenAI Agents SDK.
    */
   next(name: string, prompt: readonly unknown[]): { readonly model: ModelNote; readonly messages: () => ModelMessage[] } {
-    const { system = [], other = [] } = Object.groupBy(prompt, (item) => (messageRole(item) === 'system' ? 'system' : 'other'));
-    const earlier = other.findLastIndex((item) => messageRole(item) === 'assistant') + 1;
+    const system = prompt.filter(isSystem);
+    const start = prompt.findLastIndex((item) => messageRole(item) === 'assistant') + 1;
+    const latest = prompt.slice(start).filter((item) => !isSystem(item));
+    const earlier = prompt.length - system.length - latest.length;
     const instructions = JSON.stringify(modelParts(system));
-    const newItems = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...other.slice(earlier)];
+    const newItems = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...latest];
     this.#instructions = instructions;
     return { model: { name, thread: this.#thread, earlier }, messages: () => limitMessages(newItems) };
   }
+}
+
+function isSystem(item: unknown): boolean {
+  return (item as { readonly role?: unknown } | null | undefined)?.role === 'system';
 }
 
 /** Limits the recorded messages to `PROMPT_CHARS_MAX`. It prefers the newest, and notes what it leaves out. */
