@@ -42,4 +42,10 @@ for (const name of readdirSync('dist', { recursive: true, encoding: 'utf8' })) {
   else if (name.endsWith('.js')) writeFileSync(path, compactJavaScript(readFileSync(path, 'utf8')));
   else if (name.endsWith('.d.ts')) writeFileSync(path, indentWithTabs(readFileSync(path, 'utf8')));
 }
+// Skein uses one file of hash-wasm, so users get that file instead of the package.
+const hashWasm = (path: string): string => readFileSync(join('node_modules/hash-wasm', path), 'utf8');
+writeFileSync(
+  'dist/runtime/embedded/crypto/blake3-wasm.cjs',
+  `/*\n${hashWasm('LICENSE')}*/\n${hashWasm('dist/blake3.umd.min.js')}`,
+);
 await import('./console.ts');

@@ -120,6 +120,15 @@ describe('what is published', () => {
     expect(execFileSync(process.execPath, ['--input-type=module', '-e', program], options)).toMatch(/^[0-9a-f]{12}\n$/);
   });
 
+  it('computes BLAKE3 in WebAssembly without the rest of hash-wasm', () => {
+    const program = `const { openCrypto } = await import(process.argv[1]); console.log((await openCrypto()).macs);`;
+    const crypto = join(skein.package, 'dist/runtime/embedded/crypto/index.js');
+    expect(existsSync(join(skein.app, 'node_modules/hash-wasm'))).toBe(false);
+    expect(execFileSync(process.execPath, ['--input-type=module', '-e', program, crypto], { encoding: 'utf8' })).toBe(
+      'hash-wasm\n',
+    );
+  });
+
   it('has doors that lead somewhere', () => {
     const { exports, bin } = JSON.parse(readFileSync(join(skein.package, 'package.json'), 'utf8')) as {
       exports: Record<string, string | Record<string, string>>;

@@ -4,11 +4,20 @@
  * checks that the installed package behaves this way. The last key stays in the hasher's memory until the next one replaces it.
  */
 import { createRequire } from 'node:module';
-import type { createBLAKE3 } from 'hash-wasm';
 import { assert, fromHex, hex, utf8 } from '../../../core/kernel/index.ts';
 
 /** Takes a 32-byte key and returns a 32-byte tag. */
 export type Mac = (key: Uint8Array, bytes: Uint8Array) => Uint8Array;
+
+interface Hasher {
+  init(): Hasher;
+  update(bytes: Uint8Array): Hasher;
+  digest(format: 'binary'): Uint8Array;
+}
+
+interface HashWasm {
+  createBLAKE3(bits: number, key: Uint8Array): Promise<Hasher>;
+}
 
 // From the published BLAKE3 test vectors: the key, and the expected tag by input length. Input bytes count up from 0.
 const KEY = utf8('whats the Elvish word for friend');
@@ -20,10 +29,8 @@ const TEST_VECTORS: readonly (readonly [length: number, tag: string])[] = [
 /** Compiles the WebAssembly implementation. Returns null if it cannot run or fails the self-test. */
 export async function wasmMac(): Promise<Mac | null> {
   try {
-    // Load only BLAKE3 (22 kB). The package's main entry loads every algorithm (280 kB).
-    const entry = createRequire(import.meta.url)('hash-wasm/dist/blake3.umd.min.js') as { createBLAKE3: typeof createBLAKE3 };
     const current = new Uint8Array(32);
-    const hasher = await entry.createBLAKE3(256, current);
+    const hasher = await loadHashWasm().createBLAKE3(256, current);
     const mac: Mac = (key, bytes) => {
       assert(key.length === 32, `a BLAKE3 key has 32 bytes, not ${key.length}`);
       current.set(key);
@@ -32,6 +39,16 @@ export async function wasmMac(): Promise<Mac | null> {
     return passesSelfTest(mac) ? mac : null;
   } catch {
     return null;
+  }
+}
+
+/** The published package has a copy of the BLAKE3 file of `hash-wasm` (22 kB of 1.8 MB), which `tools/pack.ts` writes. */
+function loadHashWasm(): HashWasm {
+  const require = createRequire(import.meta.url);
+  try {
+    return require('./blake3-wasm.cjs') as HashWasm;
+  } catch {
+    return require('hash-wasm/dist/blake3.umd.min.js') as HashWasm;
   }
 }
 
