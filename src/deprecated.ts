@@ -182,7 +182,7 @@ export {
   isAlive,
   /** @deprecated Internal to the CLI. */
   type ProcessIdentity,
-} from './runtime/embedded/index.ts';
+} from './runtime/embedded/process-identity.ts';
 export {
   /** @deprecated Internal to the CLI. */
   dropScope,

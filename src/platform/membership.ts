@@ -9,18 +9,14 @@ import { join } from 'node:path';
 import { catalogue } from '../core/contracts/index.ts';
 import type { Bus, Clock, Keys, Membership, NatsPlace, Observed, Telemetry } from '../core/ports/index.ts';
 import { CERTIFICATE_LIFE_MAX, type Contract, type ContractKind, type Crypto, issueCertificate } from '../core/protocol/index.ts';
-import {
-  MachineBus,
-  type MachineBusOptions,
-  Members,
-  openCrypto,
-  openKeys,
-  openOperator,
-  type Operator,
-  PeerBus,
-  type SharedRegister,
-  SqliteRegister,
-} from '../runtime/embedded/index.ts';
+import type { MachineBusOptions, Operator, SharedRegister } from '../runtime/embedded/index.ts';
+import { MachineBus } from '../runtime/embedded/bus/machine-bus.ts';
+import { PeerBus } from '../runtime/embedded/bus/peer-bus.ts';
+import { openCrypto } from '../runtime/embedded/crypto/index.ts';
+import { openOperator } from '../runtime/embedded/halt/operator.ts';
+import { openKeys } from '../runtime/embedded/keys.ts';
+import { Members } from '../runtime/embedded/members.ts';
+import { SqliteRegister } from '../runtime/embedded/register.ts';
 import { openHome } from './halt/halts.ts';
 
 const RENEWAL_INTERVAL_MS = 60 * 60 * 1000;

@@ -30,33 +30,26 @@ import type {
   Telemetry,
 } from '../core/ports/index.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
+import '../runtime/embedded/schema-library.ts'; // registers the loader of the validator, which every host needs
 import { makePrivate } from '../runtime/embedded/state-directory.ts';
-import {
-  committedAt,
-  direct,
-  embeddedActivities,
-  embeddedClock,
-  fileBlobs,
-  haltPort,
-  HaltRecordError,
-  HaltRegister,
-  inProcessBus,
-  createStateDirectory,
-  deriveMasterKey,
-  Metrics,
-  type Operator,
-  PeerBus,
-  PolicyFiles,
-  readDeadLetterEntry,
-  readStore,
-  SealedStore,
-  SegmentKeys,
-  type SegmentResolver,
-  SqliteQuery,
-  SqliteStore,
-  decryptSegmentRecords,
-  witnessPath,
-} from '../runtime/embedded/index.ts';
+import type { Operator, SegmentResolver } from '../runtime/embedded/index.ts';
+import { embeddedActivities } from '../runtime/embedded/activities.ts';
+import { fileBlobs } from '../runtime/embedded/blobs.ts';
+import { inProcessBus } from '../runtime/embedded/bus/in-process-bus.ts';
+import { PeerBus } from '../runtime/embedded/bus/peer-bus.ts';
+import { embeddedClock } from '../runtime/embedded/clock.ts';
+import { direct } from '../runtime/embedded/exec.ts';
+import { haltPort } from '../runtime/embedded/halt/port.ts';
+import { HaltRecordError, HaltRegister } from '../runtime/embedded/halt/register.ts';
+import { Metrics } from '../runtime/embedded/metrics.ts';
+import { witnessPath } from '../runtime/embedded/places.ts';
+import { PolicyFiles } from '../runtime/embedded/policy/files.ts';
+import { SqliteQuery } from '../runtime/embedded/query.ts';
+import { createStateDirectory } from '../runtime/embedded/state-directory.ts';
+import { readDeadLetterEntry } from '../runtime/embedded/store/ledger-page.ts';
+import { committedAt, readStore } from '../runtime/embedded/store/reading.ts';
+import { deriveMasterKey, SealedStore, SegmentKeys, decryptSegmentRecords } from '../runtime/embedded/store/sealed-store.ts';
+import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { isEncrypted } from '../runtime/embedded/store/encryption.ts';
 import { sqliteErasable } from '../runtime/embedded/store/erasable.ts';
 import { hostPruner, keepExpiring } from '../runtime/embedded/store/retention.ts';

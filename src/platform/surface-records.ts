@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { canonicalJson, type Json, sha256Hex } from '../core/kernel/index.ts';
 import { type Opened, StoreError } from '../core/ports/index.ts';
 import { NewerFormatError } from '../runtime/embedded/format-version.ts';
-import { SqliteStore } from '../runtime/embedded/index.ts';
+import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 import { refuse } from './problem.ts';
 import type { Outcome } from './types.ts';
 

@@ -15,7 +15,7 @@ import {
   type OptionRule,
   sha256Hex,
 } from '../../core/kernel/index.ts';
-import { aContract, type Contract, type DataOf, isContract, type ResultOf } from '../../core/protocol/index.ts';
+import { aContract, type Contract, type DataOf, type ResultOf } from '../../core/protocol/index.ts';
 import type { Acting, ActingOptions, ActionHandlers } from './actions.ts';
 import { eitherName } from './aliases.ts';
 import type { AgentContext } from './context.ts';
@@ -37,6 +37,7 @@ import { acceptPayload } from './payloads.ts';
 import { somePauses, aLimit, aPause, aTimeLimit, type Backoff, retryPolicy, timeLimit } from './retry-options.ts';
 import type { MessageOf } from './type-checks.ts';
 import { encodeValue } from './values.ts';
+import { anAction, someLabels } from './member-rules.ts';
 import { type AnyHandler, runHandler } from './run-handler.ts';
 import type { FlowServices, RunIo } from './run-services.ts';
 
@@ -205,17 +206,6 @@ const someBreakerOptions = is.shape<BreakerOptions>({ failures: is.integer(1), p
 /** The rule for a `budget` option. */
 export const aBudget: OptionRule = (value) => findInvalidBudget(value);
 
-const LABEL = /^[A-Za-z0-9][\w./-]{0,127}$/;
-/** The rule for a `placement` or `labels` option. */
-export const someLabels: OptionRule = is.rule(
-  `an object of labels such as { region: 'eu' }, whose names and values have at most 128 letters, digits, ".", "/", "-" and "_"`,
-  (value) => {
-    const namesAndValues =
-      typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value).flat() : [];
-    return namesAndValues.length > 0 && namesAndValues.every((one) => typeof one === 'string' && LABEL.test(one));
-  },
-);
-
 const aRateLimit = is.shape<RateLimit>({
   max: is.required(is.integer(1, 1_000_000)),
   perMs: is.required(is.integer(1, PERIOD_MS_MAX)),
@@ -250,15 +240,6 @@ const RULES = {
   atOnce: aLimit,
   tries: aLimit,
 };
-
-/**
- * The rule for the contract of an action. A contract with the risk `gated` is rejected, because its messages may need approval,
- * and an action cannot wait for that.
- */
-export const anAction: OptionRule = is.rule(
-  'a contract from defineContract() that is not gated',
-  (value) => isContract(value) && value.risk !== 'gated',
-);
 
 const ACTING_RULES = {
   actions: is.required(is.listOf(anAction, 1)),

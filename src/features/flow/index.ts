@@ -12,7 +12,8 @@ export {
   openFlow,
   type HostInternals,
 } from './open.ts';
-export { type Handler, anAction, anAgent, someLabels } from './agent.ts';
+export { type Handler, anAgent } from './agent.ts';
+export { anAction, someLabels } from './member-rules.ts';
 export type {
   AgentContext,
   AgentRuntime,

@@ -12,7 +12,9 @@ import { type HostOptions, openHost, type OpenHost } from '../../platform/open-h
 import { StoreError } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import { callAt } from '../../runtime/embedded/clock.ts';
-import { type Blobs, fileBlobs, Metrics } from '../../runtime/embedded/index.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
+import { fileBlobs } from '../../runtime/embedded/blobs.ts';
+import { Metrics } from '../../runtime/embedded/metrics.ts';
 import { retentionRule } from '../../runtime/embedded/store/retention.ts';
 import { type ApprovalOptions, setUpApprovals } from './approval-setup.ts';
 import type { FlowClient } from './client.ts';

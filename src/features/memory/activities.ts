@@ -6,7 +6,8 @@ import { promises as dns } from 'node:dns';
 import { memory } from '../../core/contracts/index.ts';
 import { CONFLICT_ACTIVITY, DISCOVER_ACTIVITY, COORDINATION_ACTIVITY, type CoordinationRequest } from './core/index.ts';
 import type { Register, Registered, RegisterError, Swapped } from '../../core/ports/index.ts';
-import { ActivityError, type ActivityTable } from '../../runtime/embedded/index.ts';
+import type { ActivityTable } from '../../runtime/embedded/index.ts';
+import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { type MemoryIndex, recall, type Rerank, type Similar } from './io/index.ts';
 import type { MergeFunction } from './merge-functions.ts';
 

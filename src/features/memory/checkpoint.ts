@@ -6,7 +6,7 @@
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { MemoryActor } from './core/index.ts';
 import type { Effects } from '../../core/ports/index.ts';
-import { openCrypto } from '../../runtime/embedded/index.ts';
+import { openCrypto } from '../../runtime/embedded/crypto/index.ts';
 import { committedRecords } from './maintenance.ts';
 import { memoryIdentity } from './keys.ts';
 import type { MemoryOptions } from './options.ts';

@@ -11,15 +11,11 @@ import { memory } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import { scopeRecordFilter, SUMMARY_TABLE } from './core/index.ts';
 import { type StoredWrite, StoreError } from '../../core/ports/index.ts';
-import {
-  deriveMasterKey,
-  openCrypto,
-  readStore,
-  renewStore,
-  SegmentKeys,
-  decryptSegmentRecords,
-  witnessPath,
-} from '../../runtime/embedded/index.ts';
+import { openCrypto } from '../../runtime/embedded/crypto/index.ts';
+import { witnessPath } from '../../runtime/embedded/places.ts';
+import { readStore } from '../../runtime/embedded/store/reading.ts';
+import { renewStore } from '../../runtime/embedded/store/renewal.ts';
+import { deriveMasterKey, SegmentKeys, decryptSegmentRecords } from '../../runtime/embedded/store/sealed-store.ts';
 import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { purgeVectors, removeVectors, VECTOR_SEGMENT } from './io/vectors/vector-file.ts';
 import { hasMemory, MEMORY_REALM } from './location.ts';

@@ -1,5 +1,5 @@
 /** The Prometheus metrics of a memory's replication and conflicts. */
-import { Metrics } from '../../runtime/embedded/index.ts';
+import { Metrics } from '../../runtime/embedded/metrics.ts';
 
 const COUNTERS = [
   'skein_memory_syncs_total',

@@ -7,7 +7,7 @@ import { linkSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:f
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { baseScopeName } from './core/index.ts';
-import { createStateDirectory } from '../../runtime/embedded/index.ts';
+import { createStateDirectory } from '../../runtime/embedded/state-directory.ts';
 import { MEMORY_REALM } from './location.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
 import { loadDataKey } from '../../runtime/embedded/store/encryption.ts';

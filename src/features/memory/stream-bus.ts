@@ -8,7 +8,7 @@ import { memory, memorySync } from '../../core/contracts/index.ts';
 import { base64, fromBase64, type Id } from '../../core/kernel/index.ts';
 import type { Bus, Membership } from '../../core/ports/index.ts';
 import { type Envelope, makeEnvelope, readCloudEvent, writeCloudEvent } from '../../core/protocol/index.ts';
-import { inProcessBus } from '../../runtime/embedded/index.ts';
+import { inProcessBus } from '../../runtime/embedded/bus/in-process-bus.ts';
 import { MemoryRefused } from './errors.ts';
 import type { MemoryOptions } from './options.ts';
 

@@ -14,7 +14,7 @@ import { memorySync } from '../../core/contracts/index.ts';
 import { errorMessage, TimeoutError } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import { ensurePrivateDirectory } from '../../runtime/embedded/control/server.ts';
-import { socketHome } from '../../runtime/embedded/index.ts';
+import { socketHome } from '../../runtime/embedded/places.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';

@@ -14,7 +14,7 @@ import { fleet } from '../../core/contracts/index.ts';
 import { HeldLease } from '../../core/host/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { Registered } from '../../core/ports/index.ts';
-import { InterruptedError } from '../../runtime/embedded/index.ts';
+import { InterruptedError } from '../../runtime/embedded/activity.ts';
 import type { SharedLease } from '../../core/structures/index.ts';
 import { type HaltState, watchHaltState } from './halt-state.ts';
 import { leaseOptions } from './leases.ts';

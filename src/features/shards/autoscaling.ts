@@ -6,7 +6,7 @@ import type { fleet } from '../../core/contracts/index.ts';
 import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
 import { isHaltScope } from '../../core/protocol/index.ts';
-import { ActivityError } from '../../runtime/embedded/index.ts';
+import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { leaseOptions } from './leases.ts';
 import type { ShardSettings } from './options.ts';
 import type { Shard, ShardOptions } from './types.ts';

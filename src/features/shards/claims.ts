@@ -5,7 +5,8 @@
  */
 import { HeldLease } from '../../core/host/index.ts';
 import type { Register } from '../../core/ports/index.ts';
-import { ActivityError, callAt } from '../../runtime/embedded/index.ts';
+import { ActivityError } from '../../runtime/embedded/activity.ts';
+import { callAt } from '../../runtime/embedded/clock.ts';
 
 export interface ClaimOptions {
   readonly register: Register;

@@ -6,7 +6,7 @@
 import { join } from 'node:path';
 import { type HaltLog, LEASE_LIFE } from '../../core/protocol/index.ts';
 import { pollHaltRecord } from '../../runtime/embedded/halt/poll.ts';
-import { HaltRecordError, HaltRegister } from '../../runtime/embedded/index.ts';
+import { HaltRecordError, HaltRegister } from '../../runtime/embedded/halt/register.ts';
 
 const UNREADABLE = -1;
 

@@ -7,7 +7,7 @@ import { fleet } from '../../core/contracts/index.ts';
 import { HeldLease, type HeldLeaseOptions } from '../../core/host/index.ts';
 import type { OpenHost } from '../../platform/open-host.ts';
 import type { Register } from '../../core/ports/index.ts';
-import { callAt } from '../../runtime/embedded/index.ts';
+import { callAt } from '../../runtime/embedded/clock.ts';
 
 const LEAD_MS = 4000; // the longest time without a leader after a crash; not shorter, because each renewal is a synced write
 const LEAD_GRACE_MS = 500;

@@ -11,7 +11,7 @@ import { setTimeout as after } from 'node:timers/promises';
 import { fleet } from '../../core/contracts/index.ts';
 import { CancelledError, MessageFailedError, errorMessage, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import type { RecordWrite, Register, Registered } from '../../core/ports/index.ts';
-import { ActivityError, InterruptedError } from '../../runtime/embedded/index.ts';
+import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
 import type { Activation } from './activation.ts';
 import { underClaim } from './claims.ts';
 import { orReject } from './offer.ts';

@@ -8,7 +8,8 @@
 import { HALT_MODES } from '../../core/protocol/halt-levels.ts';
 import { HaltWatchdog } from '../../core/governance/index.ts';
 import type { Observed } from '../../core/ports/index.ts';
-import { HaltRecordError, type HaltRegister, type Operator } from '../../runtime/embedded/index.ts';
+import type { HaltRegister, Operator } from '../../runtime/embedded/index.ts';
+import { HaltRecordError } from '../../runtime/embedded/halt/register.ts';
 
 /** A cluster node copies the cluster's halts into its state directory. Those orders have this author name. */
 export const CLUSTER_NODE = 'the cluster node';

@@ -9,17 +9,12 @@ import { join } from 'node:path';
 import { duplexPair } from 'node:stream';
 import { setTimeout as pause } from 'node:timers/promises';
 import { LEASE_LIFE, type Refusal } from '../../core/protocol/index.ts';
-import {
-  followLeases,
-  type HaltResult,
-  HaltRegister,
-  holdLeases,
-  isAlive,
-  commandStream,
-  type TwoWayStream,
-  openOperator,
-  type Operator,
-} from '../../runtime/embedded/index.ts';
+import type { HaltResult, TwoWayStream, Operator } from '../../runtime/embedded/index.ts';
+import { commandStream } from '../../runtime/embedded/command-stream.ts';
+import { followLeases, holdLeases } from '../../runtime/embedded/halt/lease-stream.ts';
+import { openOperator } from '../../runtime/embedded/halt/operator.ts';
+import { HaltRegister } from '../../runtime/embedded/halt/register.ts';
+import { isAlive } from '../../runtime/embedded/process-identity.ts';
 import { backoffMs } from '../../core/structures/retry.ts';
 import { tallyAcknowledgements, openHome } from './halts.ts';
 import type { LeaseConnection, NatsLeases } from './nats-leases.ts';

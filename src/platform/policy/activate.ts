@@ -16,7 +16,7 @@ import {
   SIGNATURES_MIN,
   validReviews,
 } from '../../core/governance/index.ts';
-import { PolicyFiles, readReviewerKey } from '../../runtime/embedded/index.ts';
+import { PolicyFiles, readReviewerKey } from '../../runtime/embedded/policy/files.ts';
 import { compareWithEngine } from './comparison.ts';
 import { appendPolicy } from './ledger.ts';
 import { refuse } from '../problem.ts';

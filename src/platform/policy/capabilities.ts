@@ -17,7 +17,8 @@ import {
   type Reviewer,
   verifyCapability,
 } from '../../core/governance/index.ts';
-import { type PolicyFiles, readPublicKey, readReviewerKey, verifyReview } from '../../runtime/embedded/index.ts';
+import type { PolicyFiles } from '../../runtime/embedded/index.ts';
+import { readPublicKey, readReviewerKey, verifyReview } from '../../runtime/embedded/policy/files.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';
 

@@ -15,7 +15,8 @@ import {
   typedRecord,
 } from '../../core/governance/index.ts';
 import { seededRandom } from '../../core/kernel/index.ts';
-import { cedarEngine, type CedarPolicy } from '../../runtime/embedded/index.ts';
+import type { CedarPolicy } from '../../runtime/embedded/index.ts';
+import { cedarEngine } from '../../runtime/embedded/policy/cedar.ts';
 
 interface ComparedPolicy {
   readonly set: PolicySet;

@@ -1,6 +1,7 @@
 /** Explains a policy set's verdict on a request: allow it, trim its values to a limit, hold it for approval, or deny it. */
 import { createGate, type PolicyDecision } from '../../core/governance/index.ts';
-import { type CedarPolicy, PolicyFiles } from '../../runtime/embedded/index.ts';
+import type { CedarPolicy } from '../../runtime/embedded/index.ts';
+import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 import { acceptedCapabilities } from './capabilities.ts';
 import type { PolicyCase } from './cases.ts';
 import type { Outcome } from '../types.ts';

@@ -16,7 +16,7 @@ import {
 import { checkArgument } from '../../core/kernel/index.ts';
 import type { Action, Decision, Gate, Observed } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import { PolicyFiles } from '../../runtime/embedded/index.ts';
+import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
 import { acceptedCapabilities } from './capabilities.ts';
 import { policyVersion } from './ledger.ts';
 import { refuse } from '../problem.ts';

@@ -17,7 +17,9 @@ import {
 } from '../../core/governance/index.ts';
 import { checkArgument, is } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import { type CedarPolicy, cedarEngine, readPolicySources } from '../../runtime/embedded/index.ts';
+import type { CedarPolicy } from '../../runtime/embedded/index.ts';
+import { cedarEngine } from '../../runtime/embedded/policy/cedar.ts';
+import { readPolicySources } from '../../runtime/embedded/policy/files.ts';
 import { type PolicyCase, readCases } from './cases.ts';
 import { refuse } from '../problem.ts';
 import type { Outcome } from '../types.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import { anAction } from '../../flow/agent.ts';
+import { anAction } from '../../flow/member-rules.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';

@@ -6,7 +6,7 @@
 import { checkArgument, checkOptions, type Id, is, type OptionRules, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import type { GatherResult } from '../../../platform/gather-types.ts';
-import { anAction } from '../../flow/agent.ts';
+import { anAction } from '../../flow/member-rules.ts';
 import { findInvalidReserve } from '../../flow/core/budgets.ts';
 import { MESH_AGENT, MESH_TYPE } from '../../flow/core/plan.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';

@@ -1,7 +1,7 @@
 /** The entry point of `joinMesh`. It validates the options and finds the fleet; `joined-process.ts` runs the members. */
 import { checkOptions, InvalidOptionError, is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
-import { anAction } from '../../flow/agent.ts';
+import { anAction } from '../../flow/member-rules.ts';
 import { findFleet } from '../client/connection.ts';
 import { aFleetName, stateDirectory } from '../names.ts';
 import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';

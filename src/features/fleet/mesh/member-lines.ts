@@ -11,7 +11,7 @@ import {
   type OptionRule,
   type OptionRules,
 } from '../../../core/kernel/index.ts';
-import { someLabels } from '../../flow/agent.ts';
+import { someLabels } from '../../flow/member-rules.ts';
 import type { ConflictType, Frame } from '../../mesh/core/index.ts';
 
 /** The version of the protocol between `joinMesh` and a fleet. */

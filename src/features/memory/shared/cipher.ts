@@ -4,7 +4,7 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { deriveMasterKey } from '../../../runtime/embedded/index.ts';
+import { deriveMasterKey } from '../../../runtime/embedded/store/sealed-store.ts';
 import { MemoryRefused } from '../errors.ts';
 
 const [PLAIN, ENCRYPTED] = [0, 1];

@@ -11,7 +11,8 @@ import type {
   Survives,
   TableName,
 } from '../../../core/ports/index.ts';
-import { isSealed, SealedStore, type SegmentKeys, decryptSegmentRecords } from '../../../runtime/embedded/index.ts';
+import type { SegmentKeys } from '../../../runtime/embedded/index.ts';
+import { isSealed, SealedStore, decryptSegmentRecords } from '../../../runtime/embedded/store/sealed-store.ts';
 import { type StorePlace, StoreReader } from '../../../runtime/embedded/store/store-reader.ts';
 import { encryptionSegment } from '../keys.ts';
 import { MemoryRecords } from '../records.ts';
