@@ -16,6 +16,7 @@ import {
   type LoggedOperation,
   type Operation,
   type OperationKind,
+  pathOfMap,
   RACES,
   type StepLog,
 } from './core/index.ts';
@@ -174,11 +175,6 @@ export class MapItems {
     this.unclaimed.add(logged);
     this.#next = Math.max(this.#next, logged.at + 1);
   }
-}
-
-/** The path of a map: that of the item in which it runs, followed by its place among the operations there. */
-export function pathOfMap({ at, item }: Operation): string {
-  return item === undefined ? `${at}.` : `${item.path}/${item.index}.`;
 }
 
 export function itemPath(mapPath: string, key: string): string {

@@ -7,10 +7,10 @@
  */
 import { checkArgument, checkOptions, describeValue, InvalidOptionError, is, sha256Hex } from '../../core/kernel/index.ts';
 import type { MapOptions } from './context.ts';
-import { type EndedEntry, operationIdentity } from './core/index.ts';
+import { type EndedEntry, operationIdentity, pathOfMap } from './core/index.ts';
 import type { Execution } from './execution.ts';
 import { asFinal } from './failures.ts';
-import { itemPath, type MapItem, pathOfMap, runInItem } from './map-items.ts';
+import { itemPath, type MapItem, runInItem } from './map-items.ts';
 import { unrecorded } from './promise-graph.ts';
 import { aLimit } from './retry-options.ts';
 

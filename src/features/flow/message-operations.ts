@@ -69,6 +69,11 @@ export class MessageOperations {
       if (this.#environment().flow?.hasBudget === true && !(await this.#operations.steps.admit(operation))) return;
       const built = build();
       const request = built instanceof Promise ? await built : built;
+      const received = request.is === 'result' ? execution.log.childResults.get(request.id) : undefined;
+      if (received !== undefined) {
+        const ending = received.error === undefined ? { value: received.value ?? null } : { error: received.error };
+        return void execution.send({ do: 'store', ...operation, ...ending }, JSON.stringify(ending).length);
+      }
       void execution.send({ do: 'address', ...operation, request }, JSON.stringify(request).length);
     };
     const decode = ({ value = null, error }: Ending): Json | Promise<Json> => {

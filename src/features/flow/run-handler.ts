@@ -204,10 +204,12 @@ class HandlerRun implements SuspendedRun {
     const loadingLog = this.#link.follow(this.#execution.receive);
     if (loadingLog !== null) await loadingLog.catch(throwInterrupted);
     if (compensating !== true) this.#publisher.discardUnfinished();
-    const { unknownStep } = this.#execution.log;
+    const { unknownStep, ambiguity } = this.#execution.log;
     if (unknownStep !== null)
       throw asFinal(
-        new InvalidOptionError(`the retry was to start from ${JSON.stringify(unknownStep)}, but this message has no such step`),
+        new InvalidOptionError(
+          `the retry was to start from ${JSON.stringify(unknownStep)}, but ${ambiguity ?? 'this message has no such step'}`,
+        ),
       );
     const state = await this.#readState();
     // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the

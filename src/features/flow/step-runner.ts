@@ -205,15 +205,21 @@ export class StepRunner {
   #keyFor(name: string, branch: string, compensation: Pick<Operation, 'item'> | undefined, item: MapItem | undefined): string {
     const { idempotencyKey, payload, execution } = this.#options;
     const label = `${name.replaceAll(/[^\w.-]/g, '_').slice(0, 32)}${compensation === undefined ? '' : '~abort'}`;
-    const suffix = payload.repeat === undefined ? '' : `~${payload.repeat.slice(-12)}`;
     if (payload.named !== true && compensation === undefined && item === undefined)
-      return `${idempotencyKey}/${execution.started.size}-${label}${suffix}`;
+      return `${idempotencyKey}/${execution.started.size}-${label}`;
     const qualifier =
       item === undefined ? branch : `k${item.id}${compensation === undefined ? '' : `.${compensation.item!.index}`}`;
     const qualifiedLabel = qualifier === '' ? label : `${label}~${qualifier}`;
     const count = this.#counts.get(qualifiedLabel) ?? 0;
     this.#counts.set(qualifiedLabel, count + 1);
-    return `${idempotencyKey}/${count}-${qualifiedLabel}${suffix}`;
+    return `${idempotencyKey}/${count}-${qualifiedLabel}`;
+  }
+
+  /** Gives a step that a retry repeats a new idempotency key. */
+  #withSalt(plan: StepPlan, operation: Operation): StepPlan {
+    const { payload, execution } = this.#options;
+    const salt = payload.repeat === undefined ? undefined : execution.log.salt(operation, payload.repeat);
+    return salt === undefined ? plan : { ...plan, idempotencyKey: `${plan.idempotencyKey}~${salt.slice(-12)}` };
   }
 
   /**
@@ -248,7 +254,7 @@ export class StepRunner {
         : loadPayload(environment().blobs, value, resultName(name)).then(parse);
     };
     const begin: BeginOperation = (operation, logged) =>
-      plan.caller.runInAsyncScope(() => this.#attempt(plan, operation, logged));
+      plan.caller.runInAsyncScope(() => this.#attempt(this.#withSalt(plan, operation), operation, logged));
     return execution.start('step', name, begin, decode, plan.run, branch, at);
   }
 

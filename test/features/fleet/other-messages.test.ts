@@ -101,6 +101,39 @@ describe('a handler that addresses other messages', () => {
     );
   });
 
+  it('lets the results that an open parent has received expire, and still gives them to it', async () => {
+    const ids = [];
+    const parent = async (_, ctx) => {
+      for (const n of [0, 1, 2]) {
+        ({ id: ids[n] } = await ctx.start(Child, { key: `c${n}` }));
+        if (n === 1) await ctx.sleep(2 * DAY);
+        if (n < 2) await ctx.result(ids[n]);
+      }
+      await ctx.waitForSignal('go');
+      const results = await ctx.map(ids, { key: (id) => id }, (id, ctx) => ctx.result(id));
+      if (isBroken) throw new NonRetryableError('broken');
+      return results;
+    };
+    let isBroken = true;
+    await simulate(
+      define(parent, ({ key }) => key),
+      async (app) => {
+        const { id } = await app.send(Parent, { key: 'p' });
+        const stored = () => Promise.all(ids.map((one) => app.result(one).catch(({ code }) => code)));
+        await app.advance(6 * DAY);
+        expect(await stored()).toEqual(['not-found', 'not-found', 'c2']);
+        await app.signal(id, 'go');
+        await app.advance(2 * DAY);
+        expect(await stored()).toEqual(['not-found', 'not-found', 'not-found']);
+        isBroken = false;
+        await app.retry((await app.deadLetters())[0].key, { from: 'go' });
+        await app.signal(id, 'go');
+        await app.settled();
+        expect(await app.result(id)).toEqual(['c0', 'c1', 'c2']);
+      },
+    );
+  });
+
   it('leaves the child running if it stops waiting', async () => {
     const parent = async (_, ctx) => {
       const { id } = await ctx.start(Child, { key: 'c' });

@@ -54,12 +54,15 @@ async function readRetryPlan(store: RecordReader, letter: DeadLetter, from: stri
     return `${key} was cancelled, so a retry only finishes its compensations`;
   const log = new StepLog();
   for (const entry of await readSteps(store, `${basename(letter.audience)}/${resume.message}`)) log.add(entry);
-  const stored = log.finished().map(({ name }) => name);
-  // Simulate the retry: a `resumed` entry makes the log forget the step `from` and all later ones.
+  const finished = log.finished();
+  const stored = finished.map(({ name }) => name);
+  // Simulate the retry: a `resumed` entry makes the log forget the step `from` and what follows it.
   if (from !== undefined && from !== '') log.add({ is: 'resumed', from });
+  if (log.ambiguity !== null) return `in ${key}, ${log.ambiguity}`;
   if (log.unknownStep !== null) return `${key} has no step ${JSON.stringify(from)}: it has finished ${formatStepNames(stored)}`;
-  const count = from === '' ? 0 : log.finished().length;
-  const [keeps, repeats] = [stored.slice(0, count), stored.slice(count)];
+  const remaining = new Set(from === '' ? [] : log.finished());
+  const keeps = [...remaining].map(({ name }) => name);
+  const repeats = finished.filter((one) => !remaining.has(one)).map(({ name }) => name);
   const kept = keeps.length === 0 ? '' : ` It keeps ${formatStepNames(keeps)}.`;
   if (from !== undefined) {
     const start = from === '' ? 'starts again' : `starts from ${JSON.stringify(from)}`;

@@ -27,7 +27,16 @@ export const OPEN_TABLES: readonly TableName[] = [
   ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ACTOR, table] as const),
 ];
 /** The tables that outlive a message. They stay on disk, and the actor does not load them. */
-export const FINISHED_TABLES: readonly string[] = ['result', 'result-age', 'view', 'chunk', 'attribute', 'output', 'event'];
+export const FINISHED_TABLES: readonly string[] = [
+  'result',
+  'result-age',
+  'result-hold',
+  'view',
+  'chunk',
+  'attribute',
+  'output',
+  'event',
+];
 /** All tables that can contain payloads, except agent state, which belongs to an ordering key and not to a message. */
 export const MESSAGE_TABLES: readonly TableName[] = [
   ...OPEN_TABLES,

@@ -17,7 +17,15 @@ import type { ExportedRecord, UserExport } from './types.ts';
 import { UNINDEXED, type UserData } from './user-data.ts';
 
 /** Tables that are left out, because they only index or repeat what the others contain. */
-const BOOKKEEPING: ReadonlySet<string> = new Set(['item', 'activity', 'result-age', 'attribute', 'outbound', STATE_TABLE]);
+const BOOKKEEPING: ReadonlySet<string> = new Set([
+  'item',
+  'activity',
+  'result-age',
+  'result-hold',
+  'attribute',
+  'outbound',
+  STATE_TABLE,
+]);
 const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
 
 export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'>;

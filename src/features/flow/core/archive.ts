@@ -20,6 +20,10 @@ export const RESULT_TABLE = 'result';
  * the value is `true`, or names the item that started its message (`parent`). For a view, the value is an `ExpiredView`.
  */
 export const RESULT_AGE_TABLE = 'result-age';
+/** By the key of a result that is kept for its parent: its key in `RESULT_AGE_TABLE`. */
+export const RESULT_HOLD_TABLE = 'result-hold';
+/** The prefix of the reads that end such a hold. */
+export const RELEASE_READ = '#release ';
 /** Has a single record, the `OutputRange`. */
 export const RANGE_TABLE = 'output-range';
 /** The key of the timer and of the read that delete what has expired. */
@@ -106,8 +110,23 @@ export class Archive {
   putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects, parent?: string): void {
     const key = `${id}/${agent}`;
     out.put(RESULT_TABLE, key, result as unknown as Json);
-    out.put(RESULT_AGE_TABLE, String(now).padStart(TIME_DIGITS, '0') + key, parent === undefined ? true : { parent });
+    indexResult(key, now, result.isOffered ? parent : undefined, out);
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
+  }
+
+  /** Call when a child's result is in its parent's step log, so that it can expire like any other. `released` continues. */
+  release(id: Id, out: ColdEffects): void {
+    out.read(RELEASE_READ + id, { table: RESULT_HOLD_TABLE, prefix: `${id}/`, limit: DELETES_MAX });
+  }
+
+  /** Handles the records of a read under `RELEASE_READ`. */
+  released(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    for (const { key, value } of records) {
+      out.put(RESULT_HOLD_TABLE, key, null);
+      out.put(RESULT_AGE_TABLE, value as string, null);
+      indexResult(key, now, undefined, out);
+      if (!this.#isSweeping) this.#sweepAfter(now, now, out);
+    }
   }
 
   /** Schedules the deletion of a finished item's view, which is kept as long as a result. `item` is `<agent>/<message id>`. */
@@ -130,7 +149,7 @@ export class Archive {
 
   /**
    * Deletes the expired records among those that the read `EXPIRY` has returned, and then reads the next page or sets the timer.
-   * A result is kept for as long as the item that started its message `mayContinue`, because that item may yet ask for it.
+   * A result is kept for as long as the item that started its message `mayContinue` and has not received it.
    */
   deleteExpired(records: readonly StoredRecord[], now: Millis, out: ColdEffects, mayContinue: (item: string) => boolean): void {
     this.#isSweeping = records.length > 0;
@@ -140,9 +159,12 @@ export class Archive {
       if (at + this.#keepResultsMs > now) return this.#sweepAfter(at, now, out);
       const { parent } = value as { readonly parent?: string };
       const view = value === true || parent !== undefined ? null : (value as unknown as ExpiredView);
-      if (parent !== undefined && mayContinue(parent))
-        out.put(RESULT_AGE_TABLE, String(now + PARENT_CHECK_MS).padStart(TIME_DIGITS, '0') + key.slice(TIME_DIGITS), value);
-      else if (view === null) out.put(RESULT_TABLE, key.slice(TIME_DIGITS), null);
+      const resultKey = key.slice(TIME_DIGITS);
+      if (parent !== undefined && mayContinue(parent)) indexResult(resultKey, now + PARENT_CHECK_MS, parent, out);
+      else if (view === null) {
+        out.put(RESULT_TABLE, resultKey, null);
+        if (parent !== undefined) out.put(RESULT_HOLD_TABLE, resultKey, null);
+      }
       // Delete the index record. If a view is too large to delete at once, store what `deleteView` has left of it instead.
       out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, deletesLeft, out)) as Json);
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
@@ -167,4 +189,11 @@ export class Archive {
     this.#range = { first, last };
     out.put(RANGE_TABLE, OUTPUT_TABLE, { first, last });
   }
+}
+
+/** Lets a result expire, counted from `time`. With `parent`, it is held for that item. */
+function indexResult(key: string, time: Millis, parent: string | undefined, out: ColdEffects): void {
+  const ageKey = String(time).padStart(TIME_DIGITS, '0') + key;
+  out.put(RESULT_AGE_TABLE, ageKey, parent === undefined ? true : { parent });
+  if (parent !== undefined) out.put(RESULT_HOLD_TABLE, key, ageKey);
 }

@@ -83,7 +83,7 @@ export class Cancellation {
         this.stopped(item, context, out);
         continue;
       }
-      // Report the cancellation at once to whoever awaits the item. There are two exceptions, in which `end` reports it after the
+      // Report the cancellation at once to the callers that await the item. There are two exceptions, in which `end` reports it after the
       // item has stopped: compensations will run, or another partition is waiting.
       if (!this.compensates(record.agent) && record.origin === undefined)
         work.reportEnding(item, cancelledEnding(item), context, out);

@@ -27,7 +27,7 @@ import { unpackTrace } from '../../../core/ports/index.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
-import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RESULT_AGE_TABLE, RESULT_TABLE } from './archive.ts';
+import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RELEASE_READ, RESULT_AGE_TABLE, RESULT_HOLD_TABLE, RESULT_TABLE } from './archive.ts';
 import { Arrivals } from './arrivals.ts';
 import { BREAKER_TABLE } from './breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
@@ -69,6 +69,7 @@ const COLD_TABLES = [
   OUTPUT_TABLE,
   RESULT_TABLE,
   RESULT_AGE_TABLE,
+  RESULT_HOLD_TABLE,
   EVENT_TABLE,
   VIEW_TABLE,
   CHUNK_TABLE,
@@ -298,6 +299,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const [work, { key, records }] = [this.#work, input];
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
+    if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
     const mayContinue = (one: string): boolean => (work.items.get(one) ?? work.recovery.retained.get(one)) !== undefined;
     if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out, mayContinue);
     const item = work.items.get(key);

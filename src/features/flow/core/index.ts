@@ -119,6 +119,7 @@ export {
   namesakeKey,
   RACES,
   operationIdentity,
+  pathOfMap,
   type RepeatedCall,
   type Ending,
   type Operation,

@@ -138,9 +138,12 @@ export class MessageRequests {
 
   #answerParent(key: string, id: Id, ending: Ending, out: ColdEffects): void {
     const work = this.#work;
+    // A failure stays held, because a retry of the child's dead letter replaces it.
+    const isFinal = ending.error === undefined || ending.error.kind === 'cancelled';
     for (const wait of work.waits.of(key).filter(({ request }) => request?.is === 'result' && request.id === id)) {
       work.waits.remove(key, wait, out);
-      work.endOperation(work.items.get(key)!, wait, ending, out);
+      work.endOperation(work.items.get(key)!, wait, isFinal ? { ...ending, child: id } : ending, out);
+      if (isFinal) work.archive.release(id, out);
     }
   }
 

@@ -283,7 +283,7 @@ export class Recovery {
     if (record.compensating === true) cancellation.markCancelled(item);
     if (step === '') this.restart(item, salt, out);
     else if (record.log !== undefined)
-      items.append(item, step === undefined ? { is: 'resumed' } : { is: 'resumed', from: step }, out);
+      items.append(item, { is: 'resumed', ...(step !== undefined && { from: step, earlierSalt: record.repeat ?? null }) }, out);
     if (step !== undefined && step !== '') record.repeat = salt;
     const where = step === undefined ? 'the failed step' : step === '' ? 'the start' : `step ${JSON.stringify(step)}`;
     out.audit({ kind: 'decision', body: { agent: record.agent, message: item.id, type: record.type, resumed: salt, at: where } });

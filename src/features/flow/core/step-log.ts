@@ -3,6 +3,7 @@
  * the replay of its handler. An operation is identified by its position `at`. `steps.ts` describes the entries.
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
+import { type OperationEntry, planRewind, type Rewind } from './rewind.ts';
 import {
   isNumbered,
   type ItemPosition,
@@ -15,7 +16,7 @@ import {
 
 export type EndedEntry = Extract<StepEntry, { is: 'ended' }>;
 
-type OperationEntry = Exclude<StepEntry, { is: 'wrote' }>;
+const CANDIDATES_SHOWN = 12;
 
 /** What the log says about one operation. */
 export interface LoggedOperation {
@@ -76,14 +77,19 @@ export class StepLog {
    * step. A rewind (a retry from an earlier step) keeps these counts, so that the chunks can be discarded.
    */
   readonly written: Map<number, number> = new Map();
+  /** By id: the results that `ctx.result` has received. A rewind keeps them, because the actor's copies expire. */
+  readonly childResults: Map<Id, EndedEntry> = new Map();
   /** The number of entries. */
   length = 0;
   /** One more than the highest position of an operation, not counting those of items, races and compensations. */
   extent = 0;
   /** Whether any branch label is a number, such as `?3`, instead of `Promise.all` indexes. */
   hasNumbered = false;
-  /** The step that a retry was to start from, if the log does not have it. */
+  /** The step that a retry was to start from, if the log does not have it, or has several that it may be. */
   unknownStep: string | null = null;
+  /** The numbers of the operations that `unknownStep` may be. */
+  #candidates: readonly string[] = [];
+  readonly #rewinds: (Pick<Rewind, 'isIndependent'> & { readonly earlierSalt: string | null | undefined })[] = [];
   /**
    * The entries so far, which only a rewind (a retry from an earlier step) needs. Null once the handler runs, because no rewind
    * follows.
@@ -96,9 +102,18 @@ export class StepLog {
     this.length += 1;
     if (entry.is === 'wrote')
       return void (entry.count === null ? this.written.delete(entry.at) : this.written.set(entry.at, entry.count));
-    if (entry.is === 'resumed') this.unknownStep = entry.from === undefined || this.#rewind(entry.from) ? null : entry.from;
+    if (entry.is === 'ended' && entry.child !== undefined) this.childResults.set(entry.child, entry);
+    if (entry.is === 'resumed') this.#retry(entry);
     this.#entries?.push(entry);
     this.#apply(entry);
+  }
+
+  /** Says which steps `unknownStep` may be, or is null if the log has none of that name. */
+  get ambiguity(): string | null {
+    const { length } = this.#candidates;
+    if (length === 0) return null;
+    const shown = this.#candidates.slice(0, CANDIDATES_SHOWN).join(', ') + (length > CANDIDATES_SHOWN ? ', ...' : '');
+    return `${length} items of ctx.map have a step ${JSON.stringify(this.unknownStep)}; give the number of one instead: ${shown}`;
   }
 
   /** Call when all stored entries have been added. */
@@ -113,28 +128,60 @@ export class StepLog {
     );
   }
 
-  /**
-   * Discards the first entry of the named step and all later entries. `#7` names the seventh operation. Returns false if the log
-   * has no such step.
-   */
-  #rewind(step: string): boolean {
+  /** The salt of an operation's idempotency key: that of the last rewind that affected it. `latest` is the item's `repeat`. */
+  salt(operation: Operation, latest: string | undefined): string | undefined {
+    let salt = latest;
+    for (const { earlierSalt, isIndependent } of this.#rewinds.toReversed()) {
+      if (earlierSalt === undefined || !isIndependent(operation)) break;
+      salt = earlierSalt ?? undefined;
+    }
+    return salt;
+  }
+
+  #retry({ from, earlierSalt }: Extract<StepEntry, { is: 'resumed' }>): void {
+    [this.unknownStep, this.#candidates] = [null, []];
+    if (from === undefined) return;
     const entries = this.#entries ?? [];
+    const matches = this.#findStep(entries, from);
+    const rewind = matches.length === 1 ? planRewind(entries, entries.indexOf(matches[0]!)) : undefined;
+    this.#rewinds.push({ earlierSalt, isIndependent: rewind?.isIndependent ?? (() => true) });
+    if (rewind !== undefined) return this.#reload(rewind.kept);
+    [this.unknownStep, this.#candidates] = [from, matches.map(({ at }) => `#${at + 1}`)];
+  }
+
+  /**
+   * The first entry of the named step. `#7` names the seventh operation. If items of `ctx.map` share the name, it means the step of
+   * the item that has failed. Without exactly one such item, this returns an entry for each item that may be meant.
+   */
+  #findStep(entries: readonly OperationEntry[], step: string): (OperationEntry & Operation)[] {
     // Starting at an announcement would repeat the steps that ended meanwhile. Only ambiguous operations need theirs discarded.
     const isKept = (one: OperationEntry): boolean =>
       one.is === 'announced' && (one.inputs !== undefined || !this.ambiguous.has(namesakeKey(one)));
-    const findFirst = (matches: (operation: Operation) => boolean): number =>
-      entries.findIndex((one) => 'kind' in one && !isKept(one) && matches(one));
-    const byName = findFirst(({ name }) => name === step);
-    const firstDiscarded = byName >= 0 ? byName : findFirst(({ at }) => `#${at + 1}` === step);
-    if (firstDiscarded < 0) return false;
-    entries.length = firstDiscarded;
+    const starts = entries.filter((one): one is OperationEntry & Operation => 'kind' in one && !isKept(one));
+    const named = starts.filter(({ name }) => name === step);
+    if (named.length === 0) return starts.filter(({ at }) => `#${at + 1}` === step).slice(0, 1);
+    if (named[0]!.item === undefined) return named.slice(0, 1);
+    const byItem = new Map<string, OperationEntry & Operation>();
+    for (const one of named) if (one.item !== undefined && !byItem.has(one.item.path)) byItem.set(one.item.path, one);
+    const failed = new Set<OperationEntry & Operation>();
+    for (const { at, item, state, endedWith } of this.operations.values()) {
+      if (item === undefined || endedWith !== 'error' || (state !== 'void' && !this.#blamed.includes(at))) continue;
+      // The failure of a nested item is also that of the items around it.
+      const parts = item.path.split('/');
+      const entry = parts.map((_, index) => byItem.get(parts.slice(0, index + 1).join('/'))).findLast(Boolean);
+      if (entry !== undefined) failed.add(entry);
+    }
+    return [...(failed.size > 0 ? failed : byItem.values())];
+  }
+
+  #reload(entries: OperationEntry[]): void {
+    this.#entries = entries;
     this.operations.clear();
     this.undelivered.clear();
     this.patches.clear();
     this.ambiguous.clear();
     this.extent = 0;
     for (const entry of entries) this.#apply(entry);
-    return true;
   }
 
   #apply(entry: OperationEntry): void {

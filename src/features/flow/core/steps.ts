@@ -93,9 +93,9 @@ export type StepEntry =
   | (Operation & { readonly is: 'abandoned' })
   /**
    * The operation has ended. A wait that received a signal keeps its deadline, and `isDirect` says that the signal was addressed
-   * to this message instead of the input that caused it.
+   * to this message instead of the input that caused it. `child` is the id of a started message whose final result this is.
    */
-  | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis; readonly isDirect?: true })
+  | (Operation & Ending & { readonly is: 'ended'; readonly until?: Millis; readonly isDirect?: true; readonly child?: Id })
   /** One result of a `callAll`. */
   | { readonly is: 'part'; readonly at: number; readonly index: number; readonly value: Json }
   /** A failed step that the next attempt runs again, or a wait that starts again because its signal was invalid. */
@@ -118,10 +118,10 @@ export type StepEntry =
   /** The failed operations that ended an attempt. Their failures stay stored until the dead letter is retried. */
   | { readonly is: 'blamed'; readonly positions: readonly number[] }
   /**
-   * A dead letter was retried, so unfinished and `blamed` operations start again. `from` also discards that step and all later
-   * entries.
+   * A dead letter was retried, so unfinished and `blamed` operations start again. `from` also discards that step and what
+   * follows it (see `rewind.ts`). `earlierSalt` is the item's `repeat` before this retry, which the other operations keep.
    */
-  | { readonly is: 'resumed'; readonly from?: string }
+  | { readonly is: 'resumed'; readonly from?: string; readonly earlierSalt?: string | null }
   /**
    * The handler has written to the message's output stream. The stream is divided into parts, one per operation. The part `at`
    * has the chunks that the step `at` wrote, followed by those that the handler wrote after that operation, outside any step.
@@ -304,6 +304,11 @@ export const ITEM_COMPENSATIONS = 75_000_000;
 /** The same for the operations of one kind and name in one item, or in the handler itself. */
 export function namesakeKey({ kind, name, item }: Operation): string {
   return `${item?.path ?? ''} ${kind} ${name}`;
+}
+
+/** The path of a map: that of the item in which it runs, followed by its place among the operations there. */
+export function pathOfMap({ at, item }: Operation): string {
+  return item === undefined ? `${at}.` : `${item.path}/${item.index}.`;
 }
 
 /** Whether the operation's branch label is a number, such as `?3`, instead of `Promise.all` indexes. */

@@ -410,7 +410,7 @@ export class Workload implements Lifecycle {
     this.requeue(item);
   }
 
-  endOperation(item: Item, operation: Operation, ending: Ending, out: Effects): void {
+  endOperation(item: Item, operation: Operation, ending: Ending & { readonly child?: Id }, out: Effects): void {
     this.#append(item, { is: 'ended', ...operationIdentity(operation), ...ending }, out);
   }
 
