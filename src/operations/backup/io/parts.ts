@@ -40,7 +40,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /^usage-limits\//], // valid for minutes
-  ['soft', /\/socket-directory$/], // belongs to a running host
+  ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host
   [
     'soft',
     /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|cluster\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|checkouts\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.(?:index|vectors)$)/,
