@@ -38,7 +38,7 @@ import {
   TOOL_TYPE,
 } from './core/index.ts';
 import { findAmbiguity, isSystemAgent, offerersByType } from './core/plan.ts';
-import type { StepLink } from './execution.ts';
+import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from './port.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';

@@ -3,11 +3,35 @@
  * implements the handler's operations: steps, sleeps, signal waits and calls.
  */
 import type { Json } from '../../core/kernel/index.ts';
-import type { Ending, LoggedOperation, Operation } from './core/index.ts';
+import type { Ending, LoggedOperation, Operation, EndedEntry, StepEntry, StepRequest, Suspended } from './core/index.ts';
 import type { MapItem } from './map-items.ts';
 
 /** Starts a timer that does not count against the handler's time limit, and returns a function that cancels it. */
 export type Pause = (ms: number, callback: () => void) => () => void;
+
+/** The connection between a run and the flow actor. */
+export interface StepLink {
+  /**
+   * Resolves once the request is durable, and the log entries that it caused have been received. `chars` is its approximate size.
+   */
+  request(request: StepRequest, chars: number): Promise<void>;
+  /** Returns false once the actor has been reloaded, or another process may have taken it over. */
+  readonly isHeld?: (() => boolean) | undefined;
+  /** Calls back once the pending microtasks have run. */
+  defer(callback: () => void): void;
+  /** Passes each entry of the log to `receive`, in order. Resolves when the stored ones have been passed. */
+  follow(receive: (entry: StepEntry) => void): Promise<void> | null;
+}
+
+/** How a run ended. `lost` means that its requests could not be stored. */
+export type RunEnd =
+  | { readonly is: 'returned'; readonly value: unknown }
+  /**
+   * `failed` is the step or call whose failure the handler did not catch. `isMismatch`: the handler does not match the step log.
+   */
+  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
+  | { readonly is: 'lost'; readonly error: unknown }
+  | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
 
 export interface ExecutionOptions {
   /** Identifies the handler: the same object for all runs of an agent. */

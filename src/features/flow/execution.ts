@@ -12,50 +12,38 @@
  *
  * I/O outside steps can make parallel branches start their operations in another order than before. Three helpers deal with
  * parallel code:
- * - `OperationOrder` assigns positions. It marks an operation `isAfterIo` if it follows such I/O, `isUncertain` if only its name
- * identifies it, and `isUnsteady` if its branch may be working on other values than in an earlier run.
- * - `BranchInputs` compares the values that an operation uses with stored hashes, to detect branches that have swapped their
- * work.
+ * - `OperationOrder` assigns positions.
+ * - `BranchGuard` keeps branches from taking each other's results and idempotency keys.
  * - `SignalWaits` takes signals back from waits that lost a `Promise.race`. Its `graph` records promises to see what is still
  * awaited. `unrecorded` hides this file's own promises from that graph.
  */
-import { CancelledError, type Json, NonDeterminismError } from '../../core/kernel/index.ts';
-import { BranchInputs, type Swap } from './branch-inputs.ts';
+import { CancelledError, type Json } from '../../core/kernel/index.ts';
+import { BranchGuard } from './branch-guard.ts';
 import { currentBranch, skeinHandlerRoot } from './call-sites.ts';
-import { noteFailure } from './caught-failures.ts';
+import { noteFailure, reportFailures } from './caught-failures.ts';
 import {
   COMPENSATIONS,
   type EndedEntry,
-  isNumbered,
   ITEMS,
-  namesakeKey,
   type Operation,
   type OperationKind,
   operationIdentity,
-  RACES,
   type StepEntry,
   StepLog,
   type StepRequest,
-  type Suspended,
 } from './core/index.ts';
-import type { BeginOperation, DecodeEnding, ExecutionOptions, StartedOperation } from './execution-types.ts';
+import type { BeginOperation, DecodeEnding, ExecutionOptions, RunEnd, StartedOperation, StepLink } from './execution-types.ts';
 import { asFinal } from './failures.ts';
+import { HoldBackTimers } from './hold-back.ts';
 import { type MapItem, MapItems } from './map-items.ts';
 import { OperationOrder, type PlacedOperation } from './operation-order.ts';
 import { unrecorded } from './promise-graph.ts';
 import { SignalWaits } from './signal-waits.ts';
-import { findAbandoned, StepPromise } from './unawaited.ts';
-import { WaitPromise } from './wait-promise.ts';
+import { createOperation, describeOperation, hasEffect, mismatchEnd, type OperationRequest } from './started-operation.ts';
+import { findAbandoned } from './unawaited.ts';
 
 /** How many of a suspended run's waits are listed in the ledger. */
 const AUDITED_WAITS_MAX = 8;
-/**
- * How long a stored result is held back while other branches of the handler may still be in I/O outside steps.
- * - `forEarlierResult`: an earlier result in the log belongs to an operation that the handler has not started yet.
- * - `forNamesake`: a second operation with the same name may still start, and the result could belong to either.
- * - `forItem`: an item of `ctx.map` has no open operation. This delays the suspension of the run instead of a result.
- */
-const HOLD_BACK_MS = { forEarlierResult: 5_000, forNamesake: 1_000, forItem: 5_000 } as const;
 /** The requests with which an operation makes progress. They are dropped once it has lost a race. */
 const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
   'store',
@@ -68,34 +56,9 @@ const PROGRESS_REQUESTS: ReadonlySet<StepRequest['do']> = new Set([
   'wait',
 ]);
 
-/** The connection between a run and the flow actor. */
-export interface StepLink {
-  /**
-   * Resolves once the request is durable, and the log entries that it caused have been received. `chars` is its approximate size.
-   */
-  request(request: StepRequest, chars: number): Promise<void>;
-  /** Returns false once the actor has been reloaded, or another process may have taken it over. */
-  readonly isHeld?: (() => boolean) | undefined;
-  /** Calls back once the pending microtasks have run. */
-  defer(callback: () => void): void;
-  /** Passes each entry of the log to `receive`, in order. Resolves when the stored ones have been passed. */
-  follow(receive: (entry: StepEntry) => void): Promise<void> | null;
-}
-
-/** How a run ended. `lost` means that its requests could not be stored. */
-export type RunEnd =
-  | { readonly is: 'returned'; readonly value: unknown }
-  /**
-   * `failed` is the step or call whose failure the handler did not catch. `isMismatch`: the handler does not match the step log.
-   */
-  | { readonly is: 'threw'; readonly error: unknown; readonly failed?: EndedEntry | undefined; readonly isMismatch?: true }
-  | { readonly is: 'lost'; readonly error: unknown }
-  | { readonly is: 'suspended'; readonly outcome: Omit<Suspended, 'spends'> };
-
 /** Thrown when decoding a signal with invalid data. The wait then starts again. */
 export class InvalidSignal extends Error {}
 
-const ignore = (): void => {};
 const NO_PARTS: readonly Json[] = [];
 
 export class Execution {
@@ -138,14 +101,8 @@ export class Execution {
   readonly #order = new OperationOrder(this.log, this.started);
   readonly #signals: SignalWaits;
   #items: MapItems | undefined;
-  /** Detects swapped parallel branches. Created only for a handler with parallel I/O outside steps. */
-  #inputs: BranchInputs | undefined;
-  /** New steps and calls whose start is delayed until the stored operations have been checked for swapped inputs. */
-  readonly #heldBack: StartedOperation[] = [];
-  /** For each reason to hold back results: a function that cancels its timer, or null once the timer has expired. */
-  readonly #holdBackTimers = new Map<keyof typeof HOLD_BACK_MS, (() => void) | null>();
-  /** The open operations that have no `Promise.all` branch label, so that only their name identifies them. */
-  readonly #unlabelled = new Set<StartedOperation>();
+  readonly #timers: HoldBackTimers;
+  readonly #guard: BranchGuard;
   #openCount = 0;
   /** The number of running steps and other tasks that keep the handler from being suspended. */
   #busyCount = 0;
@@ -159,7 +116,16 @@ export class Execution {
     this.#options = options;
     this.#link = link;
     this.#signal = signal;
-    this.#signals = new SignalWaits(this, options, () => this.#scheduleTick());
+    const scheduleTick = (): void => this.#scheduleTick();
+    this.#signals = new SignalWaits(this, options, scheduleTick);
+    this.#timers = new HoldBackTimers(options.pause, scheduleTick);
+    this.#guard = new BranchGuard(
+      this,
+      options,
+      this.#timers,
+      (started) => this.#begin(started),
+      (end) => this.#stop(end),
+    );
   }
 
   /** Whether the run has ended, so that nothing more is started or delivered. */
@@ -219,7 +185,7 @@ export class Execution {
     const raced = new Set([...this.log.operations.values()].flatMap(({ contestants = [] }) => contestants));
     for (const { at, kind, inputs } of this.log.operations.values()) {
       hasWaited ||= kind === 'signal' && at < ITEMS && !raced.has(at);
-      if (inputs !== undefined) this.#inputs ??= new BranchInputs(this.log, this.#options.idempotencyKey);
+      if (inputs !== undefined) this.#guard.compareInputs();
     }
     return new Promise((resolve) => {
       this.#finish = resolve;
@@ -298,11 +264,12 @@ export class Execution {
   }
 
   #start(
-    { kind, name, begin, decode }: Pick<StartedOperation, 'kind' | 'name' | 'begin' | 'decode'>,
+    request: OperationRequest,
     subject: unknown,
     branch: string | null,
     position: Pick<Operation, 'at' | 'item'> | undefined,
   ): StartedOperation {
+    const { kind, name } = request;
     const isReplayed = this.#replay !== null && (position?.at ?? 0) < COMPENSATIONS;
     const owner = this.items.current;
     const placed: PlacedOperation =
@@ -311,35 +278,9 @@ export class Execution {
         : owner === undefined
           ? this.#order.place(kind, name, branch)
           : this.items.place(owner, kind, name);
-    const { at, isAfterIo, isUncertain } = placed;
+    const { at } = placed;
     const logged = this.log.operations.get(at);
-    const isStored = logged?.state === 'ended';
-    let [resolve, reject]: StartedOperation['resolve'][] = [];
-    const promise = new (kind === 'step' ? StepPromise : WaitPromise)((...settlers) => void ([resolve, reject] = settlers));
-    promise.catch(ignore); // an operation that the handler never awaits must not end the process
-    promise.isUsed = false;
-    const started: StartedOperation = {
-      at,
-      kind,
-      name,
-      ...(placed.branch === undefined ? null : { branch: placed.branch }),
-      ...(placed.item === undefined ? null : { item: placed.item }),
-      owner,
-      isUncertain,
-      isStored,
-      wasStarted: logged?.kind === kind && logged.name === name,
-      turn: this.#order.turn,
-      begin,
-      decode,
-      promise,
-      resolve: resolve!,
-      reject: reject!,
-      state: 'open',
-    };
-    // Do not assign the arrow function directly to the property. V8 would then allocate it in the old generation of the heap,
-    // where it would keep the whole run alive.
-    const onAwait = (): void => this.#noteAwaited(started);
-    if (promise instanceof WaitPromise) promise.onAwait = onAwait;
+    const started = createOperation(request, placed, logged, owner, this.#order.turn, this.#noteAwaited);
     this.created.push(started);
     if (isReplayed && this.#replay!.isOver) return started;
     if (this.started.size === 0) this.#signal.addEventListener('abort', this.#abort, { once: true });
@@ -354,20 +295,16 @@ export class Execution {
     if (owner === undefined) this.#lastFailures = [];
     else this.#noteItemStart(owner);
     this.#signals.noteStart(started, logged);
-    if (!this.#isDistinct(started, isAfterIo)) return started;
-    if (logged?.inputs !== undefined || (placed.isUnsteady === true && subject !== undefined)) {
-      this.#inputs ??= new BranchInputs(this.log, this.#options.idempotencyKey);
-      this.#failIfSwapped(started, this.#inputs.check(started, subject));
-      if (this.isOver) return started;
-    }
+    if (!this.#guard.accepts(started, placed, logged, subject)) return started;
     const difference = this.#options.replayCheck.check(started, logged, subject);
     if (difference !== null) {
       this.fail(difference, started);
       return started;
     }
-    if (logged !== undefined) this.#restartHoldBackTimer();
+    if (logged !== undefined) this.#timers.extend('forEarlierResult');
     if (logged === undefined || logged.state === 'void') this.#begin(started);
-    else if (logged.kind !== kind || logged.name !== name) this.#failOnMismatch(logged, `starts ${describeOperation(started)}`);
+    else if (logged.kind !== kind || logged.name !== name)
+      this.#stop(mismatchEnd(logged, `starts ${describeOperation(started)}`));
     else if (logged.state === 'dormant') this.#makeDormant(started);
     else if (logged.state === 'abandoned') this.#close(started, 'abandoned');
     else if (logged.state === 'paused' || logged.state === 'due') this.#pause(started);
@@ -378,8 +315,7 @@ export class Execution {
   #noteItemStart(item: MapItem): void {
     item.failures = [];
     this.items.countOpen(item, 1);
-    this.#holdBackTimers.get('forItem')?.();
-    this.#holdBackTimers.delete('forItem');
+    this.#timers.reset('forItem');
   }
 
   /** Call when a map fails. `failures` ended its items, and count as those of the code around it: `parent`, or the handler. */
@@ -414,7 +350,9 @@ export class Execution {
     started.state = state;
     if (!wasOpen) return;
     this.#openCount -= 1;
-    for (const set of [this.#awaited, this.#paused, this.#unlabelled]) set.delete(started);
+    this.#awaited.delete(started);
+    this.#paused.delete(started);
+    this.#guard.noteClosed(started);
     if (started.owner !== undefined) this.items.countOpen(started.owner, -1);
   }
 
@@ -472,75 +410,12 @@ export class Execution {
     this.#stop({ is: 'threw', error });
   }
 
-  /** Returns false, and fails the run, if a stored result or an idempotency key may belong to another operation of the same name. */
-  #isDistinct(started: StartedOperation, isAfterIo: boolean): boolean {
-    if (started.kind === 'sleep' || (started.branch !== undefined && !isNumbered(started))) return true;
-    if (started.isUncertain && started.wasStarted && this.log.ambiguous.has(namesakeKey(started)))
-      return this.#failAsAmbiguous(started, false);
-    if (isAfterIo)
-      for (const other of this.#unlabelled) {
-        const hasSameName = other.owner === started.owner && other.kind === started.kind && other.name === started.name;
-        if (!hasSameName || !(other.isUncertain || started.isUncertain)) continue;
-        if (other.isStored || started.isStored) return this.#failAsAmbiguous(started, true);
-        if (!other.isUncertain || !started.isUncertain || !hasEffect(started)) continue;
-        if (other.wasStarted || started.wasStarted) return this.#failAsAmbiguous(started, false);
-        started.isParallel = true;
-      }
-    this.#unlabelled.add(started);
-    return true;
-  }
-
-  /** Without `isMismatch`, a plain retry of the dead letter does not start from the top under new idempotency keys. */
-  #failAsAmbiguous(started: StartedOperation, isMismatch: boolean): false {
-    const error = new NonDeterminismError(
-      `NonDeterminismError: ${describeOperation(started)} is started in parallel after I/O outside a step, so its stored results and idempotency keys cannot be told apart; run the branches with ctx.map, give each its own name or move that I/O into a step, then check what took effect and retry the dead letter with --restart`,
-    );
-    this.#stop({ is: 'threw', error: asFinal(error), ...(isMismatch && { isMismatch }) });
-    return false;
-  }
-
-  /**
-   * Whether to delay the delivery of a stored result. There are two cases:
-   * - The result's operation has not started yet. Later results must wait for it, because parallel workers that share a queue
-   * only take the same items again if they get their results in the stored order.
-   * - Only a name identifies the operation. Its result waits in case a second operation with that name starts.
-   */
-  #holdsBack({ at, kind, branch }: EndedEntry, started: StartedOperation | undefined): boolean {
-    const isHeld = started === undefined ? branch !== undefined && at < COMPENSATIONS : started.isUncertain && started.isStored;
-    if (!isHeld || kind === 'sleep') return false;
-    return this.#isStillWaiting(started === undefined ? 'forEarlierResult' : 'forNamesake');
-  }
-
-  /** Starts the hold-back timer for `reason` if there is none, and returns whether it is still running. */
-  #isStillWaiting(reason: keyof typeof HOLD_BACK_MS): boolean {
-    const giveUp = (): void => {
-      this.#holdBackTimers.set(reason, null);
-      this.#scheduleTick();
-    };
-    if (!this.#holdBackTimers.has(reason)) this.#holdBackTimers.set(reason, this.#options.pause(HOLD_BACK_MS[reason], giveUp));
-    return this.#holdBackTimers.get(reason) !== null;
-  }
-
-  #restartHoldBackTimer(): void {
-    const cancel = this.#holdBackTimers.get('forEarlierResult');
-    if (cancel == null) return;
-    cancel();
-    this.#holdBackTimers.delete('forEarlierResult');
-  }
-
   /** Performs an operation that has no stored result. */
   #begin(started: StartedOperation): void {
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
     const { at, kind, inputs } = started;
-    if (started.state === 'abandoned') return;
+    if (started.state === 'abandoned' || !this.#guard.mayBegin(started)) return;
     const isUnidentified = started.isUncertain && hasEffect(started);
-    // An operation of the same name may still start, and this one could have taken its idempotency key.
-    if (isUnidentified && started.wasStarted) return this.#beginAfterNamesakes(started);
-    if (hasEffect(started) && at < ITEMS && this.#inputs?.isIncomplete === true) {
-      if (this.#isStillWaiting('forEarlierResult')) return void this.#heldBack.push(started);
-      this.#failIfSwapped(started, this.#inputs.checkUnclaimed(started));
-      if (this.isOver) return;
-    }
     // A signal wait first takes back matching signals from waits that lost a race. The handler may then have to run again from
     // the top, and `restarts` says whether that happens before or after this wait has begun.
     const restarts = kind === 'signal' ? this.#signals.reclaimSpares(started.name) : null;
@@ -555,15 +430,6 @@ export class Execution {
       this.hold(announced.then(() => (this.isOver || this.isAbandoned(at) ? undefined : begin()))).catch(this.fail);
     } else if (restarts !== 'before') this.hold(begin()).catch(this.fail);
     if (restarts !== null) this.#restart(started);
-  }
-
-  #beginAfterNamesakes(started: StartedOperation): void {
-    const waited = new Promise<void>((resolve) => void this.#options.pause(HOLD_BACK_MS.forNamesake, resolve));
-    const begin = (): void => {
-      started.wasStarted = false;
-      if (!this.isOver) this.#begin(started);
-    };
-    void this.hold(waited.then(begin));
   }
 
   /**
@@ -582,22 +448,6 @@ export class Execution {
     this.#signals.review(started);
   }
 
-  /**
-   * Fails the run if parallel branches have swapped their inputs. This does not set `isMismatch`: a retry of the dead letter
-   * would then start from the top and repeat the finished steps.
-   */
-  #failIfSwapped(started: StartedOperation, swap: Swap | null): void {
-    if (swap === null) return;
-    const problem =
-      swap === 'hidden'
-        ? 'now starts in another order, and no local variable shows which item each branch has, so stored results could be swapped; name each step by its item'
-        : `one branch now has the ${JSON.stringify(swap.variable)} that another had in an earlier run, so stored results would be swapped; take each item from its queue before that I/O`;
-    const error = new NonDeterminismError(
-      `NonDeterminismError: ${describeOperation(started)} ran in parallel after I/O outside a step, and ${problem}, or move the I/O into a step`,
-    );
-    this.#stop({ is: 'threw', error: asFinal(error) });
-  }
-
   #pause(started: StartedOperation): void {
     if (started.state === 'abandoned') return;
     if (this.#replay !== null && started.at < COMPENSATIONS) return;
@@ -612,19 +462,10 @@ export class Execution {
   #checkAllStarted(): boolean {
     for (let at = this.#order.next; at < this.log.extent && this.#end === null; at++) {
       const logged = this.log.operations.get(at);
-      if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#failOnMismatch(logged, 'returns');
+      if (logged !== undefined && logged.state !== 'void' && !this.started.has(at)) this.#stop(mismatchEnd(logged, 'returns'));
     }
-    for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.#failOnMismatch(logged, 'returns');
+    for (const logged of this.items.unclaimed) if (logged.state !== 'void') this.#stop(mismatchEnd(logged, 'returns'));
     return this.#end === null;
-  }
-
-  #failOnMismatch(stored: Operation, instead: string): void {
-    const { at, item } = stored;
-    const place = item === undefined ? `${((at % COMPENSATIONS) % RACES) + 1} of` : `${item.index + 1} of an item of ctx.map in`;
-    const error = new NonDeterminismError(
-      `NonDeterminismError: operation ${place} this message was stored as ${describeOperation(stored)}, but the handler now ${instead}; put the change behind ctx.patched() and retry the dead letter, or it starts again with this code`,
-    );
-    this.#stop({ is: 'threw', error: asFinal(error), isMismatch: true });
   }
 
   /**
@@ -648,7 +489,7 @@ export class Execution {
     this.#finishIfIdle();
   }
 
-  #noteAwaited(started: StartedOperation): void {
+  readonly #noteAwaited = (started: StartedOperation): void => {
     if (started.state === 'ended') started.awaitedAt ??= this.deliveries;
     if (started.state === 'ended' || started.state === 'abandoned' || this.#replay?.isOver === true) return;
     if (this.#end !== null) return void (this.isSpoiled = true);
@@ -656,7 +497,7 @@ export class Execution {
     if (started.state === 'dormant') return;
     this.#awaited.add(started);
     this.#scheduleTick();
-  }
+  };
 
   /**
    * Call after any change of state. If the run has ended and nothing is pending, this resolves the promise of `run` or `resume`.
@@ -666,33 +507,13 @@ export class Execution {
     if (end === null) return this.#awaited.size > 0 || this.#replay !== null ? this.#scheduleTick() : undefined;
     // Wait for steps that run in parallel with a failure, so that they are stored and the next attempt does not repeat them.
     if (finish === null || this.#pendingRequests > 0 || (end.is !== 'returned' && this.#busyCount > 0)) return;
-    if (end.is === 'threw' && this.#reportFailures()) return;
+    if (end.is === 'threw' && reportFailures(this, this.#lastFailures.splice(0))) return;
     this.#finish = null;
     this.isSpoiled ||= this.#signals.needsReplay;
     this.#signals.graph.setRecording(false);
-    for (const cancel of this.#holdBackTimers.values()) cancel?.();
-    this.#holdBackTimers.clear();
+    this.#timers.clear();
     this.#signal.removeEventListener('abort', this.#abort);
     finish(end);
-  }
-
-  /**
-   * Tells the actor which failed operations ended the attempt, and returns whether there were any. Failures that the handler has
-   * acted on are left out. There are two requests:
-   * - `forget`, for a step that may be retried: the next attempt runs it again.
-   * - `blame`, for a failed call or a step that must not be retried: the failure stays stored until the dead letter is retried.
-   */
-  #reportFailures(): boolean {
-    const failures = this.#lastFailures.splice(0);
-    for (const entry of this.log.undelivered.values())
-      if (entry.error !== undefined && this.started.has(entry.at)) failures.push(entry);
-    this.log.undelivered.clear();
-    const positions: number[] = [];
-    for (const { at, error } of failures)
-      if (error!.kind !== 'step' || error!.isFinal === true || error!.isExhausted === true) positions.push(at);
-      else void this.send({ do: 'forget', at });
-    if (positions.length > 0) void this.send({ do: 'blame', positions });
-    return failures.length > 0;
   }
 
   #scheduleTick(): void {
@@ -711,8 +532,7 @@ export class Execution {
     if (supersededWait !== null) this.#restart(supersededWait);
     if (this.#deliverNext() || this.#end !== null) return;
     if (this.#replay?.isOver === false) return this.#checkReplay();
-    if (this.#heldBack.length > 0 && this.#inputs!.isIncomplete && this.#isStillWaiting('forEarlierResult')) return;
-    for (const started of this.#heldBack.splice(0)) if (!this.isOver) this.#begin(started);
+    if (!this.#guard.beginDelayed()) return;
     for (const started of this.#replay === null ? this.#signals.wake() : []) {
       this.#awaited.add(started);
       if (!this.isOver) this.#begin(started);
@@ -726,10 +546,11 @@ export class Execution {
     if (
       !this.#options.canSuspend ||
       this.#awaited.size === 0 ||
-      this.#busyCount + this.#pendingRequests + this.#heldBack.length > 0
+      this.#busyCount + this.#pendingRequests > 0 ||
+      this.#guard.hasDelayed
     )
       return;
-    if (this.items.hasBusyItem && this.#isStillWaiting('forItem')) return;
+    if (this.items.hasBusyItem && this.#timers.isStillWaiting('forItem')) return;
     const waiting: Operation[] = [];
     for (const { at, kind, name } of this.#awaited) if (waiting.push({ at, kind, name }) === AUDITED_WAITS_MAX) break;
     this.#stop({ is: 'suspended', outcome: { waiting, seen: this.log.length } });
@@ -747,7 +568,7 @@ export class Execution {
     if (this.#end !== null || this.#isDelivering) return this.#isDelivering;
     for (const entry of this.log.undelivered.values()) {
       const started = this.started.get(entry.at);
-      if (this.#holdsBack(entry, started)) return true;
+      if (this.#guard.holdsBack(entry, started)) return true;
       if (started === undefined || started.state === 'abandoned') continue;
       this.log.undelivered.delete(entry.at);
       this.#deliver(started, entry);
@@ -802,14 +623,4 @@ export class Execution {
       fail(error);
     }
   }
-}
-
-function hasEffect({ kind }: Operation): boolean {
-  return kind === 'step' || kind === 'call' || kind === 'callAll';
-}
-
-function describeOperation({ kind, name }: Operation): string {
-  return kind === 'sleep' || kind === 'map'
-    ? `a ${kind}`
-    : `${kind === 'signal' ? 'waitForSignal' : kind} ${JSON.stringify(name)}`;
 }

@@ -5,7 +5,7 @@
 import { sha256Hex, StorageError } from '../../core/kernel/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { StepEntry } from './core/index.ts';
-import type { StepLink } from './execution.ts';
+import type { StepLink } from './execution-types.ts';
 
 /**
  * A replacement for a handler's connection to the flow actor. It first plays back `entries`, the stored results of earlier steps.

@@ -44,7 +44,8 @@ import {
   type Completed,
 } from './core/index.ts';
 import type { Pause } from './execution-types.ts';
-import { Execution, type RunEnd, type StepLink } from './execution.ts';
+import type { RunEnd, StepLink } from './execution-types.ts';
+import { Execution } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
 import { bindToItem, type MapItem } from './map-items.ts';
 import { MessageOperations } from './message-operations.ts';

@@ -7,7 +7,7 @@ import type { Contract } from '../../core/protocol/index.ts';
 import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { AgentContext, AgentRuntime } from './context.ts';
 import type { AgentPayload, FlowAgent, Reservation, RunOutcome, StatePart } from './core/index.ts';
-import type { StepLink } from './execution.ts';
+import type { StepLink } from './execution-types.ts';
 import type { WriterSource } from './publisher.ts';
 import type { ReplayRules } from './replay-check.ts';
 import type { RunTrace } from './tracing.ts';

@@ -7,7 +7,7 @@ import { type Attributes, failWith, type Span, startSpan } from '../../platform/
 import { packTrace, type TraceContext, unpackTrace } from '../../core/ports/trace-context.ts';
 import type { SpendReport } from './context.ts';
 import { type AgentPayload, isSystemAgent, type RunOutcome } from './core/index.ts';
-import type { StepLink } from './execution.ts';
+import type { StepLink } from './execution-types.ts';
 
 /** Where a flow's spans come from. */
 export interface TraceSource {

@@ -1,6 +1,7 @@
 /** A retry from a step inside `ctx.map` or `ctx.race` repeats only what depends on that step. */
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
+import { embeddedPlace, runCli } from '../fleet/places.ts';
 
 const Job = defineContract('job', Type.Object({}));
 const byName = { key: (name) => name };
@@ -102,4 +103,18 @@ it.each([
   const [ran] = await retried(handler, ['mail'], from);
   // A loser that had ended keeps its result, and one that had not runs again with its key.
   expect(ran.replace(', second=', '')).toBe(expected);
+});
+
+it('previews what repeats and what is kept', async ({ annotate }) => {
+  await annotate('opens a fleet and runs a command');
+  const work = agent('work', { offers: [Job] }, async (_, ctx) => {
+    await ctx.map(['a', 'b'], { ...byName, concurrency: 1 }, (one, ctx) => ctx.step(one, () => {}));
+    throw new NonRetryableError('broken');
+  });
+  const place = embeddedPlace();
+  const app = await place.open(fleet({ name: 'test', agents: [work] }));
+  await expect(app.call(Job, {})).rejects.toThrow('broken');
+  const [{ key }] = await app.deadLetters();
+  const { out } = await runCli(['dlq', 'retry', key, '--from', 'a', '--dry-run', ...place.flags]);
+  expect(out.replaceAll('\\', '')).toContain('repeats "a" under new idempotency keys. It keeps "b".');
 });

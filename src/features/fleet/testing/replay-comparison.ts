@@ -136,7 +136,7 @@ function readVariables(fn: Function): Map<string, string> {
 }
 
 /**
- * Serializes plain data, without calling a getter. Other objects all look alike: a client or a promise is made anew in each run,
+ * Serializes plain data, without calling a getter. Other objects all look alike: a client or a promise is recreated in each run,
  * and that breaks no rule.
  */
 function describeData(value: unknown, seen: Set<unknown>): string {
