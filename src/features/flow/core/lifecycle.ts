@@ -82,7 +82,7 @@ export interface Lifecycle {
   reportEnding(item: Item, ending: Ending, context: Context, out: ColdEffects): void;
   event(item: Item, kind: FlowEvent['kind'], details: EventDetails, out: Effects): void;
   publishEvent(event: FlowEvent, out: Effects): void;
-  endOperation(item: Item, operation: Operation, ending: Ending, out: Effects): void;
+  endOperation(item: Item, operation: Operation, ending: Ending & { readonly child?: Id }, out: Effects): void;
   findBlocker(caller: Item, callee: Item): string | null;
   agentAddress(agent: string): string;
 }
