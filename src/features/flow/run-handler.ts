@@ -44,7 +44,8 @@ import {
   type Completed,
 } from './core/index.ts';
 import type { Pause } from './execution-types.ts';
-import { Execution, type RunEnd, type StepLink } from './execution.ts';
+import type { RunEnd, StepLink } from './execution-types.ts';
+import { Execution } from './execution.ts';
 import { asFinal, isFinal, storedError } from './failures.ts';
 import { bindToItem, type MapItem } from './map-items.ts';
 import { MessageOperations } from './message-operations.ts';
@@ -204,10 +205,12 @@ class HandlerRun implements SuspendedRun {
     const loadingLog = this.#link.follow(this.#execution.receive);
     if (loadingLog !== null) await loadingLog.catch(throwInterrupted);
     if (compensating !== true) this.#publisher.discardUnfinished();
-    const { unknownStep } = this.#execution.log;
+    const { unknownStep, ambiguity } = this.#execution.log;
     if (unknownStep !== null)
       throw asFinal(
-        new InvalidOptionError(`the retry was to start from ${JSON.stringify(unknownStep)}, but this message has no such step`),
+        new InvalidOptionError(
+          `the retry was to start from ${JSON.stringify(unknownStep)}, but ${ambiguity ?? 'this message has no such step'}`,
+        ),
       );
     const state = await this.#readState();
     // A large message is stored as a blob plus a few inline fields. The store returns those fields sorted, so sort them in the
