@@ -22,4 +22,5 @@ export {
   currentStep,
   type DurableOptions,
   type PerTurn,
+  shared,
 } from './features/llm/index.ts';

@@ -20,4 +20,5 @@ export {
   currentStep,
   type DurableOptions,
   type PerTurn,
+  shared,
 } from './features/llm/index.ts';

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { expect, it } from 'vitest';
 import { seededRandom } from '../../core/kernel/index.ts';
 import { decodeValue, encodeValue } from '../flow/values.ts';
-import { ContextTracker } from './context-changes.ts';
+import { ContextTracker, shared } from './context-changes.ts';
 
 const stored = (changes) => changes && decodeValue(JSON.parse(JSON.stringify(encodeValue(changes, 'the changes'))));
 
@@ -63,17 +63,37 @@ it('undoes the changes of an attempt that may be repeated', () => {
   expect(context).toEqual({ list: [1] });
 });
 
-it('neither stores nor restores what several messages share', () => {
-  const cache = [];
-  const [one, two] = ['one', 'two'].map((id) => new ContextTracker({ cache }, id));
+it.each([false, true])('neither stores nor undoes changes in a shared object (mayRepeat: %s)', (mayRepeat) => {
+  const cache = shared({ users: [] });
+  const tracker = new ContextTracker({ cache }, 'one');
+  tracker.begin();
+  cache.users.push('two');
+  expect([tracker.end(mayRepeat), cache]).toEqual([undefined, { users: ['two'] }]);
+});
+
+/** Ends a tool of one message, during which `change` ran and another message held `held` too. */
+function changeWhileHeld(held, change) {
+  const [one, two] = ['one', 'two'].map((id) => new ContextTracker({ held, log: () => {} }, id));
   one.begin();
-  cache.push('one');
-  const changes = one.end(false);
-  two.begin();
-  cache.push('two');
-  expect(two.end(false)).toBeUndefined();
-  new ContextTracker({ cache }, 'one').restore(stored(changes));
-  expect(cache).toEqual(['one', 'two']);
+  two.claim();
+  change(held);
+  return one.end(true);
+}
+
+it.each([
+  [[], (list) => list.push(1)],
+  [new Map(), (map) => map.set('ann', 1)],
+  [{ ann: { seen: 1 } }, (users) => delete users.ann.seen],
+])('refuses a change in data that two messages hold, and does not undo it (%#)', (held, change) => {
+  const before = structuredClone(held);
+  expect(() => changeWhileHeld(held, change)).toThrow('another message holds context.held too');
+  expect(held).not.toEqual(before);
+});
+
+it('lets messages hold the same settings, logger and client', () => {
+  const held = { limits: { usd: 1 }, logger: { lines: [], info() {} }, store: new Cart(), bus: new EventEmitter() };
+  const use = ({ logger, store, bus }) => [logger.lines.push(1), store.items.push(1), bus.on('used', () => {})];
+  expect([changeWhileHeld(held, use), held.logger.lines, held.store.items]).toEqual([undefined, [1], [1]]);
 });
 
 it.each([1, 2, 3, 4, 5, 6, 7, 8])('restores random changes (seed %i)', (seed) => {

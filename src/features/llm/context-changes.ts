@@ -2,13 +2,14 @@
  * Finds what a tool has changed in the context of an SDK's run, and makes the same changes on a replay, where the tool does not
  * run. Objects are changed in place, so references to them stay valid.
  *
- * Two kinds of objects are compared only by identity, because their contents do not belong to the run:
- * - A client: an instance of a class that holds more than data, such as a function or a socket.
- * - An object that the contexts of several messages share, such as a cache.
+ * The data in a context belongs to its message. Two kinds of objects do not, and are compared only by identity:
+ * - An object that the application has marked with `shared`, such as a cache.
+ * - A client: an instance of a class that holds more than data, such as a function or a socket, or an object with methods that
+ *   several messages hold, such as a logger.
  */
 import { randomUUID } from 'node:crypto';
 import { types } from 'node:util';
-import { InvalidDataError, isPlainObject, setField } from '../../core/kernel/index.ts';
+import { checkArgument, InvalidDataError, is, isPlainObject, setField } from '../../core/kernel/index.ts';
 import { decodeValue, encodeValue } from '../flow/values.ts';
 
 /** The stored changes of one tool call. */
@@ -34,7 +35,10 @@ type Change =
 type ContainerKind = 'object' | 'array' | 'map' | 'set';
 type Fields = Map<string, unknown>;
 /** For each object of a context: where it was found, and a shallow copy if its contents are tracked. */
-type Snapshot = Map<unknown, { readonly path: readonly string[]; readonly fields: Fields | null }>;
+type Snapshot = Map<
+  unknown,
+  { readonly path: readonly string[]; readonly parent?: object | undefined; readonly fields: Fields | null }
+>;
 
 const CREATE: Readonly<Record<ContainerKind, () => object>> = {
   object: () => ({}),
@@ -42,11 +46,29 @@ const CREATE: Readonly<Record<ContainerKind, () => object>> = {
   map: () => new Map(),
   set: () => new Set(),
 };
-const SHARED = Symbol('shared');
-/** The id of the message in whose context an object was seen. */
-const owners = new WeakMap<object, string | typeof SHARED>();
+const SEVERAL = Symbol('several');
+/** The id of the message whose context holds an object. Data that several hold is read-only. */
+const owners = new WeakMap<object, string | typeof SEVERAL>();
+const marked = new WeakSet<object>();
 /** The changes that an object already has. A context that is defined outside the handler outlives a replay. */
 const applied = new WeakMap<object, Set<string>>();
+
+/**
+ * Marks an object that outlives a message, and returns it. In a run's context, changes to it and to its contents are never stored,
+ * undone or restored. As a `session`, it never gets a stored write again.
+ *
+ * @example
+ * const cache = shared(new Map());
+ */
+export function shared<T extends object>(value: T): T {
+  checkArgument('shared', 'value', value, is.rule('an object', isReference));
+  marked.add(value);
+  return value;
+}
+
+export function isShared(value: object): boolean {
+  return marked.has(value);
+}
 
 /**
  * Tracks one context. Parallel tools share a snapshot: each stores what has changed since the previous one ended, and a replay
@@ -63,6 +85,11 @@ export class ContextTracker {
     this.#messageId = messageId;
   }
 
+  /** Notes that the message holds the context's objects, which `begin` does too. */
+  claim(): void {
+    this.#takeSnapshot();
+  }
+
   /** Call before each attempt of a tool, and `end` after it. */
   begin(): void {
     if (this.#running++ === 0) this.#snapshot = this.#takeSnapshot();
@@ -72,10 +99,11 @@ export class ContextTracker {
    * Returns the changes, if there are any. With `mayRepeat` they are also undone, so that the next attempt does not make them
    * twice. That is not possible while another tool runs, because they could be its changes.
    *
-   * @throws InvalidDataError if a change cannot be stored.
+   * @throws InvalidDataError if a change cannot be stored, or is in data that another message holds too.
    */
   end(mayRepeat: boolean): ContextChanges | undefined {
     this.#running -= 1;
+    refuseSharedChanges(this.#snapshot);
     const edited: object[] = [];
     const edit = findEdit(this.#root, this.#snapshot, edited);
     if (edit === undefined) return undefined;
@@ -111,7 +139,7 @@ export class ContextTracker {
       }
       const target = change.create === undefined ? expectObject(current) : CREATE[change.create]();
       if (change.create !== undefined) created.push(target);
-      if (owners.get(target) === SHARED || applied.get(target)?.has(id) === true) return target;
+      if (!isOwn(target) || applied.get(target)?.has(id) === true) return target;
       markApplied(target, id);
       const fields = readFields(target);
       for (const key of change.deleted ?? []) fields.delete(key);
@@ -123,28 +151,54 @@ export class ContextTracker {
     if (this.#running === 0) return;
     // The tools that are running must not store the restored changes again, but must still find their own.
     const after = this.#takeSnapshot();
-    for (const [one, { path, fields }] of after) {
+    for (const [one, { fields, ...place }] of after) {
       const [known, old] = [this.#snapshot.get(one)?.fields, before.get(one)?.fields];
       if (fields === null || old == null) continue;
       if (known == null) after.delete(one);
-      else after.set(one, { path, fields: rebase(known, old, fields) });
+      else after.set(one, { ...place, fields: rebase(known, old, fields) });
     }
     this.#snapshot = after;
   }
 
   #takeSnapshot(): Snapshot {
     const snapshot: Snapshot = new Map();
-    const queue: [object, string[]][] = [[this.#root, []]];
-    for (const [one, path] of queue) {
+    const queue: [object, string[], object?][] = [[this.#root, []]];
+    for (const [one, path, parent] of queue) {
       if (snapshot.has(one)) continue;
-      const owner = (owners.get(one) ?? this.#messageId) === this.#messageId ? this.#messageId : SHARED;
-      owners.set(one, owner);
-      const fields = owner === SHARED || (one !== this.#root && isClient(one)) ? null : readFields(one);
-      snapshot.set(one, { path, fields });
-      for (const [key, value] of fields ?? []) if (isReference(value)) queue.push([value, [...path, key]]);
+      const isOnlyHolder = [one, parent ?? one].every((held) => (owners.get(held) ?? this.#messageId) === this.#messageId);
+      owners.set(one, isOnlyHolder ? this.#messageId : SEVERAL);
+      const isOpaque = marked.has(one) || (isOnlyHolder ? one !== this.#root && isClient(one) : hasMethods(one));
+      const fields = isOpaque ? null : readFields(one);
+      snapshot.set(one, { path, parent, fields });
+      for (const [key, value] of fields ?? []) if (isReference(value)) queue.push([value, [...path, key], one]);
     }
     return snapshot;
   }
+}
+
+function isOwn(one: object): boolean {
+  return !marked.has(one) && owners.get(one) !== SEVERAL;
+}
+
+/** Throws if data that several messages hold has changed, because nobody can tell whose change it is. */
+function refuseSharedChanges(snapshot: Snapshot): void {
+  for (const [key, { fields }] of snapshot) {
+    let one = key as object;
+    if (fields === null || owners.get(one) !== SEVERAL || hasMethods(one)) continue;
+    const now = readFields(one);
+    const isSame =
+      now.size === fields.size && [...now].every(([name, value]) => fields.has(name) && Object.is(fields.get(name), value));
+    if (isSame) continue;
+    // Name the outermost shared object. The keys inside it may be other users' data.
+    for (let above; (above = snapshot.get(one)?.parent) !== undefined && !isOwn(above);) one = above;
+    const name = ['context', ...snapshot.get(one)!.path].join('.');
+    throw new InvalidDataError(`another message holds ${name} too; create it in the handler, or mark it with shared()`);
+  }
+}
+
+function hasMethods(one: object): boolean {
+  if (isPlainObject(one)) return [...readFields(one).values()].some((value) => typeof value === 'function');
+  return containerKind(one) === undefined && !types.isDate(one) && !ArrayBuffer.isView(one);
 }
 
 /** Compares a context with its snapshot. Adds to `edited` the known objects that have changed or lead to one that has. */
@@ -168,7 +222,7 @@ function findEdit(root: object, snapshot: Snapshot, edited: object[]): Edit | un
     if (before == null || visited.has(value)) return undefined;
     visited.add(value);
     const one = value as object;
-    if (owners.get(one) === SHARED || (one !== root && isClient(one))) return undefined;
+    if (!isOwn(one) || (one !== root && isClient(one))) return undefined;
     const difference = compare(one, before, path);
     if (difference !== undefined) edited.push(one);
     return difference && { is: 'edit', ...difference };

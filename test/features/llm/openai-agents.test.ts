@@ -3,8 +3,8 @@ import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
 import * as sdk from '@openai/agents';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
-import { chatAgent, durableRun } from 'skein/openai-agents';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { chatAgent, durableRun, shared } from 'skein/openai-agents';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
 import { eventually } from './chat-client.ts';
@@ -174,9 +174,9 @@ describe('a replay', () => {
 
   it.each(['handler', 'process'])('leaves each item once in a session that lives in the %s', async (place) => {
     const { url, requests } = await modelServer();
-    const shared = new sdk.MemorySession();
+    const outer = new sdk.MemorySession();
     const app = await open(async (prompt, ctx) => {
-      const options = { runner: openaiRunner(url), session: place === 'handler' ? new sdk.MemorySession() : shared };
+      const options = { runner: openaiRunner(url), session: place === 'handler' ? new sdk.MemorySession() : outer };
       await durableRun(ctx, refunding(), prompt, options);
       if (ctx.attempt === 1) throw new Error('fails between the runs');
       await durableRun(ctx, refunding(), 'thanks', options);
@@ -185,6 +185,24 @@ describe('a replay', () => {
     expect(await app.call(Ask, 'refund A')).toBe(6);
     expect(requests.map(({ messages }) => messages.length)).toEqual([1, 3, 5]);
   });
+
+  it.each(['the same object', 'a new id', 'a new object', 'a shared one'])(
+    'leaves an emptied session empty: %s',
+    async (kind) => {
+      const { url } = await modelServer();
+      const make = (sessionId) => new sdk.MemorySession({ sessionId });
+      let session = make('ann');
+      const app = await open(async (prompt, ctx) => {
+        await durableRun(ctx, support(), prompt, { runner: openaiRunner(url), session });
+        if (ctx.attempt > 1) return await session.getItems();
+        await session.clearSession();
+        if (kind === 'a new id') session.sessionId = 'other';
+        session = { 'a new object': make('ann'), 'a shared one': shared(make()) }[kind] ?? session;
+        throw new Error('fails after the erasure');
+      });
+      expect(await app.call(Ask, 'hello')).toEqual([]);
+    },
+  );
 
   it('yields the events of a streamed run, across an approval', async () => {
     const { url, requests } = await modelServer();
@@ -248,6 +266,68 @@ describe('a replay', () => {
   });
 });
 
+describe('a context', () => {
+  it.each([false, true])("does not store another message's write to a cache (shared: %s)", async (isShared) => {
+    const { url } = await modelServer();
+    const cache = isShared ? shared(new Map()) : new Map();
+    const [hasBegun, hasWritten] = [Promise.withResolvers(), Promise.withResolvers()];
+    const waits = support({ tools: [tool('refund', () => (hasBegun.resolve(), hasWritten.promise))] });
+    const writes = support({ instructions: () => (cache.set('bob', 'secret'), hasWritten.resolve('done'), 'Be brief.') });
+    const run = (one) =>
+      open(
+        async (prompt, ctx) =>
+          (await durableRun(ctx, one, prompt, { runner: openaiRunner(url), context: { cache } })).finalOutput,
+      );
+    const [ann, bob] = [await run(waits), await run(writes)];
+    const outcome = ann.call(Ask, 'refund A').catch((error) => error.message);
+    await hasBegun.promise;
+    await bob.call(Ask, 'hello');
+    expect(await outcome).toContain(isShared ? 'The tool said: done' : 'another message holds context.cache too');
+    expect([...cache.keys()]).toEqual(['bob']);
+  });
+});
+
+describe('a streamed run', () => {
+  it('passes events to onEvent while it waits for an approval, and the same ones on a replay', async () => {
+    const { url } = await modelServer();
+    const [names, assistant] = [[], refunding({ needsApproval: true })];
+    const app = await replayed(async (prompt, ctx) => {
+      names.length = 0;
+      const onEvent = ({ name, item }) => item?.agent === assistant && names.push(name);
+      await durableRun(ctx, assistant, prompt, { runner: openaiRunner(url), stream: true, onEvent });
+    });
+    const { id } = await app.send(Ask, 'refund A');
+    await eventually(() => names).toEqual(['tool_called', 'tool_approval_requested']);
+    await approve(app);
+    await app.result(id);
+    expect(names).toEqual(['tool_called', 'tool_approval_requested', 'tool_output', 'message_output_created']);
+  });
+
+  it.each([true, false])('passes onEvent only an answer that its guardrail allows (trips: %s)', async (tripwireTriggered) => {
+    const { url } = await modelServer();
+    const guarded = support({ outputGuardrails: [{ name: 'judge', execute: async () => ({ tripwireTriggered }) }] });
+    const app = await open(async (prompt, ctx) => {
+      let text = '';
+      const onEvent = ({ data }) => (text += data?.type === 'output_text_delta' ? data.delta : '');
+      await caught(durableRun(ctx, guarded, prompt, { runner: openaiRunner(url), stream: true, onEvent }));
+      return text;
+    });
+    expect(await app.call(Ask, 'hello')).toBe(tripwireTriggered ? '' : 'You said: hello');
+  });
+
+  it('is completed after a pipe has got its text', async () => {
+    const { url } = await modelServer();
+    const app = await replayed(async (prompt, ctx) => {
+      const result = await durableRun(ctx, support(), prompt, { runner: openaiRunner(url), stream: true });
+      let text = '';
+      result.toTextStream({ compatibleWithNodeStreams: true }).on('data', (chunk) => (text += chunk));
+      await result.completed;
+      return text;
+    });
+    expect(await app.call(Ask, 'hello')).toBe('You said: hello');
+  });
+});
+
 describe('a sub-agent', () => {
   const delegating = (body, number) => (number === 1 ? { calls: [['clerk', { input: 'refund A', order: 'A' }]] } : shop(body));
 
@@ -282,6 +362,52 @@ describe('a sub-agent', () => {
       3,
       360,
     ]);
+  });
+
+  const RESUMED = [
+    { model: 'name', isSaved: true, toolSteps: { clerk: false } },
+    { model: 'object', isSaved: true, toolSteps: { clerk: false } },
+    { model: 'object', isSaved: false, toolSteps: { clerk: false } },
+    { model: 'object', isSaved: true, toolSteps: {} },
+  ];
+  it.each(RESUMED)('that a tool resumes from a RunState is counted once (%j)', async ({ model, isSaved, toolSteps }) => {
+    const calls = [
+      ['clerk', { order: 'A' }],
+      ['transfer_to_support', {}],
+      ['refund', { order: 'A' }],
+    ];
+    const { url, requests } = await modelServer((body, number) => (number <= 3 ? { calls: [calls[number - 1]] } : shop(body)));
+    const runner = openaiRunner(url);
+    const inner = refunding(
+      { needsApproval: true },
+      model === 'object' && { model: await runner.modelProvider.getModel('small') },
+    );
+    const triage = support({ name: 'triage', handoffs: [inner] });
+    const clerk = tool('clerk', async () => {
+      const first = await new sdk.Runner(runner).run(triage, 'refund A');
+      const state = isSaved ? await sdk.RunState.fromString(triage, first.state.toString()) : first.state;
+      state.approve(state.getInterruptions()[0]);
+      return (await new sdk.Runner(runner).run(triage, state)).finalOutput;
+    });
+    const app = await replayed(
+      async (prompt, ctx) => (await durableRun(ctx, support({ tools: [clerk] }), prompt, { runner, toolSteps })).finalOutput,
+    );
+    const answer = 'The tool said: The tool said: refunded A';
+    expect([await app.call(Ask, 'go'), requests.length, (await spent(app)).tokens]).toEqual([answer, 5, 600]);
+  });
+
+  it('that cannot be counted in a message of an earlier release gives a warning', async () => {
+    const { url } = await modelServer(delegating);
+    const [runner, warn] = [openaiRunner(url), vi.spyOn(process, 'emitWarning').mockImplementation(() => {})];
+    onTestFinished(() => warn.mockRestore());
+    const outer = support({
+      tools: [tool('clerk', async () => (await new sdk.Runner(runner).run(support(), 'hi')).finalOutput)],
+    });
+    const app = await open(async (prompt, ctx) => {
+      await durableRun({ ...ctx, patched: () => false }, outer, prompt, { runner, toolSteps: { clerk: false } });
+    });
+    await app.call(Ask, 'go');
+    expect(warn).toHaveBeenCalledWith(expect.stringContaining('budgets do not count a run()'), 'SkeinWarning');
   });
 
   it('is not counted twice if the tool reports it too', async () => {

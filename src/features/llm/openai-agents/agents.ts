@@ -83,7 +83,7 @@ export function unwrapFields(holder: object): void {
   for (const [key, value] of Object.entries(holder)) if (unwrap(value) !== value) Reflect.set(holder, key, unwrap(value));
 }
 
-function wrapConfigured(scope: RunScope, model: string | Model, agentName: string, wrap: WrapModel): string | Model {
+export function wrapConfigured(scope: RunScope, model: string | Model, agentName: string, wrap: WrapModel): string | Model {
   if (typeof model === 'string') return model;
   return standIn(wrap({ model, name: nameForPrice(scope, modelId(model) ?? agentName, agentName) }), model);
 }

@@ -1,9 +1,10 @@
 /** The entry point for one durable run of an agent of the OpenAI Agents SDK, and its options. */
 import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, StreamedRunResult } from '@openai/agents';
-import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../../core/kernel/index.ts';
+import { asFinal } from '../../flow/failures.ts';
 import { withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
-import type { RunOptions } from './nested-runs.ts';
+import type { OnEvent, RunOptions } from './nested-runs.ts';
 import { durableRunner } from './run-agent.ts';
 import type { AnyAgent } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -11,7 +12,7 @@ import { sdk } from './sdk.ts';
 export type { AnyAgent };
 
 type SdkOptions = Omit<NonStreamRunOptions<unknown>, 'context' | 'sandbox' | 'stream'>;
-type ConversationOption = 'session' | 'signal' | 'conversationId' | 'previousResponseId';
+type ConversationOption = 'session' | 'signal' | 'conversationId' | 'previousResponseId' | 'onEvent';
 
 /** The options of `durableRun`. It also takes those of the SDK's `run`, such as `session`, `conversationId` and `maxTurns`. */
 export interface DurableRunOptions extends DurableOptions, SdkOptions {
@@ -19,6 +20,11 @@ export interface DurableRunOptions extends DurableOptions, SdkOptions {
   readonly context?: unknown;
   /** The configuration of the SDK's `Runner`. Its tracing is off unless you turn it on, because a replay would export spans again. */
   readonly runner?: Partial<RunConfig>;
+  /**
+   * Receives the SDK's stream events while the run proceeds, and again on a replay. A model call's events arrive once it is stored.
+   * If a guardrail can still block the answer, all arrive after the run has passed. Needs `stream: true`.
+   */
+  readonly onEvent?: OnEvent;
 }
 
 const anObject = is.rule('an object', (value) => typeof value === 'object' && value !== null);
@@ -29,6 +35,7 @@ const CONVERSATION_RULES: Readonly<Record<ConversationOption, OptionRule>> = {
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
   conversationId: is.string,
   previousResponseId: is.string,
+  onEvent: is.function,
 };
 
 /** The SDK checks the options that take anything here. */
@@ -84,6 +91,8 @@ export async function durableRun(
 ): Promise<RunResult<unknown, AnyAgent>> {
   checkArgument('durableRun', 'agent', agent, anSdkAgent);
   checkOptions<DurableRunOptions>('durableRun', options, { ...RUN_RULES, ...CONVERSATION_RULES });
+  if (options.onEvent !== undefined && options.stream !== true)
+    throw asFinal(new InvalidOptionError('durableRun: "onEvent" needs stream: true'));
   const { runner: config, ...others } = options;
   const { own = [], forSdk = [] } = Object.groupBy(Object.entries(others), ([key]) => (key in DURABLE_RULES ? 'own' : 'forSdk'));
   const runOptions = { ...Object.fromEntries(forSdk), stream: options.stream === true } as RunOptions;

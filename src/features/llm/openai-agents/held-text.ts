@@ -1,7 +1,7 @@
 /** Keeps a chat's answer off its stream until the guardrails have passed it, because a page cannot forget what it has shown. */
 import type { RunConfig } from '@openai/agents';
 import type { TurnHooks } from '../chat/turn-hooks.ts';
-import type { AnyAgent } from './durable-run.ts';
+import type { AnyAgent } from './scope.ts';
 
 /** Whether a guardrail can still block an answer after the model has begun it. */
 export function holdsText(root: AnyAgent, runner: Partial<RunConfig> = {}): boolean {

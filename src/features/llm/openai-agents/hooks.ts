@@ -16,6 +16,8 @@ export class HookChanges {
   constructor(scope: RunScope, context: unknown) {
     this.#scope = scope;
     this.#context = scope.isLegacy ? undefined : context;
+    // From now on the run may write to the context, so no other message may store changes in the same objects.
+    if (isReference(context)) new ContextTracker(context, scope.ctx.message.id).claim();
   }
 
   /** Call before a hook, and call the result after it. */

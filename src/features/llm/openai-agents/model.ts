@@ -39,6 +39,8 @@ export interface NamedModel {
   readonly name: string;
 }
 
+const detached = new WeakSet<object>();
+
 /** `before` is awaited before each call. */
 export function durableModel(scope: RunScope, named: NamedModel, before: () => Promise<unknown> | undefined): Model {
   const call = (request: ModelRequest, isStreamed: boolean): Promise<StoredResponse> => {
@@ -200,7 +202,14 @@ export function toModelUsage(reported: object): ModelUsage {
 
 /** A copy of the request whose failure is not reported to the SDK's run. The model then attaches its usage to the error. */
 function detach(request: ModelRequest, internal: object = {}): ModelRequest {
-  return { ...request, _internal: { ...(Reflect.get(request, '_internal') as object), ...internal } } as ModelRequest;
+  const own = { ...(Reflect.get(request, '_internal') as object), ...internal };
+  detached.add(own);
+  return { ...request, _internal: own } as ModelRequest;
+}
+
+/** Whether the request, or the one that it is a copy of, comes from one of these wrappers. */
+export function isCounted(request: ModelRequest): boolean {
+  return detached.has(Reflect.get(request, '_internal') as object);
 }
 
 /** The usage that a model has attached to its error. The SDK reveals it only by adding it to a run that fails with that error. */

@@ -3,12 +3,21 @@
  * `Runner.prototype.run` is wrapped. Anywhere else, the wrapper only calls the original.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { AgentInputItem, IndividualRunOptions, Runner, RunResult, RunState, StreamedRunResult } from '@openai/agents';
+import type {
+  AgentInputItem,
+  IndividualRunOptions,
+  Runner,
+  RunResult,
+  RunState,
+  RunStreamEvent,
+  StreamedRunResult,
+} from '@openai/agents';
 import type { AnyAgent } from './scope.ts';
 import { sdk } from './sdk.ts';
 
 export type RunInput = string | AgentInputItem[] | RunState<unknown, AnyAgent>;
-export type RunOptions = IndividualRunOptions<unknown>;
+export type OnEvent = (event: RunStreamEvent) => unknown;
+export type RunOptions = IndividualRunOptions<unknown> & { readonly onEvent?: OnEvent };
 export type AnyResult = RunResult<unknown, AnyAgent> | StreamedRunResult<unknown, AnyAgent>;
 export type StartRun = (runner: Runner, agent: AnyAgent, input: RunInput, options?: RunOptions) => Promise<AnyResult>;
 

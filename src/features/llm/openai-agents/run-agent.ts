@@ -2,23 +2,25 @@
  * Runs an agent of the SDK with wrappers whose model calls, tool calls and guardrails are steps. A tool call that waits for a
  * person or is denied interrupts the SDK's run, which is then resumed with the decision.
  */
-import type { RunContext, Runner, RunState, RunStreamEvent, StreamedRunResult } from '@openai/agents';
+import type { RunContext, Runner, RunState } from '@openai/agents';
 import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
-import type { Step } from '../../flow/context.ts';
 import { asFinal, isFinal } from '../../flow/failures.ts';
 import { Withdrawal } from '../../flow/publisher.ts';
 import { runningStep } from '../../flow/step-runner.ts';
 import { DurableCalls, type DurableContext, type DurableOptions } from '../durable-calls.ts';
 import { asRefusal } from '../refusal.ts';
-import { agentWrapper, reachableAgents, unwrapFields, unwrapState, type WrapModel, wrapRunner } from './agents.ts';
+import { agentWrapper, unwrapState, type WrapModel, wrapRunner } from './agents.ts';
 import { errorClasses } from './error-classes.ts';
 import { durableGuardrails } from './guardrails.ts';
+import { holdsText } from './held-text.ts';
 import { HookChanges } from './hooks.ts';
-import { countedModel, durableModel } from './model.ts';
+import { durableModel } from './model.ts';
 import { type AnyResult, interceptRuns, plainRun, type RunInput, type RunOptions, type StartRun } from './nested-runs.ts';
+import { runCounted } from './plain-runs.ts';
 import { type AnyAgent, type RunScope, unwrap } from './scope.ts';
 import { sdk } from './sdk.ts';
 import { durableSession } from './session.ts';
+import { RunEvents } from './streamed-result.ts';
 import { ToolNameCheck } from './tool-names.ts';
 import { DurableTools } from './tools.ts';
 
@@ -45,10 +47,8 @@ export function durableRunner(ctx: DurableContext, options: DurableOptions, pare
     async withNestedRuns(run, toolName) {
       let failure: SkeinError | undefined;
       const start: StartRun = async (...args) => {
-        const step = runningStep()?.step;
         try {
-          if (step !== undefined) return await runCounted(scope, step, ...args);
-          if (scope.isLegacy && toolName === undefined) return await plainRun(...args);
+          if (toolName === undefined || runningStep() !== undefined) return await runCounted(scope, ...args);
           return await durableRunner(ctx, { ...options, stream: false }, { scope, names, toolName })(...args);
         } catch (error) {
           if (error instanceof SkeinError && (error instanceof InvalidOptionError || error.code === 'non-retryable'))
@@ -80,7 +80,7 @@ async function runDurably(
   given: Runner,
   agent: AnyAgent,
   input: RunInput,
-  { session, ...options }: RunOptions & { readonly context: RunContext },
+  { session, onEvent, ...options }: RunOptions & { readonly context: RunContext },
 ): Promise<AnyResult> {
   const tools = new DurableTools(scope, hooks);
   const model: WrapModel = (named) =>
@@ -111,13 +111,13 @@ async function runDurably(
 
   const own = { ...options, ...(session && { session: durableSession(scope, session, options.context) }) };
   if (scope.isLegacy) own.stream = false;
-  const events: RunStreamEvent[] = [];
+  const events = new RunEvents(scope, onEvent, holdsText(agent, given.config));
   /* oxlint-disable no-await-in-loop -- one decision at a time, in the same order in every run of the handler */
   try {
     for (let next = input; ;) {
       const result = await plainRun(runner, root, next, own as RunOptions);
       if ('completed' in result) {
-        for await (const event of result) events.push(event);
+        for await (const event of result) await events.add(event);
         await result.completed;
         // The SDK ends a streamed run quietly if a call was aborted.
         if (scope.modelFailure !== undefined && options.signal?.aborted !== true) throw scope.modelFailure.error;
@@ -126,7 +126,7 @@ async function runDurably(
         await hooks.settled();
         if (options.signal?.aborted !== true) tools.showHeld();
         unwrapState(result.state);
-        return 'completed' in result && !result.cancelled ? replayEvents(result, events) : result;
+        return 'completed' in result && !result.cancelled ? await events.finish(result) : result;
       }
       for (const item of result.interruptions) await tools.decide(item, result.state);
       next = result.state;
@@ -150,36 +150,4 @@ function classify({ ctx, calls, refusal, answerPart }: RunScope, error: unknown)
   if (error instanceof GuardrailExecutionError || error instanceof ToolCallError)
     return isFinal(error.error) ? asFinal(error) : error;
   return error;
-}
-
-/** A finished result that yields the events of all parts of an interrupted run. */
-function replayEvents(last: StreamedRunResult<unknown, AnyAgent>, events: readonly RunStreamEvent[]): AnyResult {
-  type Writable = { _addItem(event: RunStreamEvent): void; _revealFinalOutput(): void; _done(): void };
-  const result = new (sdk().StreamedRunResult)({ state: last.state }) as typeof last & Writable;
-  result.maxTurns = last.maxTurns;
-  /* oxlint-disable no-underscore-dangle -- the SDK has no public way to fill a result */
-  for (const event of events) {
-    unwrapFields(event);
-    if ('item' in event) unwrapFields(event.item);
-    result._addItem(event);
-  }
-  result._revealFinalOutput();
-  result._done();
-  /* oxlint-enable no-underscore-dangle */
-  return result;
-}
-
-/** Runs an agent inside a step. Only its models are wrapped, to count their usage. */
-async function runCounted(
-  scope: RunScope,
-  step: Step,
-  ...[given, agent, input, options]: Parameters<StartRun>
-): Promise<AnyResult> {
-  const model: WrapModel = (named) => countedModel(scope, named, step);
-  // A model that is given by name comes from the runner, and then the agents need no wrappers.
-  const needsWrappers = reachableAgents(agent).some((one) => typeof one.model !== 'string');
-  const root = needsWrappers ? agentWrapper(scope, { model })(agent) : agent;
-  const result = await plainRun(wrapRunner(scope, given, agent, model), root, input, options);
-  if (!('completed' in result)) unwrapState(result.state);
-  return result;
 }

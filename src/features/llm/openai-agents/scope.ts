@@ -17,7 +17,7 @@ export interface RunScope {
    * interrupted the SDK's run. It continues in that way, so that its steps keep their positions and idempotency keys.
    */
   readonly isLegacy: boolean;
-  /** Calls a tool or a guardrail. The runs that it starts are counted, or are durable if it is not a step. `agentTool` is its name if it comes from `asTool`. */
+  /** Calls a tool or a guardrail. The runs that it starts are counted. `agentTool` is its name if it comes from `asTool`, whose run is durable. */
   withNestedRuns<T>(run: () => Promise<T>, agentTool?: string): Promise<T>;
   /** The first guardrail that has tripped. */
   refusal?: Refusal;

@@ -1,9 +1,12 @@
 /**
  * Wraps a `Session` of the SDK so that its reads and writes are steps. A replay then gets the history as it was, and adds nothing
- * twice. A session that lives in the handler's memory is new in each replay, so it does get the stored writes again.
+ * twice. A session is identified by its id, and never by its contents. Only a new object with another id, which is what a handler
+ * creates in each replay, gets the stored writes again.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { AgentInputItem, OpenAIResponsesCompactionOwnershipAwareSession, RunContext, Session } from '@openai/agents';
+import { isShared } from '../context-changes.ts';
+import { warnOnce } from '../durable-calls.ts';
 import { toModelUsage } from './model.ts';
 import type { RunScope } from './scope.ts';
 import { sdk } from './sdk.ts';
@@ -20,39 +23,38 @@ const WRITES = [
 type CompactingSession = OpenAIResponsesCompactionOwnershipAwareSession;
 type Method = (...args: never[]) => unknown;
 
-/** What one run of a handler knows about a session. */
-interface History {
-  /** The items that the message first read. */
-  first?: AgentInputItem[];
-  /** Whether the session lacks what earlier runs of the handler wrote. */
-  isReset?: boolean;
-}
-
-const histories = new WeakMap<object, WeakMap<Session, History>>();
+/** For each session object: the first run of a handler that has used it, and whether it differs from the session of the stored writes. */
+const firstUses = new WeakMap<Session, { readonly run: WeakRef<object>; isNew?: boolean }>();
 
 export function durableSession({ ctx, calls }: RunScope, session: Session, runContext: RunContext): Session {
-  const known = histories.get(ctx) ?? new WeakMap<Session, History>();
-  const history = known.get(session) ?? {};
-  histories.set(ctx, known.set(session, history));
+  const firstUse = firstUses.get(session) ?? { run: new WeakRef(ctx.message) };
+  firstUses.set(session, firstUse);
   const compacting = session as CompactingSession;
   const contextArgument = (sdk().isRunContextAwareSession(session) ? [runContext] : []) as [];
   const readNow = async (): Promise<AgentInputItem[]> => asJson(await session.getItems(undefined, ...contextArgument));
   const step = <T>(method: string, run: () => T): Promise<Awaited<T>> => calls.step(`session ${method}`, undefined, run);
 
-  const read = async (run: () => Promise<AgentInputItem[]>, isWhole: boolean): Promise<AgentInputItem[]> => {
-    const items = await step('getItems', run);
-    if (isWhole) history.first ??= asJson(items);
-    return items;
+  const isOtherThan = async (storedId: string): Promise<boolean> => {
+    if ((await session.getSessionId()) !== storedId) return true;
+    if (session instanceof sdk().MemorySession)
+      warnOnce(
+        'a replay got a new MemorySession with the same sessionId, which lacks what the message wrote; omit sessionId if the handler creates the session, or else use a session that is stored',
+      );
+    return false;
   };
   const write = async <T>(method: string, run: () => T, repeat: (stored: Awaited<T>) => unknown = run): Promise<Awaited<T>> => {
     let hasRun = false;
-    const stored = await step(method, () => ((hasRun = true), run()));
+    const { sessionId, result } = await step(method, async () => {
+      hasRun = true;
+      return { sessionId: await session.getSessionId(), result: await run() };
+    });
     const catchUp = async (): Promise<void> => {
-      history.isReset ??= await readNow().then((items) => items.length === 0 || isDeepStrictEqual(items, history.first));
-      if (history.isReset) await repeat(stored);
+      if ((firstUse.isNew ??= await isOtherThan(sessionId))) await repeat(result);
     };
-    if (!hasRun && history.isReset !== false) await ctx.busy(catchUp());
-    return stored;
+    // An object that was in use before is never new, although `clearSession` may have changed its id.
+    if (hasRun) firstUse.isNew ??= false;
+    else if (firstUse.run.deref() === ctx.message && !isShared(session)) await ctx.busy(catchUp());
+    return result;
   };
 
   // A compacting session hands out a token with each read, and compacts only if nobody else has written since. A replayed read
@@ -68,14 +70,14 @@ export function durableSession({ ctx, calls }: RunScope, session: Session, runCo
 
   const overrides: Partial<CompactingSession> = {
     getSessionId: () => (id ??= step('getSessionId', () => session.getSessionId())),
-    getItems: (...args) => read(() => session.getItems(...args), args[0] === undefined),
+    getItems: (...args) => step('getItems', () => session.getItems(...args)),
     async getItemsWithCompactionOwnership(...args) {
       token = undefined;
-      tokenItems = await read(async () => {
+      tokenItems = await step('getItems', async () => {
         const now = await compacting.getItemsWithCompactionOwnership(...args);
         token = now.ownership;
         return now.items;
-      }, true);
+      });
       return { items: tokenItems, ownership: {} };
     },
     addItemsWithCompactionOwnership: (items, given, ...rest) =>

@@ -1,0 +1,59 @@
+/**
+ * Counts the runs that a tool or a guardrail starts with the SDK's own `run`. They keep the application's agents, because a
+ * `RunState` identifies agents by reference. Outside a step, each model call becomes one, because a replay would pay for it again.
+ */
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Model, ModelRequest } from '@openai/agents';
+import { runningStep } from '../../flow/step-runner.ts';
+import { DurableCalls, type DurableContext, warnOnce } from '../durable-calls.ts';
+import { reachableAgents, wrapConfigured, type WrapModel, wrapRunner } from './agents.ts';
+import { errorClasses } from './error-classes.ts';
+import { countedModel, durableModel, isCounted } from './model.ts';
+import { type AnyResult, plainRun, type StartRun } from './nested-runs.ts';
+import type { RunScope } from './scope.ts';
+
+/** In a counted run: the wrapper of each `Model` object that its agents have. */
+const modelWrappers = new AsyncLocalStorage<Map<Model, Model>>();
+const redirects = new WeakSet<object>();
+
+export async function runCounted(scope: RunScope, ...[runner, agent, ...rest]: Parameters<StartRun>): Promise<AnyResult> {
+  const step = runningStep()?.step;
+  if (step === undefined && scope.isLegacy) {
+    warnOnce('budgets do not count a run() outside a step in a message that began under an earlier release');
+    return await plainRun(runner, agent, ...rest);
+  }
+  const own = step === undefined ? nestedScope(scope) : scope;
+  const wrap: WrapModel = (named) =>
+    step === undefined ? durableModel(own, named, () => undefined) : countedModel(own, named, step);
+  // A model that is given by name comes from the runner.
+  const wrappers = new Map<Model, Model>();
+  for (const { model, name } of reachableAgents(agent)) {
+    if (typeof model === 'string') continue;
+    if (!redirect(model))
+      warnOnce(`budgets do not count a run() of the agent ${name}, because its model is frozen; use durableRun`);
+    wrappers.set(model, wrapConfigured(own, model, name, wrap) as Model);
+  }
+  return await modelWrappers.run(wrappers, plainRun, wrapRunner(own, runner, agent, wrap), agent, ...rest);
+}
+
+/** Makes the model pass its calls to its wrapper during a counted run. Returns false if the model cannot be changed. */
+function redirect(model: Model): boolean {
+  return (['getResponse', 'getStreamedResponse'] as const).every((key) => {
+    const original = Reflect.get(model, key) as ((request: ModelRequest) => unknown) | undefined;
+    if (original === undefined || redirects.has(original)) return true;
+    function value(this: Model, request: ModelRequest): unknown {
+      const wrapper = modelWrappers.getStore()?.get(this);
+      return wrapper === undefined || isCounted(request) ? original!.call(this, request) : wrapper[key](request);
+    }
+    redirects.add(value);
+    return Reflect.defineProperty(model, key, { value, writable: true, configurable: true });
+  });
+}
+
+/** Its steps have their own name, so that a replay that skips them cannot give their results to the outer run. */
+function nestedScope(scope: RunScope): RunScope {
+  const { ctx, options } = scope;
+  const step: DurableContext['step'] = (name, ...rest) => ctx.step(`nested ${name}`, ...rest);
+  const own = Object.create(ctx, { step: { value: step } }) as DurableContext;
+  return { ...scope, calls: new DurableCalls('durableRun', own, { ...options, stream: false }, errorClasses()) };
+}

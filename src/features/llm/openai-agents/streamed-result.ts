@@ -1,0 +1,55 @@
+/** Collects the events of a streamed run across its interruptions, and passes them to the application. */
+import { setImmediate } from 'node:timers/promises';
+import type { RunStreamEvent, StreamedRunResult } from '@openai/agents';
+import { unwrapFields } from './agents.ts';
+import type { OnEvent } from './nested-runs.ts';
+import type { AnyAgent, RunScope } from './scope.ts';
+import { sdk } from './sdk.ts';
+
+type Result = StreamedRunResult<unknown, AnyAgent>;
+type Writable = { _addItem(event: RunStreamEvent): void; _revealFinalOutput(): void; _done(): void };
+
+export class RunEvents {
+  readonly #scope: RunScope;
+  readonly #onEvent: OnEvent | undefined;
+  readonly #isHeld: boolean;
+  readonly #events: RunStreamEvent[] = [];
+
+  /** `isHeld`: a guardrail may block the answer, so `onEvent` gets nothing before the run has passed. */
+  constructor(scope: RunScope, onEvent: OnEvent | undefined, isHeld: boolean) {
+    this.#scope = scope;
+    this.#onEvent = onEvent;
+    this.#isHeld = isHeld;
+  }
+
+  async add(given: RunStreamEvent): Promise<void> {
+    const event = unwrappedCopy(given);
+    if ('item' in event) event.item = unwrappedCopy(event.item);
+    this.#events.push(event);
+    if (!this.#isHeld) await this.#onEvent?.(event);
+  }
+
+  /** Returns a finished result that yields all events. */
+  async finish(last: Result): Promise<Result> {
+    const result = new (sdk().StreamedRunResult)({ state: last.state }) as Result & Writable;
+    result.maxTurns = last.maxTurns;
+    /* oxlint-disable no-underscore-dangle, no-await-in-loop -- the SDK has no public way to fill a result; events keep their order */
+    for (const event of this.#events) {
+      if (this.#isHeld) await this.#onEvent?.(event);
+      result._addItem(event);
+    }
+    result._revealFinalOutput();
+    result._done();
+    /* oxlint-enable no-underscore-dangle, no-await-in-loop */
+    // A pipe must get the text before `completed` resolves, or what the handler prints next comes first.
+    const completed = (): Promise<void> => (result.toStream().locked ? this.#scope.ctx.busy(setImmediate()) : Promise.resolve());
+    return Object.defineProperty(result, 'completed', { get: completed });
+  }
+}
+
+/** The run still needs the wrappers in the original. */
+function unwrappedCopy<T extends object>(original: T): T {
+  const copy = Object.assign(Object.create(Object.getPrototypeOf(original) as object) as T, original);
+  unwrapFields(copy);
+  return copy;
+}
