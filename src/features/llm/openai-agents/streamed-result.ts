@@ -42,7 +42,7 @@ export class RunEvents {
     result._done();
     /* oxlint-enable no-underscore-dangle, no-await-in-loop */
     // A pipe must get the text before `completed` resolves, or what the handler prints next comes first.
-    const completed = (): Promise<void> => (result.toStream().locked ? this.#scope.ctx.busy(setImmediate()) : Promise.resolve());
+    const completed = (): Promise<void> => this.#scope.ctx.busy(setImmediate());
     return Object.defineProperty(result, 'completed', { get: completed });
   }
 }
