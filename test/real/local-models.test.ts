@@ -1,8 +1,12 @@
 /** SKEIN_TEST_MODELS names a folder with `@huggingface/transformers` installed, and the output of export-reranker.py in `reranker`. */
-import { existsSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
+import { promisify } from 'node:util';
 import { expect, it, vi } from 'vitest';
+import { openMemory } from '../../src/index.ts';
 import { found, newHome, opened } from '../features/memory/embeddings-server.ts';
+import { modelHub } from '../features/memory/model-hub.ts';
 
 const models = process.env['SKEIN_TEST_MODELS'] ?? '';
 const reranker = join(models, 'reranker');
@@ -18,6 +22,7 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))('recall with traine
   for (const [i, question] of ['which automobile?', 'dietary restrictions', 'when must we pay the bill?'].entries())
     expect((await found(memory, question))[0]).toBe(texts[i]);
   await expect.poll(async () => (await memory.recall({ text: 'Ann long' })).gaps).toEqual([]);
+  expect(await found(memory, 'volcanic eruptions in Iceland')).toEqual([]);
   await memory.close();
 
   const missing = join(home, 'nothing');
@@ -25,3 +30,44 @@ it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))('recall with traine
   const { found: byWords, gaps } = await broken.recall({ text: 'Ann' });
   expect([byWords.length, gaps]).toEqual([2, Array(2).fill(expect.stringContaining('no onnx/model.onnx'))]);
 });
+
+it.skipIf(!existsSync(join(reranker, 'onnx', 'model.onnx')))(
+  'recall with trained local models that it downloads first',
+  async () => {
+    const hub = await modelHub((path) => readFileSync(join(reranker, path.split('/resolve/main/')[1])));
+    const [home, cache] = [newHome(), newHome()];
+    const env = {
+      ...process.env,
+      NODE_PATH: join(models, 'node_modules'),
+      SKEIN_CACHE: cache,
+      HF_ENDPOINT: hub.url,
+      SKEIN_RERANKER: 'true',
+    };
+    const bin = new URL('../../src/surfaces/cli/bin.ts', import.meta.url).pathname;
+    const recall = () =>
+      promisify(execFile)(process.execPath, ['--conditions=skein-source', bin, 'memory', 'recall', 'tea', '--home', home], {
+        env,
+      });
+    const memory = await openMemory({ home });
+    await Promise.all(['tea is hot', 'tea is green'].map((text) => memory.learn({ text, scope: 'universal' })));
+    await memory.close();
+
+    // The first command is killed in the middle of the download, once it has shown progress.
+    hub.stallAfter = 20e6;
+    const first = recall();
+    let progress = '';
+    first.child.stderr.on('data', (text) => /: [1-9]\d of 91 MB/.test((progress += text)) && first.child.kill('SIGKILL'));
+    await expect(first).rejects.toMatchObject({ signal: 'SIGKILL' });
+    expect(progress).toContain('downloading cross-encoder/ms-marco-MiniLM-L6-v2: ');
+
+    const recalled = { found: [expect.anything(), expect.anything()], gaps: [] };
+    expect(JSON.parse((await recall()).stdout)).toMatchObject(recalled);
+    expect(Math.max(...hub.offsets)).toBeGreaterThan(9e6);
+    const folder = join(cache, 'models/cross-encoder/ms-marco-MiniLM-L6-v2/onnx');
+    expect(readdirSync(folder)).toEqual(['model.onnx']);
+
+    truncateSync(join(folder, 'model.onnx'), 1e6);
+    expect(JSON.parse((await recall()).stdout)).toMatchObject(recalled);
+    expect(readFileSync(join(folder, 'model.onnx')).equals(readFileSync(join(reranker, 'onnx/model.onnx')))).toBe(true);
+  },
+);

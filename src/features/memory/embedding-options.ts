@@ -1,6 +1,6 @@
 /** The memory options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
 import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
-import { localProvider, localReranker } from './io/models/local-models.ts';
+import { downloadModel, localProvider, localReranker } from './io/models/local-models.ts';
 import type { Rerank } from './io/recall/rerank.ts';
 import type { EmbedderOptions } from './io/vectors/embedder.ts';
 import { type EmbeddingModel, endpointProvider, type Provider, sdkProvider } from './io/vectors/providers.ts';
@@ -34,9 +34,13 @@ export interface LocalEmbeddings extends Pick<EmbeddingsOptions, 'timeoutMs' | '
 
 /**
  * A local cross-encoder by its name on the Hugging Face Hub or its folder, or your own function that scores each text. `true`
- * downloads `Xenova/ms-marco-MiniLM-L-6-v2`. A local model needs the package `@huggingface/transformers`.
+ * downloads `cross-encoder/ms-marco-MiniLM-L6-v2`. A local model needs the package `@huggingface/transformers`.
+ * `previous` has the end of the turn before each text in its conversation, or an empty string.
  */
-export type Reranker = boolean | string | ((query: string, texts: readonly string[]) => Promise<readonly number[]>);
+export type Reranker =
+  | boolean
+  | string
+  | ((query: string, texts: readonly string[], previous: readonly string[]) => Promise<readonly number[]>);
 
 /** The source of embeddings for semantic recall. `false` turns it off, regardless of environment variables. */
 export type Embeddings = EmbeddingsOptions | LocalEmbeddings | EmbeddingModel | false;
@@ -76,6 +80,20 @@ export const aReranker: OptionRule = is.rule(
 
 export function resolveReranker(reranker: Reranker = parseModelVariable(process.env['SKEIN_RERANKER'])): Rerank | undefined {
   return reranker === false ? undefined : typeof reranker === 'function' ? reranker : localReranker(reranker);
+}
+
+/**
+ * Downloads the local models that the environment variables select, for a command that would otherwise exit before they arrive.
+ * Never rejects: the recall or embedding that follows reports a model that is missing.
+ */
+export async function downloadLocalModels(tasks: readonly ('embed' | 'rerank')[], report: (line: string) => void): Promise<void> {
+  const variables = { embed: process.env['SKEIN_EMBEDDINGS_LOCAL'], rerank: process.env['SKEIN_RERANKER'] };
+  await Promise.allSettled(
+    tasks.map(async (task) => {
+      const given = parseModelVariable(variables[task]);
+      if (given !== false) await downloadModel(task, given, report);
+    }),
+  );
 }
 
 /** Validates the `embeddings` option. Like every `OptionRule`, it returns an error message, or null for a valid value. */

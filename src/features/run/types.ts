@@ -40,7 +40,8 @@ export interface RememberedMemory {
  * `coding/claude`.
  */
 export interface AgentMemory {
-  recall(request: memory.RecallRequest, reader: string): Promise<memory.Recalled>;
+  /** `accepts` selects among the results by their `why`. */
+  recall(request: memory.RecallRequest, reader: string, accepts?: (why: string) => boolean): Promise<memory.Recalled>;
   /** Resolves with the memory's id once it is durable. A repeated `key` stores nothing. */
   learn(request: memory.LearnRequest, author: string, key: string): Promise<string>;
 }

@@ -147,7 +147,9 @@ function checkOptionalPackages(cwd: string): Finding {
   const isAvailable = (one: (typeof EXTRAS)[number]): boolean => one.packages.every((name) => isInstalled(name, cwd));
   const installed = EXTRAS.filter(isAvailable);
   const absent = EXTRAS.filter((one) => !installed.includes(one));
-  const install = absent.map(({ gives, packages }) => `${gives} (npm install ${packages.join(' ')})`).join(', ');
+  const install = absent
+    .map(({ gives, packages, env }) => `${gives} (${env ? `${env} ` : ''}npm install ${packages.join(' ')})`)
+    .join(', ');
   const untested = installed.flatMap(({ packages }) => packages.flatMap((name) => untestedVersion(name, cwd) ?? []));
   if (untested.length > 0)
     return warning(

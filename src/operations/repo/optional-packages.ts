@@ -1,5 +1,5 @@
-/** The optional packages, by the capability that needs them. */
-export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[] }[] = [
+/** The optional packages, by the capability that needs them. `env` is a variable to set for their installation. */
+export const EXTRAS: readonly { readonly gives: string; readonly packages: readonly string[]; readonly env?: string }[] = [
   { gives: 'model: agents', packages: ['ai', '@ai-sdk/openai-compatible'] },
   { gives: 'skein/openai-agents', packages: ['@openai/agents'] },
   { gives: 'hosts on multiple machines', packages: ['@nats-io/jetstream', '@nats-io/transport-node'] },
@@ -22,7 +22,11 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: '--goal codemod', packages: ['@ast-grep/napi'] },
   { gives: 'the sandbox on macOS', packages: ['@anthropic-ai/sandbox-runtime'] },
   { gives: 'backups and checkpoints in S3', packages: ['@aws-sdk/client-s3', '@aws-sdk/lib-storage'] },
-  { gives: 'local embedding and reranking models', packages: ['@huggingface/transformers'] },
+  {
+    gives: 'local embedding and reranking models',
+    packages: ['@huggingface/transformers'],
+    env: 'ONNXRUNTIME_NODE_INSTALL=skip',
+  },
   { gives: 'faster semantic recall', packages: ['sqlite-vec'] },
   { gives: 'faster signatures', packages: ['sodium-native'] },
 ];

@@ -1,6 +1,7 @@
 /** A search index over records in a map, for tests of recall that need no store. */
 import type { memory } from '../../../src/core/contracts/index.ts';
 import { MemoryIndex } from '../../../src/features/memory/io/recall/memory-index.ts';
+import type { Rerank } from '../../../src/features/memory/io/recall/rerank.ts';
 import { recall } from '../../../src/features/memory/io/recall/search.ts';
 import type { Similar } from '../../../src/features/memory/io/recall/similar.ts';
 
@@ -66,6 +67,6 @@ export function indexOf(engrams: readonly memory.EngramRecord[], path: string | 
 
 export function searchIn(engrams: readonly memory.EngramRecord[]) {
   const index = indexOf(engrams);
-  return (request: memory.RecallRequest, more: Partial<memory.RecallSearch> = {}, similar?: Similar) =>
-    recall(index, { request, scopes: ['agent/ann'], trust: { '*': 1000 }, now: NOW, ...more }, similar);
+  return (request: memory.RecallRequest, more: Partial<memory.RecallSearch> = {}, similar?: Similar, rerank?: Rerank) =>
+    recall(index, { request, scopes: ['agent/ann'], trust: { '*': 1000 }, now: NOW, ...more }, similar, rerank);
 }

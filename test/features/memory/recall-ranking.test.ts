@@ -112,6 +112,17 @@ it('is not crowded by other scopes or tags', async () => {
   expect(await ask({ text: 'secret' })).toEqual({ found: [], gaps: ['no memory matches "secret"'] });
 });
 
+it('gives a reranker the turn before each result, unless the request excludes that turn', async () => {
+  const turns = sequence(['Ann: been to Rome?', 'Bo: yes, in spring', 'Ann: a secret', 'Bo: spring was warm', 'spring cleaning']);
+  const ask = searchIn(turns.with(2, { ...turns[2], archived: true }));
+  let seen;
+  await ask({ text: 'spring' }, {}, undefined, async (_, given, previous) => {
+    seen = Object.fromEntries(given.map((text, i) => [text, previous[i]]));
+    return given.map(() => 0);
+  });
+  expect(seen).toEqual({ 'Bo: yes, in spring': 'Ann: been to Rome?', 'Bo: spring was warm': '', 'spring cleaning': '' });
+});
+
 describe('with a semantic search', () => {
   const matching = many(20, (i) => `cache eviction ${i}`);
   const others = Array.from({ length: 20 }, (_, i) => engram(100 + i, `unrelated ${i}`));
@@ -128,6 +139,27 @@ describe('with a semantic search', () => {
     const { found } = await ask('what makes the cache sluggish at dawn', async () => ids(others.slice(0, 5)));
     expect(found[0]!.id).toBe(others[0]!.id);
     expect(ids(found)).toEqual(expect.arrayContaining(ids(others.slice(0, 5))));
+  });
+
+  const scored =
+    (...pairs) =>
+    async () => ({ ids: pairs.map(([{ id }]) => id), scores: pairs.map(([, score]) => score) });
+
+  it('ranks clearly similar memories above a match on one word of the query', async () => {
+    const similar = others.slice(0, 8).map((each, i) => [each, 7 - i / 10]);
+    const { found } = await ask('does 17 make the website sluggish at dawn', scored(...similar, [others[8], 1]));
+    expect([ids(found).slice(0, 8), texts({ found }).slice(8).toSorted()]).toEqual([ids(others.slice(0, 8)), ['cache eviction 17', 'unrelated 17']]);
+  });
+
+  it('ranks a match on the whole query above memories that are a little more similar', async () => {
+    const { found } = await ask('cache eviction 7', scored([others[0], 5], [matching[7], 4]));
+    expect(found[0]!.id).toBe(matching[7]!.id);
+  });
+
+  it('says how similar a memory is, and leaves out an unrelated one', async () => {
+    const { found } = await ask('zebra', scored([others[0], 5], [others[1], 3], [others[2], 2]));
+    expect(found.map(({ why }) => why.split(' · ')[0])).toEqual(['semantically similar', 'semantically similar (weakly)']);
+    expect(await ask('zebra', scored([others[2], 2]))).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
   });
 
   it('puts first what both find', async () => {
@@ -151,6 +183,7 @@ describe('with a semantic search', () => {
 
   it.each([
     [() => Promise.reject(new Error('connection refused')), /^semantic search failed \(connection refused\)/],
+    [async () => ({ ids: ['a'], scores: [NaN] }), /one finite score for each id/],
     [async () => 'nonsense', /must return a list of ids/],
     [async () => ({ ids: [], gaps: ['3 are not embedded'] }), /^3 are not embedded$/],
   ])('falls back to words and says so (%#)', async (near, gap) => {

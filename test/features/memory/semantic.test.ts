@@ -54,6 +54,23 @@ describe('the setting', () => {
     });
   });
 
+  it.each([0, 6])('leaves out unrelated memories, whatever the range of cosines (offset %d)', async (offset) => {
+    const { server, memory } = await withServer();
+    // With the offset, all cosines are above 0.9.
+    server.answer = (_, data) => [
+      200,
+      {
+        data: data.map(({ index, embedding }) => ({
+          index,
+          embedding: embedding.map((x) => (16 * x) / Math.hypot(...embedding) + offset),
+        })),
+      },
+    ];
+    await Promise.all(['car parked', 'doctor visit', 'tea brewed'].map((text) => memory.learn({ text })));
+    expect(await found(memory, 'automobile')).toEqual(['car parked']);
+    expect(await memory.recall({ text: 'zebra' })).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
+  });
+
   it('serves ctx.recall in a fleet', async () => {
     const server = await embeddingsServer();
     const Find = defineContract('cars.intent.find.v1', Type.Object({ text: Type.String() }));

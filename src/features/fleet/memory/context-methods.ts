@@ -25,6 +25,8 @@ export interface Caller {
   /** The same for every attempt. */
   readonly idempotencyKey: string;
   readonly signal: AbortSignal;
+  /** Selects among the results of a search by their `why`. */
+  readonly accepts?: ((why: string) => boolean) | undefined;
 }
 
 /**

@@ -112,7 +112,7 @@ export class FleetMemory implements RecallStore, UserMemory {
     // `gaps` describes what the recall could not search. Throw if the search failed, or the step would store an empty result.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
-    return found.map(({ id }) => id);
+    return found.filter(({ why }) => caller.accepts?.(why) !== false).map(({ id }) => id);
   }
 
   /** The memory's metrics. Empty until it is open. */

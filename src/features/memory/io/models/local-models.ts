@@ -1,16 +1,17 @@
 /** Embedding and reranking models on this machine. One child process runs them all. It starts on first use, and ends when it is idle. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { dirname, extname, join, resolve } from 'node:path';
+import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
 import { EmbeddingError, type Provider } from '../vectors/providers.ts';
 
 /** The default models. Each has 23 million parameters and the Apache licence, and answers within a second on two cores. */
-const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'Xenova/ms-marco-MiniLM-L-6-v2' } as const;
+const DEFAULT_MODELS = { embed: 'Xenova/all-MiniLM-L6-v2', rerank: 'cross-encoder/ms-marco-MiniLM-L6-v2' } as const;
 export const RERANK_MS = 9000; // together with the longest wait for embeddings, this stays below a recall's 30 s timeout
 const IDLE_MS = 600_000;
+const PROGRESS_EVERY_MS = 500;
 
 export interface ModelRequest {
   readonly id: number;
@@ -25,7 +26,10 @@ export interface ModelRequest {
   readonly until?: number;
 }
 
-export type ModelAnswer = { readonly id: number } & ({ readonly rows: number[][] } | { readonly error: string });
+/** The answer to a request, or how much of a model has been downloaded. `progress` is null when the download has ended. */
+export type ModelMessage =
+  | ({ readonly id: number } & ({ readonly rows: number[][] } | { readonly error: string }))
+  | { readonly model: string; readonly progress: string | null };
 
 let current: ModelProcess | null = null;
 
@@ -34,7 +38,10 @@ export function localProvider(given: true | string): Provider {
   const label = `the local model ${model}`;
   return {
     model,
-    label,
+    get label() {
+      const progress = current?.downloads.get(model);
+      return progress === undefined ? label : `${label} (downloading, ${progress})`;
+    },
     batchMax: undefined,
     embed: (texts) =>
       runModel({ task: 'embed', model, texts }).catch((error: unknown) => {
@@ -43,10 +50,40 @@ export function localProvider(given: true | string): Provider {
   };
 }
 
-export function localReranker(given: true | string): (query: string, texts: readonly string[]) => Promise<number[]> {
+export function localReranker(
+  given: true | string,
+): (query: string, texts: readonly string[], previous?: readonly string[]) => Promise<number[]> {
   const model = resolveModel('rerank', given);
-  return async (query, texts) =>
-    (await runModel({ task: 'rerank', model, texts, query, until: Date.now() + RERANK_MS })).map((logits) => logits.at(-1)!);
+  return async (query, texts, previous = []) => {
+    const progress = current?.downloads.get(model);
+    if (progress !== undefined) throw new Error(`${model} is downloading, ${progress}`);
+    // A reply such as "Yes, last Friday" answers a query only together with the turn before it.
+    const passages = texts.map((text, i) => (previous[i] ? `${previous[i]}\n${text}` : text));
+    const rows = await runModel({ task: 'rerank', model, texts: passages, query, until: Date.now() + RERANK_MS });
+    return rows.map((logits) => logits.at(-1)!);
+  };
+}
+
+/** Downloads a model unless it is on this machine already, and waits for it without a timeout. `report` gets lines of progress. */
+export async function downloadModel(
+  task: ModelRequest['task'],
+  given: true | string,
+  report: (line: string) => void,
+): Promise<void> {
+  const model = resolveModel(task, given);
+  if (isAbsolute(model) || existsSync(join(cacheHome(), 'models', model, 'onnx', 'model.onnx'))) return;
+  let reported: string | undefined;
+  // This timer also keeps the program alive.
+  const timer = setInterval(() => {
+    const progress = current?.downloads.get(model);
+    if (progress !== undefined && progress !== reported) report(`downloading ${model}: ${(reported = progress)}`);
+  }, PROGRESS_EVERY_MS);
+  try {
+    await runModel({ task, model, texts: [] });
+    report(`downloaded ${model}`);
+  } finally {
+    clearInterval(timer);
+  }
 }
 
 /**
@@ -65,6 +102,8 @@ function runModel(request: Omit<ModelRequest, 'id' | 'cache'>): Promise<number[]
 
 class ModelProcess {
   isUsable = true;
+  /** The progress of each running download, by model. */
+  readonly downloads = new Map<string, string>();
   readonly #child: ChildProcess;
   readonly #waiting = new Map<number, PromiseWithResolvers<number[][]>>();
   readonly #idle = setTimeout(() => this.#waiting.size === 0 && this.#end('it was idle'), IDLE_MS).unref();
@@ -76,7 +115,12 @@ class ModelProcess {
       execArgv: [],
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
     });
-    this.#child.on('message', (answer: ModelAnswer) => {
+    this.#child.on('message', (answer: ModelMessage) => {
+      if ('progress' in answer) {
+        if (answer.progress === null) this.downloads.delete(answer.model);
+        else this.downloads.set(answer.model, answer.progress);
+        return;
+      }
       const pending = this.#waiting.get(answer.id);
       this.#waiting.delete(answer.id);
       this.#idle.refresh();
@@ -99,6 +143,7 @@ class ModelProcess {
 
   #end(reason: string): void {
     this.isUsable = false;
+    this.downloads.clear();
     clearTimeout(this.#idle);
     this.#child.kill('SIGKILL');
     for (const { reject } of this.#waiting.values()) reject(new Error(reason));

@@ -10,6 +10,11 @@ export interface Explained extends Result {
   readonly why: readonly string[];
 }
 
+export interface Scored extends Explained {
+  /** Higher is better. Scores are comparable only within one recall. */
+  readonly score: number;
+}
+
 /**
  * Builds the result that the caller sees. `copies` is the memory together with its duplicates, and `authors` is the number of
  * agents that wrote them. A `contested` memory has conflicting `values`.

@@ -41,6 +41,8 @@ export interface Candidate {
   /** The best entry comes first. */
   readonly entries: readonly Entry[];
   readonly score: number;
+  /** The BM25 score with context. Unlike `score`, it is not bounded, and does not favour a memory that has all keywords. */
+  readonly evidence: number;
 }
 
 export class Ranking {
@@ -106,10 +108,10 @@ export class Ranking {
         for (const entry of best()) for (const [neighbour] of this.#neighbours(entry)) add(neighbour);
         this.#loadNeighbours(best());
       }
-      const scored = Array.from(groups.values(), (entries) => ({
-        entries,
-        score: this.#score(entries[0]!.row, this.#inheritedScore(entries[0]!)),
-      }));
+      const scored = Array.from(groups.values(), (entries) => {
+        const [{ row }, context] = [entries[0]!, this.#inheritedScore(entries[0]!)];
+        return { entries, score: this.#score(row, context), evidence: this.#evidence(row, context) };
+      });
       yield* scored.toSorted((a, b) => b.score - a.score || b.entries[0]!.changed - a.entries[0]!.changed);
     }
   }
@@ -121,20 +123,25 @@ export class Ranking {
     return [...new Set((words.length > 0 ? words : found).map(({ text }) => text))];
   }
 
+  /** The sum of the rarities of the query's keywords, including those that no memory has. */
+  get queryWeight(): number {
+    const { matches, unknown, rarityMax } = this.#matches;
+    return matches.reduce((sum, { rarity }) => sum + rarity, unknown.length * rarityMax);
+  }
+
   /** The share of the query that a memory has, from 0 to 1. Rare keywords count for more. */
   coverageAt(row: number): number {
-    const { matches, unknown, rarityMax } = this.#matches;
-    let [has, all] = [0, unknown.length * rarityMax];
-    for (const { rows, rarity } of matches) {
-      all += rarity;
-      if (findRow(rows, row) >= 0) has += rarity;
-    }
-    return has / all;
+    const found = this.#matches.matches.filter(({ rows }) => findRow(rows, row) >= 0);
+    return found.reduce((sum, { rarity }) => sum + rarity, 0) / this.queryWeight;
+  }
+
+  #evidence(row: number, context: number): number {
+    return (this.#keywordScores[rowSerial(row)]! + context) * this.#boosts[rowSerial(row)]!;
   }
 
   /** Returns a score from 0 to 1, or from 1 to 2 for a memory that has all keywords. */
   #score(row: number, context: number): number {
-    const score = (this.#keywordScores[rowSerial(row)]! + context) * this.#boosts[rowSerial(row)]!;
+    const score = this.#evidence(row, context);
     return score / (score + SCORE_MIDDLE) + (this.#isComplete(row) ? 1 : 0);
   }
 
@@ -181,6 +188,17 @@ export class Ranking {
     for (const id of missing) this.#entries.set(id, null);
     for (const entry of this.#file.entriesByIds(missing)) this.#entries.set(entry.id, entry);
   }
+}
+
+/** Returns the memory that comes directly before this one in its conversation, or null. */
+export function previousTurn(
+  record: memory.EngramRecord,
+  read: (id: string) => memory.EngramRecord | null,
+): memory.EngramRecord | null {
+  const conversation = conversationKey(record);
+  const other = conversation === null ? null : read(idAt(record.id, -1));
+  const isNear = other !== null && other.scope === record.scope && Math.abs(other.changed - record.changed) <= NEIGHBOUR_MS;
+  return isNear && conversationKey(other) === conversation ? other : null;
 }
 
 /**

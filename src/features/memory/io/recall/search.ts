@@ -8,26 +8,31 @@
  */
 import type { memory } from '../../../../core/contracts/index.ts';
 import { duplicateHash } from './document.ts';
-import { truncateText, type Explained, formatWordList, formatResult, WHY_CHARS_MAX } from './explain.ts';
-import { fuse } from './fusion.ts';
+import { truncateText, type Explained, type Scored, formatWordList, formatResult, WHY_CHARS_MAX } from './explain.ts';
+import { fuseRanks, fuseScores } from './fusion.ts';
 import type { Entry, IndexFile } from './index-file.ts';
 import { findMatches, filterExpression } from './matches.ts';
 import type { MemoryIndex } from './memory-index.ts';
 import { type Ranked, type Rerank, RERANK_COUNT, rerankResults } from './rerank.ts';
-import { type Candidate, Ranking } from './scoring.ts';
+import { type Candidate, previousTurn, Ranking } from './scoring.ts';
 import { Selection } from './selection.ts';
 import { askSimilar, type Similar, type SimilarResult } from './similar.ts';
 
 const RESULTS_MAX = 100;
 const READ_MAX = 5000; // the most records read while looking for results that pass the filters
 const TIED_MAX = 64; // the most results to keep when several tie with the last one; confidence then decides their order
-const FUSED_MIN = 30; // at least this many keyword matches are merged with the semantic ranking
+const FUSED_MIN = 60; // at least this many keyword matches are merged with the semantic ranking
+/**
+ * Similarities, in standard deviations above that of unrelated text. Below the first, a memory is a result only if it matches a
+ * keyword. Below the second, `why` calls it weakly similar.
+ */
+const [SIMILAR_MIN, CLEARLY_SIMILAR_MIN] = [2.5, 4];
 const LINKED_MAX = 200;
 const NEWEST_PAGE = 128;
 const GAPS_MAX = 16;
 
-interface WordResult extends Explained {
-  readonly score: number;
+interface WordResult extends Scored {
+  readonly evidence: number;
   readonly row: number;
 }
 
@@ -45,11 +50,11 @@ export async function recall(
     : { ids: [], gaps: [] };
   const read = <T>(use: (search: Search) => T): Promise<T> => index.read((file) => use(new Search(index, file, search)));
   if (rerank === undefined || text.trim() === '') return read((searcher) => searcher.answer(searcher.rank(semantic, limit)));
-  const { results, gaps } = await rerankResults(
-    rerank,
-    text,
-    await read((searcher) => searcher.rank(semantic, Math.max(limit, RERANK_COUNT))),
-  );
+  const [ranked, previous] = await read((searcher) => {
+    const first = searcher.rank(semantic, Math.max(limit, RERANK_COUNT));
+    return [first, first.results.slice(0, RERANK_COUNT).map(({ engram }) => searcher.previousText(engram))] as const;
+  });
+  const { results, gaps } = await rerankResults(rerank, text, ranked, previous);
   // Filter again, because a memory may have been erased while the reranker ran.
   return read((searcher) =>
     searcher.answer({ results: results.filter(({ engram }) => index.readRecord(engram.id) !== null), gaps }),
@@ -91,11 +96,10 @@ class Search {
     const ranking = matches === null ? null : new Ranking(this.#file, matches, (id) => this.#index.readRecord(id));
     const byWords = this.#select(ranking, near.ids.length === 0 ? limit : Math.max(limit, FUSED_MIN));
     const isTruncated = this.#recordsRead >= READ_MAX && byWords.length < limit;
-    const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
-    const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near.ids, coverage)).slice(0, limit);
+    const results = (near.ids.length === 0 ? byWords : this.#fused(byWords, near, ranking)).slice(0, limit);
     const gaps = [...near.gaps];
     // If there are semantic results, say "contains", because a memory without the word may still match by meaning.
-    const gapPrefix = near.ids.length === 0 ? 'no memory matches' : 'no memory contains';
+    const gapPrefix = near.ids.length === 0 || results.length === 0 ? 'no memory matches' : 'no memory contains';
     if (matches !== null && matches.unknown.length > 0) gaps.push(`${gapPrefix} ${formatWordList(matches.unknown)}`);
     for (const [reason, count] of this.#selection.rejected) {
       gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
@@ -103,6 +107,11 @@ class Search {
     if (isTruncated) gaps.push(`only the best ${READ_MAX} matches were checked against the filters: add a more specific word`);
     if (gaps.length === 0 && results.length === 0) gaps.push(this.#nothingFound());
     return { results, gaps };
+  }
+
+  /** The text of the turn before this one in its conversation. It is empty if there is none, or if the request excludes it. */
+  previousText(record: memory.EngramRecord): string {
+    return this.#selection.pick([previousTurn(record, (id) => this.#readIfTagged(id))], false)?.engram.text ?? '';
   }
 
   /** Formats the best results, followed by the memories that are linked to them. */
@@ -118,14 +127,14 @@ class Search {
   #select(ranking: Ranking | null, wanted: number): readonly WordResult[] {
     const results = new Map<number, WordResult>();
     let lowest = Infinity;
-    for (const { entries, score } of ranking?.candidates() ?? this.#newest()) {
+    for (const { entries, score, evidence } of ranking?.candidates() ?? this.#newest()) {
       const isFull = results.size >= wanted && (score < lowest || results.size >= TIED_MAX);
       if (isFull || this.#recordsRead >= READ_MAX) break;
       const { content, row } = entries[0]!;
       const result = results.has(content) ? null : this.#selection.pick(this.#records(entries));
       if (result === null) continue;
       const why = ranking === null ? 'newest' : `matches ${formatWordList(ranking.keywordsAt(row))}`;
-      results.set(content, { ...result, score, row, why: [why] });
+      results.set(content, { ...result, score, evidence, row, why: [why] });
       lowest = Math.min(lowest, score);
     }
     return [...results.values()].toSorted(
@@ -140,7 +149,7 @@ class Search {
       const page = this.#file.newest(scopes, tagged, after, NEWEST_PAGE);
       const groups = new Map<number, Entry[]>();
       for (const entry of page) groups.set(entry.content, [...(groups.get(entry.content) ?? []), entry]);
-      for (const entries of groups.values()) yield { entries, score: score-- };
+      for (const entries of groups.values()) yield { entries, score: score--, evidence: 0 };
       if (page.length < NEWEST_PAGE) return;
       after = page.at(-1)!;
     }
@@ -158,25 +167,31 @@ class Search {
     return this.#search.request.tags?.some((tag) => entry?.tags.includes(tag)) === false ? null : entry;
   }
 
-  /**
-   * Merges the keyword results with the ids from the semantic search into one ranking. `coverage` is the share of the query that
-   * the best keyword match contains.
-   */
-  #fused(byWords: readonly Explained[], near: readonly string[], coverage: number): readonly Explained[] {
-    const results = new Map(byWords.map((each) => [duplicateHash(each.engram), each]));
-    const wordOrder = [...results.keys()];
-    const meaningOrder = new Set<number>();
-    for (const id of near) {
+  /** Merges the keyword results with those of the semantic search into one ranking. */
+  #fused(byWords: readonly WordResult[], { ids, scores }: SimilarResult, ranking: Ranking | null): readonly Scored[] {
+    const matches = new Map(byWords.map((each) => [duplicateHash(each.engram), each]));
+    const results = new Map<number, Explained>(matches);
+    const similarities = new Map<number, number>();
+    for (const [i, id] of ids.entries()) {
       const entry = this.#readIfTagged(id);
       if (entry === null || !this.#search.scopes.includes(entry.scope)) continue;
-      const content = duplicateHash(entry);
-      const known = results.get(content);
-      const result = known ?? this.#selection.pick([entry], false);
-      if (result === null || meaningOrder.has(content)) continue;
-      meaningOrder.add(content);
-      results.set(content, { ...result, why: [...(known?.why ?? []), 'semantically similar'] });
+      const [content, similarity] = [duplicateHash(entry), scores?.[i] ?? CLEARLY_SIMILAR_MIN];
+      const known = matches.get(content);
+      const result = known ?? (similarity < SIMILAR_MIN ? null : this.#selection.pick([entry], false));
+      if (result === null || similarities.has(content)) continue;
+      similarities.set(content, similarity);
+      if (similarity < SIMILAR_MIN) continue;
+      const why = similarity < CLEARLY_SIMILAR_MIN ? 'semantically similar (weakly)' : 'semantically similar';
+      results.set(content, { ...result, why: [...(known?.why ?? []), why] });
     }
-    return fuse(wordOrder, [...meaningOrder], coverage).map((content) => results.get(content)!);
+    const evidence = new Map(Array.from(matches, ([content, match]) => [content, match.evidence]));
+    const coverage = byWords[0] === undefined ? 0 : (ranking?.coverageAt(byWords[0].row) ?? 0);
+    // A match that the semantic search did not return is less similar than all that it did, or has no vector yet.
+    const fused =
+      scores === undefined
+        ? fuseRanks([...matches.keys()], [...similarities.keys()], coverage)
+        : fuseScores(evidence, similarities, Math.min(...scores), ranking?.queryWeight || 1);
+    return Array.from(fused, ([content, score]) => ({ ...results.get(content)!, score })).toSorted((a, b) => b.score - a.score);
   }
 
   /** Follows links from the results in both directions for up to `hops` steps, nearest first. */

@@ -21,6 +21,11 @@ export interface Similar {
 export interface SimilarResult {
   /** Memory ids, the most similar first. */
   readonly ids: readonly string[];
+  /**
+   * The similarity of each id, in standard deviations above that of unrelated text. With scores, recall weighs the similarity
+   * against the keywords, and leaves out ids below 2.5. Without them, it uses only the order.
+   */
+  readonly scores?: readonly number[];
   /** Why the result may be incomplete. */
   readonly gaps: readonly string[];
 }
@@ -37,9 +42,18 @@ export async function askSimilar(
 ): Promise<SimilarResult> {
   try {
     const answer: unknown = await similar.near(text, scopes, limit, accepts);
-    const { ids, gaps = [] } = (Array.isArray(answer) ? { ids: answer } : (answer ?? {})) as Partial<Record<string, unknown>>;
+    const {
+      ids,
+      scores,
+      gaps = [],
+    } = (Array.isArray(answer) ? { ids: answer } : (answer ?? {})) as Partial<Record<string, unknown>>;
     if (!Array.isArray(ids) || !Array.isArray(gaps)) throw new TypeError('near() must return a list of ids');
-    return { ids: ids.filter((id): id is string => typeof id === 'string').slice(0, IDS_MAX), gaps: gaps.map(String) };
+    const kept = [...ids.keys()].filter((i) => typeof ids[i] === 'string').slice(0, IDS_MAX);
+    const result = { ids: kept.map((i) => ids[i] as string), gaps: gaps.map(String) };
+    if (scores === undefined) return result;
+    if (!Array.isArray(scores) || scores.length !== ids.length || !scores.every(Number.isFinite))
+      throw new TypeError('near() must return one finite score for each id, or no scores');
+    return { ...result, scores: kept.map((i) => scores[i] as number) };
   } catch (error) {
     return {
       ids: [],

@@ -9,6 +9,7 @@
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { Similar, SimilarResult } from '../recall/similar.ts';
 import { Backfill } from './backfill.ts';
+import { standardScale, UNRELATED_TEXTS } from './calibration.ts';
 import type { Embedder } from './embedder.ts';
 import { nearest } from './nearest.ts';
 import { EmbeddingError } from './providers.ts';
@@ -16,7 +17,6 @@ import type { VectorTracker } from './tracker.ts';
 import type { Vector } from './vector.ts';
 
 const CANDIDATES = 200; // more than any result limit, because duplicates are merged afterwards
-const SHARE_OF_BEST = 0.5; // hits below this fraction of the best similarity are dropped as noise
 const PAUSE_TIMEOUTS = 2; // after a timeout, recalls skip the provider for this multiple of the timeout
 const WARNING_EVERY_MS = 600_000;
 const REASON_CHARS_MAX = 400;
@@ -43,6 +43,8 @@ export class SemanticIndex implements Similar {
   /** Whether the memory is open for one short task only. It then embeds only on demand, and emits no warnings. */
   readonly #isBrief: boolean;
   #verifying: Promise<void> | null = null;
+  /** The vectors of `UNRELATED_TEXTS`, and the fingerprint of the model that made them. */
+  #unrelated: { readonly model: string; readonly vectors: Promise<readonly Vector[]> } | null = null;
   #pause: { readonly until: number; readonly error: EmbeddingError } | null = null;
   /** A recall has already timed out waiting for the chunks up to this number, so later recalls wait only for newer ones. */
   #backlogTo = 0;
@@ -69,12 +71,20 @@ export class SemanticIndex implements Similar {
     const { timeoutMs } = this.#embedder.options;
     const deadline = performance.now() + timeoutMs;
     try {
-      const query = await this.#embedder.within(timeoutMs, this.#closed, (signal) => this.#embedQuery(text, signal));
+      const [query, unrelated] = await this.#embedder.within(
+        timeoutMs,
+        this.#closed,
+        async (signal) => [await this.#embedQuery(text, signal), await this.#unrelatedVectors()] as const,
+      );
       await this.#catchUp(deadline - performance.now());
       const { file } = this.#tracker;
       const hits = await nearest(file, query, scopes, CANDIDATES, accepts);
-      const ids = hits.filter(({ similarity }) => similarity >= hits[0]!.similarity * SHARE_OF_BEST).map(({ id }) => id);
-      return { ids, gaps: this.#gaps(file.count('pending', scopes), file.count('rejected', scopes)) };
+      const standardize = standardScale(unrelated, query);
+      return {
+        ids: hits.map(({ id }) => id),
+        scores: hits.map(({ similarity }) => standardize(similarity)),
+        gaps: this.#gaps(file.count('pending', scopes), file.count('rejected', scopes)),
+      };
     } catch (error) {
       if (isTimeout(error)) this.#pause = { until: performance.now() + timeoutMs * PAUSE_TIMEOUTS, error };
       this.#backfill.expireVerification();
@@ -129,6 +139,20 @@ export class SemanticIndex implements Similar {
     await this.#backfill.verify(signal);
     if (!this.#backfill.hasModelDimensions(query)) throw this.#embedder.invalid('vectors of different lengths');
     return query;
+  }
+
+  /** Embeds `UNRELATED_TEXTS` once for each model. The request outlives a recall that times out, so that the next one has them. */
+  #unrelatedVectors(): Promise<readonly Vector[]> {
+    const model = String(this.#tracker.file.model?.probe);
+    if (this.#unrelated?.model === model) return this.#unrelated.vectors;
+    const vectors = this.#embedder.documents(UNRELATED_TEXTS, this.#closed).then((all) => {
+      const valid = all.filter((vector) => vector !== null).filter((vector) => this.#backfill.hasModelDimensions(vector));
+      if (valid.length < all.length / 2) throw this.#embedder.invalid('no valid vectors for plain sentences');
+      return valid;
+    });
+    this.#unrelated = { model, vectors };
+    vectors.catch(() => (this.#unrelated = null));
+    return vectors;
   }
 
   /** Waits up to `ms` for the vectors of the memories that were written before the recall. */

@@ -22,9 +22,10 @@ export function repositoryMemory(home: string): AgentMemory & { close(): Promise
         throw error;
       }));
   return {
-    async recall(request, reader) {
+    async recall(request, reader, accepts) {
       if (!hasSharedScope(home)) return { found: [], gaps: [] };
-      return (await connect()).recall(request, { agent: `agent:${MEMORY_REALM}/${reader}` });
+      const { found, gaps } = await (await connect()).recall(request, { agent: `agent:${MEMORY_REALM}/${reader}` });
+      return { found: found.filter(({ why }) => accepts?.(why) !== false), gaps };
     },
     async learn(request, author, key) {
       const answer = await (await connect()).say(memory.LearnIntent, request, `agent:${MEMORY_REALM}/${author}`, key);

@@ -18,6 +18,7 @@ import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
 import { reviewerObjection } from '../../verdict/reviewer.ts';
 import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
+import { isRelevant } from './relevant-notes.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
 const PROPOSALS_MAX = 10; // per attempt
@@ -28,6 +29,7 @@ const TIMEOUT_MS = 20_000;
  */
 const PROMPT_LIMITS = { limit: 8, each: 1500, all: 6000 };
 const ANSWER_LIMITS = { limit: 20, each: 16_384, all: 20_000 };
+const CANDIDATES = 50; // recalled for a prompt, of which only the relevant ones are used
 
 type Reviewer = ActivityFunction<work.ReviewerPayload, work.ReviewerResult>;
 
@@ -153,16 +155,24 @@ export class SharedMemory {
     // `learnLeftovers` processes the pending entries that other runs left behind. It runs once.
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
-    return this.#recall(payload, clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX), PROMPT_LIMITS);
+    const text = clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX);
+    return this.#recall(payload, text, PROMPT_LIMITS, (why) => isRelevant(why, spec.title, text));
   }
 
-  /** Searches the store, and returns the entries that fit in `bounds`, with secrets masked. */
-  async #recall({ agent, role }: work.AgentPayload, text: string, bounds: typeof PROMPT_LIMITS): Promise<MemoryNote[]> {
+  /** Searches the store, and returns the entries that fit in `bounds`, with secrets masked. `accepts` selects entries by the reason that they matched. */
+  async #recall(
+    { agent, role }: work.AgentPayload,
+    text: string,
+    bounds: typeof PROMPT_LIMITS,
+    accepts?: (why: string) => boolean,
+  ): Promise<MemoryNote[]> {
     const { places, run, mask, supplied } = this.#options;
-    const { found, gaps } = await (supplied ?? this.#repositoryMemory).recall(
-      { text, limit: bounds.limit },
+    const { found: accepted, gaps } = await (supplied ?? this.#repositoryMemory).recall(
+      { text, limit: accepts === undefined ? bounds.limit : CANDIDATES },
       memoryIdentity('coding', agent.name),
+      accepts,
     );
+    const found = accepted.slice(0, bounds.limit);
     // The store reports a failed search in `gaps`, its notes on what it could not supply.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
