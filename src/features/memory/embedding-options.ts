@@ -1,6 +1,6 @@
 /** The memory options `embeddings` and `reranker`: their types, their validation, and their defaults from the environment. */
 import { InvalidOptionError, is, type OptionRule, type OptionRules } from '../../core/kernel/index.ts';
-import { downloadModel, localProvider, localReranker } from './io/models/local-models.ts';
+import { loadModel, localProvider, localReranker } from './io/models/local-models.ts';
 import type { Rerank } from './io/recall/rerank.ts';
 import type { EmbedderOptions } from './io/vectors/embedder.ts';
 import { type EmbeddingModel, endpointProvider, type Provider, sdkProvider } from './io/vectors/providers.ts';
@@ -83,15 +83,15 @@ export function resolveReranker(reranker: Reranker = parseModelVariable(process.
 }
 
 /**
- * Downloads the local models that the environment variables select, for a command that would otherwise exit before they arrive.
+ * Loads the local models that the environment variables select, for a command that would otherwise exit during their download.
  * Never rejects: the recall or embedding that follows reports a model that is missing.
  */
-export async function downloadLocalModels(tasks: readonly ('embed' | 'rerank')[], report: (line: string) => void): Promise<void> {
+export async function loadLocalModels(tasks: readonly ('embed' | 'rerank')[], report: (line: string) => void): Promise<void> {
   const variables = { embed: process.env['SKEIN_EMBEDDINGS_LOCAL'], rerank: process.env['SKEIN_RERANKER'] };
   await Promise.allSettled(
     tasks.map(async (task) => {
       const given = parseModelVariable(variables[task]);
-      if (given !== false) await downloadModel(task, given, report);
+      if (given !== false) await loadModel(task, given, report);
     }),
   );
 }

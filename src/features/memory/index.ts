@@ -32,7 +32,7 @@ export {
   MemoryImportError,
 } from './transfer/import.ts';
 export { hostNames, listMemories, type StoredMemory } from './list-memories.ts';
-export { anEmbeddings, downloadLocalModels } from './embedding-options.ts';
+export { anEmbeddings, loadLocalModels } from './embedding-options.ts';
 export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';

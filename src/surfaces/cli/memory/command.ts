@@ -4,7 +4,7 @@
  * A state directory can hold several stores: an unnamed default one, and named ones that programs and fleets opened with a `host`
  * option. A *target* is one such store, not yet opened, and `--host` selects one by name.
  */
-import { downloadLocalModels, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
+import { loadLocalModels, type MemoryAccess, personAgent } from '../../../features/memory/index.ts';
 import { attemptSocket } from '../../../features/run/agents/context/attempt-memory.ts';
 import {
   chooseMemory,
@@ -136,7 +136,7 @@ async function dispatch(
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
   }
   if (targets.length > 0 && (action === 'embed' || (action === 'recall' && words.length > 0)))
-    await downloadLocalModels(action === 'embed' ? ['embed'] : ['embed', 'rerank'], (line) =>
+    await loadLocalModels(action === 'embed' ? ['embed'] : ['embed', 'rerank'], (line) =>
       surface.stderr.write(`${clean(line)}\n`),
     );
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, print);

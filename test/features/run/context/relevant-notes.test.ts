@@ -18,7 +18,10 @@ const STORY =
 async function notesFor(title, body = '', similar = undefined) {
   const text = `${title}\n\n${body}`;
   const { found } = await searchIn(NOTES)({ text }, {}, similar);
-  return found.filter(({ why }) => isRelevant(why, title, text)).map(({ id }) => NOTES.findIndex((note) => note.id === id));
+  return found
+    .filter(({ why }) => isRelevant(why, title, text))
+    .map(({ id }) => NOTES.findIndex((note) => note.id === id))
+    .toSorted((a, b) => a - b);
 }
 
 it.each([
@@ -28,6 +31,8 @@ it.each([
   ['Export invoices', STORY, []],
   ['Cache invoices in Redis', STORY, [5]],
   ['Export invoices', `${STORY} Each tenant has them in Redis.`, [5]],
+  ['Fix add', '', [0, 2]],
+  ['Rename `use` in the client', '', [1, 3]],
   ['优化数据库', '', [6]],
 ])('gives the task "%s" only the notes on its subject (%#)', async (title, body, expected) => {
   expect(await notesFor(title, body)).toEqual(expected);

@@ -1,7 +1,7 @@
 /** Embedding and reranking models on this machine. One child process runs them all. It starts on first use, and ends when it is idle. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
+import { dirname, extname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { cacheHome } from '../../../../runtime/embedded/places.ts';
@@ -64,14 +64,9 @@ export function localReranker(
   };
 }
 
-/** Downloads a model unless it is on this machine already, and waits for it without a timeout. `report` gets lines of progress. */
-export async function downloadModel(
-  task: ModelRequest['task'],
-  given: true | string,
-  report: (line: string) => void,
-): Promise<void> {
+/** Loads a model without a timeout, and first downloads it if it is missing or damaged. `report` gets lines of progress. */
+export async function loadModel(task: ModelRequest['task'], given: true | string, report: (line: string) => void): Promise<void> {
   const model = resolveModel(task, given);
-  if (isAbsolute(model) || existsSync(join(cacheHome(), 'models', model, 'onnx', 'model.onnx'))) return;
   let reported: string | undefined;
   // This timer also keeps the program alive.
   const timer = setInterval(() => {
@@ -80,7 +75,7 @@ export async function downloadModel(
   }, PROGRESS_EVERY_MS);
   try {
     await runModel({ task, model, texts: [] });
-    report(`downloaded ${model}`);
+    if (reported !== undefined) report(`downloaded ${model}`);
   } finally {
     clearInterval(timer);
   }

@@ -24,11 +24,16 @@ export function isRelevant(why: string, title: string, text: string): boolean {
   const reasons = why.split(' · ');
   if (reasons.includes('semantically similar')) return true;
   const listed = reasons[0]!.startsWith('matches ') ? reasons[0]! : '';
-  const shared = Array.from(listed.matchAll(/"([^"]+)"/g), ([, word]) => word!).filter((word) => !isGeneric(word));
+  const [lowerTitle, lowerText] = [title.toLowerCase(), text.toLowerCase()];
+  // A generic word can also be a name: in code font, before a parenthesis, or in a task that has nothing else, such as "Fix add".
+  const isBare = lowerText.trim().split(/\s+/).every(isGeneric);
+  const isSpecific = (word: string): boolean =>
+    isBare || !isGeneric(word) || lowerText.includes(`\`${word}\``) || lowerText.includes(`${word}(`);
+  const shared = Array.from(listed.matchAll(/"([^"]+)"/g), ([, word]) => word!).filter(isSpecific);
   const unlisted = Number(/ (\d+) more$/.exec(listed)?.[1] ?? 0);
   const length = text.split(/\s+/).length;
   const needed = 1 + DESCRIPTION_WORDS.filter((words) => length >= words).length;
-  return shared.length + unlisted >= needed || shared.some((word) => title.toLowerCase().includes(word));
+  return shared.length + unlisted >= needed || shared.some((word) => lowerTitle.includes(word));
 }
 
 function isGeneric(word: string): boolean {
