@@ -26,7 +26,7 @@ const FUSED_MIN = 60; // at least this many keyword matches are merged with the 
  * Similarities, in standard deviations above that of unrelated text. Below the first, a memory is a result only if it matches a
  * keyword. Below the second, `why` calls it weakly similar.
  */
-const [SIMILAR_MIN, CLEARLY_SIMILAR_MIN] = [2.5, 4];
+const [SIMILAR_MIN, CLEARLY_SIMILAR_MIN] = [2.5, 3.5];
 const LINKED_MAX = 200;
 const NEWEST_PAGE = 128;
 const GAPS_MAX = 16;
