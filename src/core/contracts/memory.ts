@@ -134,15 +134,20 @@ const assertion = {
 };
 const fact = { subject: Type.Optional(ShortText), relation: Type.Optional(Tag), object: Type.Optional(ShortText) };
 
+const content = {
+  type: Type.Optional(MemoryType),
+  scope: Type.Optional(ScopeName),
+  instance,
+  text: Text,
+  document: Document,
+  ...fact,
+  ...assertion,
+};
 const Learn = Type.Object(
   {
-    type: Type.Optional(MemoryType),
-    scope: Type.Optional(ScopeName),
-    instance,
-    text: Text,
-    document: Document,
-    ...fact,
-    ...assertion,
+    ...content,
+    /** The memories that this one makes untrue. They must be in its scope, and their validity ends where its own starts. */
+    replaces: Type.Optional(Type.Union([EngramId, Type.Array(EngramId, { maxItems: 64 })])),
   },
   closed,
 );
@@ -222,10 +227,18 @@ export type MemoryAnswer =
 export type MemoryRefusal = 'denied' | 'not-found' | 'invalid' | 'region' | 'over-quota' | 'frozen' | 'unavailable';
 
 export type LearnRequest = Static<typeof Learn>;
-export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.intent.learn.v1', Learn);
+export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.intent.learn.v1', Learn, { minor: 1 });
+/** The kind of link in which a memory stores its `replaces`. */
+export const REPLACES_LINK = 'fact:replaces';
+
+/** Returns the request with `replaces` turned into links, a form that earlier releases can store too. */
+export function withReplacesAsLinks({ replaces = [], ...request }: LearnRequest): Omit<LearnRequest, 'replaces'> {
+  const links = [replaces].flat().map((to) => ({ kind: REPLACES_LINK, to }));
+  return links.length === 0 ? request : { ...request, links: [...(request.links ?? []), ...links] };
+}
 const Import = Type.Object(
   {
-    ...Learn.properties,
+    ...content,
     /** Lets a later import recognize the entry: its id in the store that exported it, or a hash of its content. */
     key: Key,
     at: Type.Optional(Time),

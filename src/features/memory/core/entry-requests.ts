@@ -85,9 +85,10 @@ export class EntryRequests implements MemoryPart {
 
   get handles(): readonly MessageHandler[] {
     return [
-      on(memory.LearnIntent, ({ type = 'semantic', scope, ...input }, incoming) =>
-        this.learn(incoming, scope ?? this.#config.defaultScopes[type], { ...input, type }),
-      ),
+      on(memory.LearnIntent, (request, incoming) => {
+        const { type = 'semantic', scope, ...input } = memory.withReplacesAsLinks(request);
+        return this.learn(incoming, scope ?? this.#config.defaultScopes[type], { ...input, type });
+      }),
       on(memory.ExperienceIntent, (data, incoming) => this.#experience(data, incoming)),
       on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) =>
         this.attend(incoming, text, incoming.now + keep, links),
