@@ -9,7 +9,17 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { memory, memorySync } from '../../core/contracts/index.ts';
-import { base64, checkArgument, checkOptions, ClosedError, fromBase64, hex, is, errorMessage } from '../../core/kernel/index.ts';
+import {
+  base64,
+  checkArgument,
+  checkOptions,
+  ClosedError,
+  fromBase64,
+  hex,
+  InvalidOptionError,
+  is,
+  errorMessage,
+} from '../../core/kernel/index.ts';
 import {
   type FederationView,
   type Group,
@@ -22,8 +32,8 @@ import {
   type SyncMetrics,
   syncMetrics,
   type ReplicaProblem,
+  isScopeOfUser,
   isUserScope,
-  userScope,
 } from './core/index.ts';
 import { LoadIntent } from './core/load-requests.ts';
 import { type Contract, userKey } from '../../core/protocol/index.ts';
@@ -33,7 +43,6 @@ import { notAgreedError, Proposals } from './agreement.ts';
 import type { Agreement, ConsensusOptions } from './consensus-options.ts';
 import { type Card, formatCard } from './card.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
-import { scopeOfUserHash } from './core/access.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';
 import type { CheckedOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
@@ -44,7 +53,7 @@ import { type Erasure, erasureReport, forgetMemories, textMatcher } from './forg
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
 import { waitForMembership, outboxEmptied, SETTLE_POLL_MS, buildAddReplicaRequest } from './replication.ts';
-import { ANSWER_MS, type MemoryCaller, MemoryRequests } from './requests.ts';
+import { ANSWER_MS, checkCaller, type MemoryCaller, MemoryRequests, refuseUndefinedUser } from './requests.ts';
 import type { SyncPeer } from './sharing.ts';
 import { type MemoryStats, readStats } from './stats.ts';
 import type { MemoryEntry } from './transfer/entries.ts';
@@ -66,7 +75,10 @@ const aWait = is.number(0);
 /** How a scope is replicated: the replication factor, write strategy, partitioning, and the region that it must stay in. */
 export type Placing = memory.Placing & { readonly region?: string };
 
-/** An open memory, returned by `openMemory`. Writes resolve once they are durable. A rejected request throws `MemoryRefused`. */
+/**
+ * An open memory, returned by `openMemory`. Writes resolve once they are durable. A rejected request throws `MemoryRefused`. With
+ * a `user` in its `caller`, a method that takes an id finds only that user's memories.
+ */
 export class Memory {
   readonly identity: MemoryIdentity;
   readonly agent: string;
@@ -146,7 +158,7 @@ export class Memory {
 
   /** Stores a memory and returns its id. `text` has at most 16,384 characters; `confidence` is 0 to 1000. */
   async learn(content: memory.LearnRequest, caller: MemoryCaller = { agent: this.agent }): Promise<string> {
-    return this.#requests.learn(content, caller);
+    return this.#requests.requestFor(caller, memory.LearnIntent, content);
   }
 
   /**
@@ -160,6 +172,7 @@ export class Memory {
    * });
    */
   async learnWithConsensus(content: memory.LearnRequest, options: ConsensusOptions = {}): Promise<string> {
+    refuseUndefinedUser('learnWithConsensus', options);
     const id = await this.propose(content, options, this.agent);
     const agreement = await this.agreement(id, options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs });
     if (agreement.status !== 'agreed') throw notAgreedError(agreement);
@@ -175,28 +188,29 @@ export class Memory {
   propose: Proposals['propose'] = (...args) => this.#proposals.propose(...args);
 
   /** The memory with this id, or null if there is none or it was erased. */
-  get(id: string): memory.EngramRecord | null {
+  get(id: string, caller: Pick<MemoryCaller, 'user'> = {}): memory.EngramRecord | null {
     checkArgument('get', 'id', id, is.string);
-    return this.#records.engram(id);
+    const [user, record] = [userOfRead('get', caller), this.#records.engram(id)];
+    return user === null || isScopeOfUser(record?.scope ?? '', user) ? record : null;
   }
 
   /** Records events as a new episode, or appends them to `episode`. Returns the episode's id. */
-  async experience(episode: Payload<typeof memory.ExperienceIntent>): Promise<string> {
-    return (await this.#requests.request(memory.ExperienceIntent, episode)).id!;
+  async experience(episode: Payload<typeof memory.ExperienceIntent>, caller: MemoryCaller = {}): Promise<string> {
+    return this.#requests.requestFor(caller, memory.ExperienceIntent, episode);
   }
 
   /**
    * Adds a short-lived note that comes first in every prompt that `buildContext` builds. It expires after `keep` milliseconds
    * (default: 10 minutes).
    */
-  async attend(to: Payload<typeof memory.AttendIntent>): Promise<string> {
-    return (await this.#requests.request(memory.AttendIntent, to)).id!;
+  async attend(to: Payload<typeof memory.AttendIntent>, caller: MemoryCaller = {}): Promise<string> {
+    return this.#requests.requestFor(caller, memory.AttendIntent, to);
   }
 
   /** Replaces the given fields of a memory. */
-  async revise(id: string, content: Omit<Payload<typeof memory.ReviseIntent>, 'id'>): Promise<void> {
+  async revise(id: string, content: Omit<Payload<typeof memory.ReviseIntent>, 'id'>, caller: MemoryCaller = {}): Promise<void> {
     checkArgument('revise', 'said', content, is.object);
-    await this.#requests.request(memory.ReviseIntent, { id, ...content });
+    await this.#requests.requestFor(caller, memory.ReviseIntent, { ...content, id });
   }
 
   /** @internal Revises a memory for a caller, or erases it if `content` is null. */
@@ -209,71 +223,80 @@ export class Memory {
   }
 
   /** The collaboratively edited document that is attached to a memory, as a Yjs V2 update, or null if it has none. */
-  document(id: string): Uint8Array | null {
+  document(id: string, caller: Pick<MemoryCaller, 'user'> = {}): Uint8Array | null {
     checkArgument('document', 'id', id, is.string);
-    const document = this.#records.engram(id)?.document ?? null;
+    const document = this.get(id, caller)?.document ?? null;
     return document === null ? null : fromBase64(document);
   }
 
   /** Stores this agent's full state of the document. Concurrent edits are merged on every replica. */
-  async write(id: string, document: Uint8Array): Promise<void> {
+  async write(id: string, document: Uint8Array, caller: MemoryCaller = {}): Promise<void> {
     checkArgument(
       'write',
       'document',
       document,
       is.rule('a Uint8Array', (value) => value instanceof Uint8Array),
     );
-    await this.revise(id, { document: base64(document) });
+    await this.revise(id, { document: base64(document) }, caller);
   }
 
   /**
    * Adds a new version of a procedural memory and returns its id. The new version is preferred until its success rate falls below
    * the old one's.
    */
-  async refine(skill: string, content: Omit<Payload<typeof memory.RefineIntent>, 'skill'>): Promise<string> {
+  async refine(
+    skill: string,
+    content: Omit<Payload<typeof memory.RefineIntent>, 'skill'>,
+    caller: MemoryCaller = {},
+  ): Promise<string> {
     checkArgument('refine', 'said', content, is.object);
-    return (await this.#requests.request(memory.RefineIntent, { skill, ...content })).id!;
+    return this.#requests.requestFor(caller, memory.RefineIntent, { skill, ...content });
   }
 
   /** Records whether using a procedural memory succeeded. */
-  async tried(skill: string, succeeded: boolean): Promise<void> {
-    await this.#requests.request(memory.TriedIntent, { skill, succeeded });
+  async tried(skill: string, succeeded: boolean, caller: MemoryCaller = {}): Promise<void> {
+    await this.#requests.requestFor(caller, memory.TriedIntent, { skill, succeeded });
   }
 
   /** Records whether another agent's memory is correct, and how that was checked. This affects the author's reputation. */
-  async verify(id: string, holds: boolean, check: string): Promise<void> {
-    await this.#requests.request(memory.VerifyIntent, { id, holds, check });
+  async verify(id: string, holds: boolean, check: string, caller: MemoryCaller = {}): Promise<void> {
+    await this.#requests.requestFor(caller, memory.VerifyIntent, { id, holds, check });
   }
 
   /** Copies a memory to a wider scope, without what `transform` redacts. Returns the id of the copy, which records its origin. */
-  async promote(id: string, scope: string, transform?: memory.Transform): Promise<string> {
-    return (await this.#requests.request(memory.PromoteIntent, { id, scope, ...(transform === undefined ? {} : { transform }) }))
-      .id!;
+  async promote(id: string, scope: string, transform?: memory.Transform, caller: MemoryCaller = {}): Promise<string> {
+    refuseUndefinedUser('promote', transform);
+    return this.#requests.requestFor(caller, memory.PromoteIntent, {
+      id,
+      scope,
+      ...(transform === undefined ? {} : { transform }),
+    });
   }
 
   /** Hides a memory from `recall`, unless the request has `archived: true`. */
-  async archive(id: string, archived = true): Promise<void> {
-    await this.#requests.request(memory.ArchiveIntent, { id, archived });
+  async archive(id: string, archived = true, caller: MemoryCaller = {}): Promise<void> {
+    await this.#requests.requestFor(caller, memory.ArchiveIntent, { id, archived });
   }
 
   /** Withdraws a memory on every replica. Its text stays in the log; use `erase` to remove that too. */
-  async retract(id: string): Promise<void> {
-    await this.#requests.request(memory.RetractIntent, { id });
+  async retract(id: string, caller: MemoryCaller = {}): Promise<void> {
+    await this.#requests.requestFor(caller, memory.RetractIntent, { id });
   }
 
   /** Starts merging the repeated memories of a scope. */
-  async consolidate(scope = 'agent'): Promise<void> {
-    await this.#requests.request(memory.ConsolidateIntent, { scope });
+  async consolidate(scope = 'agent', caller: MemoryCaller = {}): Promise<void> {
+    await this.#requests.requestFor(caller, memory.ConsolidateIntent, { scope });
   }
 
   /**
    * Erases a memory from this replica's files, along with the copies that were made of it, for example by `promote`. Returns the
    * ids of copies that could not be erased. Other replicas erase it at the next sync, and encryption keys are rotated on `close`.
-   * `reason` stays in the ledger.
+   * `reason` stays in the ledger. The caller may take its place: `erase(id, { user })`.
    */
-  async erase(id: string, reason?: string): Promise<readonly string[]> {
+  async erase(id: string, ...rest: ReasonAndCaller): Promise<readonly string[]> {
+    const [reason, caller] = splitReason(rest);
     const request = { id, ...(reason === undefined ? {} : { reason }) };
-    return (await this.#erase(id, () => this.#requests.request(memory.EraseIntent, request))).map((each) => each.id);
+    return (await this.#erase(id, () => this.#requests.requestFor(caller, memory.EraseIntent, request))).map((each) => each.id);
   }
 
   /** Runs the erase request and waits until the text has left the files. Returns the copies that could not be erased. */
@@ -289,14 +312,24 @@ export class Memory {
   /**
    * Erases several memories as `erase` does. An id that is unknown or cannot be erased is reported, and does not stop the others.
    */
-  forget(ids: readonly string[], reason?: string): Promise<Erasure> {
+  async forget(ids: readonly string[], ...rest: ReasonAndCaller): Promise<Erasure> {
+    const [reason, caller] = splitReason(rest);
+    const user = checkCaller('forget', caller);
+    if (caller.idempotencyKey !== undefined)
+      throw new InvalidOptionError('forget: it takes no "idempotencyKey", and can be repeated');
     const finished = (): Promise<void> => this.settled().then(this.#scrubbed);
-    const say = (data: Payload<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> => this.say(memory.EraseIntent, data);
-    return forgetMemories(
+    const say = (data: Payload<typeof memory.EraseIntent>): Promise<memory.MemoryAnswer> =>
+      this.#requests.sayFor(caller, memory.EraseIntent, data);
+    const erasure = await forgetMemories(
       { home: this.#home, records: this.#records, say, finished, unlearned: this.#pendingLearns },
       ids,
       reason,
     );
+    if (user === null) return erasure;
+    // Do not reveal that another user has the same text.
+    const isVisible = (scope = ''): boolean => !isUserScope(scope) || isScopeOfUser(scope, user);
+    const sameText = erasure.sameText.filter((id) => isVisible(this.get(id)?.scope));
+    return { ...erasure, sameText, kept: erasure.kept.filter(({ reason: why }) => why !== 'pending') };
   }
 
   /**
@@ -323,7 +356,7 @@ export class Memory {
     checkArgument('forgetUser', 'hash', hash, is.text);
     await this.syncStore();
     await this.settled();
-    return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', scope: scopeOfUserHash(hash) })) as readonly string[];
+    return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', user: hash })) as readonly string[];
   }
 
   /** Resolves an open conflict on every replica. `person` names who decided, and is recorded in the ledger beside `agent`. */
@@ -405,10 +438,11 @@ export class Memory {
     ids: readonly string[],
     to: string,
     options: { readonly permission?: 'read' | 'write'; readonly transform?: memory.Transform } = {},
+    caller: MemoryCaller = {},
   ): Promise<void> {
     checkArgument('share', 'ids', ids, is.listOf(is.string));
     checkArgument('share', 'more', options, is.object);
-    await this.#requests.request(memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...options });
+    await this.#requests.requestFor(caller, memory.ShareIntent, { ids: [...ids], with: to, permission: 'read', ...options });
   }
 
   /** The shares that other agents have offered to this one. */
@@ -418,10 +452,10 @@ export class Memory {
   }
 
   /** Accepts an offer. `trust` is the weight given to the sender, from 0 to 1000. */
-  async accept(offer: Pick<Offer, 'share' | 'from'>, trust: number): Promise<void> {
+  async accept(offer: Pick<Offer, 'share' | 'from'>, trust: number, caller: MemoryCaller = {}): Promise<void> {
     checkArgument('accept', 'offer', offer, is.object);
     const { share, from } = offer;
-    await this.#requests.request(memory.AcceptShareIntent, { share, from, trust });
+    await this.#requests.requestFor(caller, memory.AcceptShareIntent, { share, from, trust });
   }
 
   /** Sends a message to another agent. */
@@ -519,9 +553,9 @@ export class Memory {
     checkOptions('engrams', options, { user: is.text });
     if (!('user' in options)) return [...this.#records.engrams()];
     checkArgument('engrams', 'user', options.user, is.text); // an undefined id must not select every user's memories
-    const userScopeName = userScope(userKey(options.user));
+    const user = userHash(userKey(options.user));
     const found: memory.EngramRecord[] = [];
-    for (const one of this.#records.engrams()) if (one.scope === userScopeName) found.push(one);
+    for (const one of this.#records.engrams()) if (isScopeOfUser(one.scope, user)) found.push(one);
     return found;
   }
 
@@ -702,6 +736,20 @@ export class Memory {
     this.#index.close();
     await this.#cleanUpAfterClose();
   }
+}
+
+/** The last arguments of an erasure. */
+type ReasonAndCaller = [reason?: string | undefined, caller?: MemoryCaller] | [caller: MemoryCaller];
+
+function splitReason([first, second]: ReasonAndCaller): [reason: string | undefined, caller: MemoryCaller] {
+  if (typeof first === 'object' && first !== null) return [undefined, first];
+  // A remote call has null in place of an undefined argument that another one follows.
+  return [second === undefined ? first : (first ?? undefined), second === undefined ? {} : second];
+}
+
+/** The hash of the user to whom a read is limited. `ids.map(memory.get, memory)` passes an index in place of the caller. */
+function userOfRead(method: string, caller: MemoryCaller | number): string | null {
+  return typeof caller === 'number' ? null : checkCaller(method, caller);
 }
 
 /** The payload type of a contract. */

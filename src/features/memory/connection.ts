@@ -28,6 +28,7 @@ import {
   memoryStorePath,
 } from './remote.ts';
 import { holderPid, isBusy, Wait } from './open-retry.ts';
+import { checkCaller, type MemoryCaller, refuseUndefinedUser } from './requests.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
 const HANDOVER_MS = 250; // how long a holder waits after a handover, so that the process that asked can open the memory
@@ -42,13 +43,13 @@ export interface MemoryConnection {
   /** The author of what is learned, and the owner of the scope `agent`. */
   readonly agent: string;
   /** Stores a memory exactly once and returns its id. */
-  learn(content: memory.LearnRequest): Promise<string>;
+  learn(content: memory.LearnRequest, caller?: MemoryCaller): Promise<string>;
   /** Replaces the given fields of a memory. */
   revise: Memory['revise'];
   /** Searches the scopes that `agent` may read. */
-  recall(request: memory.RecallRequest): Promise<memory.Recalled>;
+  recall(request: memory.RecallRequest, caller?: MemoryCaller): Promise<memory.Recalled>;
   /** Builds prompt text from the memories that best match `text`. */
-  buildContext(request: { readonly tokens: number; readonly text?: string }): Promise<memory.BuiltContext>;
+  buildContext(request: { readonly tokens: number; readonly text?: string }, caller?: MemoryCaller): Promise<memory.BuiltContext>;
   /** Erases a memory with the rights of the host's operator, as `skein memory forget` does. */
   erase: Memory['erase'];
   /** Ends the connection. Later calls reject with `ClosedError`. */
@@ -85,15 +86,35 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     return answer.id!;
   };
+  const asAgent = (method: string, caller: MemoryCaller = {}): MemoryCaller => {
+    checkCaller(method, caller);
+    return { ...caller, agent: caller.agent ?? agent };
+  };
+  // The key makes a write that is repeated on a new holder take effect once.
+  const asWriter = (method: string, caller: MemoryCaller): MemoryCaller => ({
+    ...asAgent(method, caller),
+    idempotencyKey: caller.idempotencyKey ?? randomUUID(),
+  });
+  // A write without a caller uses `say`, which a holder of an earlier release supports too. Such a holder refuses the others.
   return {
     agent,
-    learn: (content) => request(memory.LearnIntent, content),
-    revise: async (id, content) => void (await request(memory.ReviseIntent, { id, ...content })),
-    recall: (query) => access.recall(query, { agent }),
-    buildContext: (query) => access.buildContext(query, { agent }),
+    learn: async (content, caller) =>
+      isCaller(caller) ? access.learn(content, asWriter('learn', caller)) : request(memory.LearnIntent, content),
+    async revise(id, content, caller) {
+      if (isCaller(caller)) await access.revise(id, content, asWriter('revise', caller));
+      else await request(memory.ReviseIntent, { ...content, id });
+    },
+    recall: async (query, caller) => access.recall(query, isCaller(caller) ? asAgent('recall', caller) : { agent }),
+    buildContext: async (query, caller) =>
+      access.buildContext(query, isCaller(caller) ? asAgent('buildContext', caller) : { agent }),
     erase: access.erase,
     close: access.close,
   };
+}
+
+/** `facts.map(memory.learn)` passes an index in place of the caller. */
+function isCaller(caller: MemoryCaller | undefined): caller is MemoryCaller {
+  return caller !== undefined && typeof caller !== 'number';
 }
 
 /**
@@ -116,6 +137,7 @@ export async function reachMemory(options: MemoryOptions, idleMs: number | null 
       by = contract.type === memory.LearnIntent.type ? personAgent(options.realm) : agent,
       key = randomUUID(),
     ) {
+      refuseUndefinedUser(contract.type, data);
       const copy = copyJson(data, `${contract.type} was rejected (invalid): its data`, Infinity);
       return (await connection.call('say', [contract.type, copy, by, key])) as memory.MemoryAnswer;
     },
@@ -154,6 +176,7 @@ class Connection {
 
   call(method: string, args: readonly unknown[]): Promise<unknown> {
     return this.#track(async () => {
+      refuseUndefinedUser(method, ...args);
       /* oxlint-disable no-await-in-loop -- sequential retries */
       for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
         const linking = this.#currentLink();

@@ -6,13 +6,14 @@
 import { createHash, randomUUID, timingSafeEqual } from 'node:crypto';
 import { join } from 'node:path';
 import { memory } from '../../core/contracts/index.ts';
-import { errorMessage } from '../../core/kernel/index.ts';
+import { errorMessage, getField } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
+import type { MemoryCaller } from './requests.ts';
 
 const IDENTIFY_MS = 30_000; // a large memory answers only once it has finished opening
 const ANSWER_MS = 600_000; // an erasure rewrites files
@@ -24,6 +25,8 @@ const UPLOAD_EXPIRY_MS = 60_000;
  * exits before it answers.
  */
 export const METHODS = [
+  'learn',
+  'revise',
   'recall',
   'embed',
   'buildContext',
@@ -52,6 +55,10 @@ export const METHODS = [
   'agreement',
 ] as const;
 
+/** Marks a call that names an end user, so that a holder of an earlier release refuses it instead of ignoring the user. */
+const FOR_USER = ':user';
+const IGNORED_USER: ReadonlySet<string> = new Set(['erase', 'forget', 'recallRecords']);
+
 /** The write requests that can be sent to the memory actor remotely, through the method `say`. */
 const INTENTS: readonly Contract[] = [
   memory.LearnIntent,
@@ -68,7 +75,10 @@ export type MemoryAccess = Pick<Memory, (typeof METHODS)[number] | 'agent' | 'ca
    * Like `recall`, but also returns each result's stored record. There is no remote read by id, which would bypass the search's
    * access checks.
    */
-  recallRecords(request: memory.RecallRequest): Promise<memory.Recalled & { records: (memory.EngramRecord | null)[] }>;
+  recallRecords(
+    request: memory.RecallRequest,
+    caller?: MemoryCaller,
+  ): Promise<memory.Recalled & { records: (memory.EngramRecord | null)[] }>;
 };
 
 /** The process that has a memory open. */
@@ -91,10 +101,10 @@ export function callMemory(
   scrubbed: () => Promise<void> = async () => {},
 ): Promise<CallResult> {
   return opened.serve(async () => {
-    const name = METHODS.find((one) => one === method);
+    const name = METHODS.find((one) => one === method || `${one}${FOR_USER}` === method);
     if (name !== undefined) return (opened[name] as (...given: readonly unknown[]) => unknown)(...args);
-    if (method === 'recallRecords') {
-      const recalled = await opened.recall(args[0] as memory.RecallRequest);
+    if (method === 'recallRecords' || method === `recallRecords${FOR_USER}`) {
+      const recalled = await opened.recall(args[0] as memory.RecallRequest, args[1] as MemoryCaller | undefined);
       return { ...recalled, records: recalled.found.map(({ id }) => opened.get(id)) };
     }
     const [type, data, agent, key] = args;
@@ -161,7 +171,8 @@ export async function findHolder(options: MemoryOptions, wanted = false): Promis
 }
 
 /** Runs one call in the process that has the memory open. */
-export async function callHolder(options: MemoryOptions, method: string, args: readonly unknown[]): Promise<CallResult> {
+export async function callHolder(options: MemoryOptions, name: string, args: readonly unknown[]): Promise<CallResult> {
+  const method = IGNORED_USER.has(name) && args.some((one) => getField(one, 'user') !== undefined) ? name + FOR_USER : name;
   const [store, proof] = [memoryStorePath(options), proofFor(options)];
   const sendRequest = async (request: object): Promise<CallResult> =>
     parseCallResult(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));

@@ -5,9 +5,18 @@
  */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
-import { checkArgument, getField, type Id, is, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
+import {
+  checkArgument,
+  getField,
+  type Id,
+  InvalidOptionError,
+  is,
+  sha256Hex,
+  TimeoutError,
+  TIMER_MS_MAX,
+} from '../../core/kernel/index.ts';
 import { guarded } from '../../platform/callbacks.ts';
-import { type Contract, type Envelope, userKey } from '../../core/protocol/index.ts';
+import { type Contract, type Envelope, userHash, userKey } from '../../core/protocol/index.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
 import { isUserInstance, type MemoryQuestion, type Offer, type PeerState, userInstance } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
@@ -32,8 +41,8 @@ export interface MemoryCaller {
    */
   readonly agent?: string;
   /**
-   * The id of an end user. New memories then go into that user's scope unless the request names another scope, and searches
-   * include the user's scope.
+   * The id of an end user. New memories are then theirs unless the request names a common scope, searches include their
+   * memories, and an id finds only their memories. If it is present, it must not be undefined.
    */
   readonly user?: string | undefined;
   /** @internal Replaces `user` for a fleet's message. It is the user's id in stored form, in which long ids are shortened. */
@@ -63,16 +72,21 @@ export class MemoryRequests {
   }
 
   /** Sends a request and returns the actor's answer, even if that is a refusal. */
-  say<T>(contract: Contract<T>, data: T, agent: string = this.#agent, idempotencyKey?: string): Promise<memory.MemoryAnswer> {
+  async say<T>(
+    contract: Contract<T>,
+    data: T,
+    agent: string = this.#agent,
+    idempotencyKey?: string,
+  ): Promise<memory.MemoryAnswer> {
+    refuseUndefinedUser(verbOf(contract), data);
     const headers = { source: agent, ...(idempotencyKey === undefined ? {} : { idempotencyKey }) };
     return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
   }
 
-  async learn(content: memory.LearnRequest, caller: MemoryCaller): Promise<string> {
-    checkArgument('learn', 'caller', caller, aCaller);
-    // An end user's scope is an instance scope (see `forUser`).
-    const request = (caller.user ?? caller.userKey) === undefined ? content : { ...content, scope: content?.scope ?? 'instance' };
-    return this.requestFor(caller, memory.LearnIntent, request);
+  /** Like `say`, for a caller. */
+  async sayFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<memory.MemoryAnswer> {
+    const request = forCaller(contract, data, caller);
+    return (await this.#host.say(contract, request, this.#callerHeaders(caller))) as unknown as memory.MemoryAnswer;
   }
 
   /**
@@ -80,11 +94,7 @@ export class MemoryRequests {
    * returns the id of the memory.
    */
   async requestFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<string> {
-    const answer = (await this.#host.say(
-      contract,
-      forUser(data, caller),
-      this.#callerHeaders(caller),
-    )) as unknown as memory.MemoryAnswer;
+    const answer = await this.sayFor(caller, contract, data);
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
     return answer.id!;
@@ -102,6 +112,7 @@ export class MemoryRequests {
     by: string = this.#agent,
     subject: string = '',
   ): Promise<Extract<memory.MemoryAnswer, { ok: true }>> {
+    refuseUndefinedUser(verbOf(contract), data);
     const answer = (await this.#host.say(contract, data, { source: by, subject })) as unknown as memory.MemoryAnswer;
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
     await awaitWrite(this.#consistency, answer, (...args) => this.held(...args));
@@ -134,8 +145,7 @@ export class MemoryRequests {
     within: number = ANSWER_MS,
     caller: MemoryCaller = { agent: this.#agent },
   ): Promise<T> {
-    checkArgument(contract.type, 'caller', caller, aCaller);
-    const request = forUser(data, caller);
+    const request = forCaller(contract, data, caller);
     this.#listenAs(caller.agent ?? this.#agent);
     const id = randomBytes(16).toString('hex') as Id;
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
@@ -159,7 +169,7 @@ export class MemoryRequests {
     }
   }
 
-  #callerHeaders({ agent, correlation, idempotencyKey }: MemoryCaller): {
+  #callerHeaders({ agent, user, correlation, idempotencyKey }: MemoryCaller): {
     source: string;
     correlation?: Id;
     idempotencyKey?: string;
@@ -167,7 +177,7 @@ export class MemoryRequests {
     return {
       source: agent ?? this.#agent,
       ...(correlation === undefined ? {} : { correlation: correlation as Id }),
-      ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
+      ...(idempotencyKey === undefined ? {} : { idempotencyKey: keyForUser(idempotencyKey, user) }),
     };
   }
 
@@ -203,11 +213,47 @@ export class MemoryRequests {
 }
 
 /**
+ * Throws if an argument has a `user` that is undefined, as from a session without an id. The call would otherwise act for
+ * everyone. A remote client must check before it sends, because JSON drops the field.
+ */
+export function refuseUndefinedUser(method: string, ...args: readonly unknown[]): void {
+  for (const one of args)
+    if (typeof one === 'object' && one !== null && 'user' in one && one.user === undefined)
+      throw new InvalidOptionError(
+        `${method}: "user" is undefined: pass the user's id, or leave the field out to act for no user`,
+      );
+}
+
+/** Validates a caller, and returns the hash of its end user, or null if it has none. */
+export function checkCaller(method: string, caller: MemoryCaller): string | null {
+  checkArgument(method, 'caller', caller, aCaller);
+  refuseUndefinedUser(method, caller);
+  const key = userKeyOf(caller);
+  return key === undefined ? null : userHash(key);
+}
+
+function userKeyOf(caller: MemoryCaller): string | undefined {
+  return caller.user === undefined ? caller.userKey : userKey(caller.user);
+}
+
+/** Gives each end user their own idempotency keys. A fleet's keys (with `userKey`) are already unique to a message. */
+function keyForUser(key: string, user: string | undefined): string {
+  return user === undefined ? key : sha256Hex(JSON.stringify([userKey(user), key]));
+}
+
+/** Returns `learn` for `memory.intent.learn.v1`. */
+function verbOf({ type }: Pick<Contract, 'type'>): string {
+  return type.split('.')[2] ?? type;
+}
+
+/**
  * Adds the caller's end user to a request, in its field `instance`. That field normally names one running instance of an agent,
  * and so selects that instance's scope. End users reuse the mechanism: each has a reserved instance name, which all agents share.
  */
-function forUser<T>(request: T, caller: MemoryCaller): T {
-  const user = caller.user === undefined ? caller.userKey : userKey(caller.user);
+function forCaller<T>(contract: Pick<Contract, 'type'>, request: T, caller: MemoryCaller): T {
+  checkCaller(verbOf(contract), caller);
+  refuseUndefinedUser(verbOf(contract), request);
+  const user = userKeyOf(caller);
   const instance = getField(request, 'instance');
   if (typeof instance === 'string' && isUserInstance(instance))
     throw new MemoryRefused('invalid', 'this "instance" is reserved for end users');

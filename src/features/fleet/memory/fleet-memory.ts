@@ -17,7 +17,7 @@ import { fleetHaltScopes, memoryHost } from '../names.ts';
 import { type Caller, MEMORY_AGENT, type RecallStore } from './context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
 import { SweptRequests } from './uncommitted-learns.ts';
-import { isUserScope, userScope } from '../../memory/core/access.ts';
+import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
 import type { UserMemory } from '../users/node-data.ts';
 
 /** Memory options for a process that only reads or erases, and so needs no models. */
@@ -180,8 +180,8 @@ export class FleetMemory implements RecallStore, UserMemory {
     // earlier attempt stored. In that case, first look for an entry with the same author, text and owner. A memory with a
     // `shared` store does not need this.
     const mayKeyHaveExpired = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
-    const hasSameOwner = ({ scope }: memory.EngramRecord): boolean =>
-      userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? scope === userScope(userKey) : !isUserScope(scope);
+    const own = userScopeFor(request.scope, caller);
+    const hasSameOwner = ({ scope }: memory.EngramRecord): boolean => (own === null ? !isUserScope(scope) : scope === own);
     const stored = mayKeyHaveExpired
       ? opened.engrams().find((one) => one.author === agent && one.text === request.text && one.at >= since && hasSameOwner(one))
       : undefined;

@@ -4,7 +4,7 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
-import { isUserScope, userScope } from '../../memory/core/access.ts';
+import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
 
 const LIMIT = 10;
 
@@ -19,10 +19,10 @@ export class SimulatedMemories implements RecallStore {
     remove: async (key) => void this.#pending.delete(key),
   };
 
-  async search({ text = '', limit = LIMIT }: memory.RecallRequest, { userKey }: Caller): Promise<readonly string[]> {
+  async search({ text = '', limit = LIMIT }: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
-      .filter((record) => isVisible(record, userKey))
+      .filter((record) => isVisible(record, caller))
       .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
       .filter(({ shared }) => shared > 0 || wanted.length === 0)
       .toSorted((a, b) => b.shared - a.shared)
@@ -34,10 +34,11 @@ export class SimulatedMemories implements RecallStore {
     return structuredClone(this.#records.get(id) ?? null);
   }
 
-  async change(id: string, revision: memory.Revision | null, { userKey, idempotencyKey }: Caller): Promise<boolean> {
+  async change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean> {
+    const { idempotencyKey } = caller;
     if (this.#changes.has(idempotencyKey)) return true;
     const record = this.#records.get(id);
-    if (record === undefined || !isVisible(record, userKey)) return false;
+    if (record === undefined || !isVisible(record, caller)) return false;
     this.#changes.add(idempotencyKey);
     if (revision === null) this.#records.delete(id);
     else this.#records.set(id, { ...record, ...revision });
@@ -45,7 +46,7 @@ export class SimulatedMemories implements RecallStore {
   }
 
   async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
-    const { agent, userKey, idempotencyKey } = caller;
+    const { agent, idempotencyKey } = caller;
     const request = await given;
     const known = this.#idsByKey.get(idempotencyKey);
     if (known !== undefined) return known;
@@ -57,7 +58,7 @@ export class SimulatedMemories implements RecallStore {
       id,
       text,
       type,
-      scope: userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? userScope(userKey) : scope,
+      scope: userScopeFor(request.scope, caller) ?? scope,
       subject,
       relation,
       object,
@@ -90,8 +91,8 @@ const UNSET = {
   proposed: false,
 } as const;
 
-function isVisible({ scope }: memory.EngramRecord, userKey: string | undefined): boolean {
-  return !isUserScope(scope) || (userKey !== undefined && scope === userScope(userKey));
+function isVisible({ scope }: memory.EngramRecord, caller: Caller): boolean {
+  return !isUserScope(scope) || ['instance', 'agent'].some((name) => scope === userScopeFor(name, caller));
 }
 
 function wordsIn(text: string): readonly string[] {

@@ -4,6 +4,7 @@
  *
  *   instance/<agent>/<instance>   one conversation or process; never replicated to peers
  *   instance/~user/<hash>         one end user, for every agent that acts for them; never replicated to peers
+ *     …/agent/<agent>             one agent's memory of that user, which is what `agent` means in a request for a user
  *   agent/<agent>                 all instances of one agent, on every host that replicates the scope
  *   collective/<id>               a federation (a group of agents); observers only read, relays only store and forward
  *   control/<id>                  that federation's membership, written by its leader
@@ -71,6 +72,8 @@ export const DEFAULT_SCOPE_SETTINGS: ScopeSettings = {
  * A request that is made on behalf of an end user has this prefix in its `instance` field, followed by a hash of the user's id.
  */
 const USER_PREFIX = '\u0001user/';
+const USER_SCOPE_PREFIX = 'instance/~user/';
+const AGENT_PATH_CHARS_MAX = 200; // the room that the name of a user's scope leaves for an agent
 const PLAIN_INSTANCE = /^[!-{}~]+$/;
 const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
 
@@ -122,7 +125,24 @@ export function scopeOfUserHash(hash: string): string {
 }
 
 export function isUserScope(scope: string): boolean {
-  return scope.startsWith('instance/~user/');
+  return scope.startsWith(USER_SCOPE_PREFIX);
+}
+
+/** Whether the scope holds memories of the user with this hash: those that all agents share, or those of one agent. */
+export function isScopeOfUser(scope: string, hash: string): boolean {
+  const shared = scopeOfUserHash(hash);
+  return scope === shared || scope.startsWith(`${shared}/agent/`);
+}
+
+/** The hash of the end user for whom a request is made, or null. */
+export function requestingUser({ instance }: Requester): string | null {
+  return isUserInstance(instance) ? instance.slice(USER_PREFIX.length) : null;
+}
+
+/** One agent's memory of one user. As an instance scope, it is private on the hosts of earlier releases too. */
+function userAgentScope(hash: string, path: string): string {
+  const isPlain = path.length <= AGENT_PATH_CHARS_MAX && PLAIN_INSTANCE.test(path) && !isHashedInstance(path);
+  return `${scopeOfUserHash(hash)}/agent/${isPlain ? path : `~${hashInstanceId(path)}`}`;
 }
 
 function instanceScope({ path, instance }: Pick<Requester, 'path' | 'instance'>): string {
@@ -134,10 +154,33 @@ function hashInstanceId(id: string): string {
   return sha256Hex(JSON.stringify(id)).slice(0, 40);
 }
 
-/** Expands the shorthands `instance` and `agent` to the full name of the sender's own scope. */
-export function resolveScopeName(scope: string, { path, instance }: Requester): string {
-  if (scope === 'instance') return instanceScope({ path, instance });
-  return scope === 'agent' ? `agent/${path}` : scope;
+/**
+ * Expands the shorthands `instance` and `agent` to the full name of the sender's own scope. In a request for an end user, an
+ * agent's scope becomes that agent's memory of the user, also if it is named in full.
+ */
+export function resolveScopeName(scope: string, requester: Requester): string {
+  const [name, user] = [expandShorthand(scope, requester), requestingUser(requester)];
+  return user !== null && name.startsWith('agent/') ? userAgentScope(user, baseScopeName(name).slice('agent/'.length)) : name;
+}
+
+/** The scope of an end user in which the agent's request stores a memory. Null without a user, and for a common scope. */
+export function userScopeFor(
+  scope: string | undefined,
+  { agent, userKey }: { readonly agent: string; readonly userKey?: string | undefined },
+): string | null {
+  if (userKey === undefined) return null;
+  const name = resolveScopeName(scope ?? 'instance', parseRequester(agent, userInstance(userKey), new Set()));
+  return isUserScope(name) ? name : null;
+}
+
+/** The scopes that a search of `scope` covers. For an end user, they include what the agent has learned without a user. */
+export function resolveSearchedScopes(scope: string, requester: Requester): readonly string[] {
+  return [...new Set([resolveScopeName(scope, requester), expandShorthand(scope, requester)])];
+}
+
+function expandShorthand(scope: string, requester: Requester): string {
+  if (scope === 'instance') return instanceScope(requester);
+  return scope === 'agent' ? `agent/${requester.path}` : scope;
 }
 
 /** Removes the partition suffix: `collective/alpha|semantic` becomes `collective/alpha`. */
@@ -152,9 +195,14 @@ export function isInstanceScope(scope: string): boolean {
 
 /**
  * Operators read everything, and everyone reads `universal`. A federation's scope needs a reading role, and any other must be the
- * sender's own.
+ * sender's own. A request for an end user reaches no other user or conversation, even if an operator makes it.
  */
 export function mayRead(requester: Requester, scope: string, { members }: ScopeSettings): boolean {
+  const user = requestingUser(requester);
+  if (user !== null && isInstanceScope(scope))
+    return requester.operator
+      ? isScopeOfUser(scope, user)
+      : scope === scopeOfUserHash(user) || scope === userAgentScope(user, requester.path);
   if (requester.operator || baseScopeName(scope) === 'universal') return true;
   if (members !== null) return members.some(({ agent, role }) => agent === requester.name && READER_ROLES.has(role));
   return baseScopeName(scope) === `agent/${requester.path}` || scope === instanceScope(requester);
@@ -164,6 +212,11 @@ export function mayWrite(requester: Requester, scope: string, settings: ScopeSet
   if (scope.startsWith('control/')) return false;
   if (settings.members === null) return mayRead(requester, scope, settings) && !scope.startsWith('collective/');
   return settings.members.some(({ agent, role }) => agent === requester.name && WRITER_ROLES.has(role));
+}
+
+/** Whether the sender may act on an existing memory of a scope that it can read. A request for an end user is limited to theirs. */
+export function mayActOn(requester: Requester, scope: string): boolean {
+  return requestingUser(requester) === null || isUserScope(scope);
 }
 
 /** Whether the sender may withdraw or erase a memory. Its author, a federation leader and this host's operators may. */

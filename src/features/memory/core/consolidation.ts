@@ -6,7 +6,7 @@
  * crash ends them.
  */
 import { memory } from '../../../core/contracts/index.ts';
-import { mayWrite, resolveScopeName } from './access.ts';
+import { mayActOn, mayWrite, resolveScopeName } from './access.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
 import { contentKey, tagsKey } from './entry-derivation.ts';
 import type { EntryRequests } from './entry-requests.ts';
@@ -45,7 +45,7 @@ export class Consolidation implements MemoryPart {
   #begin({ scope: requestedScope = 'agent' }: Data<typeof memory.ConsolidateIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker, envelope, now, out } = incoming;
     const name = resolveScopeName(requestedScope, speaker);
-    if (!mayWrite(speaker, name, this.#scopes.settings(name)))
+    if (!mayWrite(speaker, name, this.#scopes.settings(name)) || !mayActOn(speaker, name))
       return errorAnswer('denied', `${speaker.name} may not write to ${name}`);
     const denied = this.#entries.rights.refusal(incoming, name);
     if (denied !== null) return denied;

@@ -17,10 +17,12 @@ import { cappedAuthority } from '../trust/index.ts';
 import {
   isInstanceScope,
   isUserScope,
+  mayActOn,
   mayRead,
   mayWrite,
   mayDelete,
   type Requester,
+  requestingUser,
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
@@ -86,7 +88,7 @@ export class EntryRequests implements MemoryPart {
   get handles(): readonly MessageHandler[] {
     return [
       on(memory.LearnIntent, ({ type = 'semantic', scope, ...input }, incoming) =>
-        this.learn(incoming, scope ?? this.#config.defaultScopes[type], { ...input, type }),
+        this.learn(incoming, scope ?? this.#defaultScope(type, incoming.speaker), { ...input, type }),
       ),
       on(memory.ExperienceIntent, (data, incoming) => this.#experience(data, incoming)),
       on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) =>
@@ -150,6 +152,10 @@ export class EntryRequests implements MemoryPart {
   attended(scope: string): readonly memory.EngramRecord[] {
     const ids = this.#instants.get(scope) ?? [];
     return ids.toReversed().flatMap((id) => this.#scopes.get(scope)?.read(id) ?? []);
+  }
+
+  #defaultScope(type: memory.MemoryType, requester: Requester): string {
+    return requestingUser(requester) === null ? this.#config.defaultScopes[type] : 'instance';
   }
 
   /** Creates a memory in `requestedScope`, with the sender as its author, if the sender may write there. */
@@ -231,6 +237,12 @@ export class EntryRequests implements MemoryPart {
     return this.#readableScope(id, requester)?.read(id) ?? null;
   }
 
+  /** Like `readIfAllowed`, for a request that changes, copies or rates the memory. For an end user, it finds only theirs. */
+  readToActOn(id: string, requester: Requester): memory.EngramRecord | null {
+    const entry = this.readIfAllowed(id, requester);
+    return entry !== null && mayActOn(requester, entry.scope) ? entry : null;
+  }
+
   isReadable(id: string, requester: Requester): boolean {
     const scope = this.#scopes.findScopeName(id);
     return scope !== null && mayRead(requester, scope, this.#scopes.settings(scope));
@@ -252,8 +264,8 @@ export class EntryRequests implements MemoryPart {
     input: EntryInput,
   ): memory.MemoryAnswer {
     const { speaker: requester, out } = incoming;
-    const existing = this.readIfAllowed(id, requester);
-    if (existing === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    const existing = this.readToActOn(id, requester);
+    if (existing === null) return notFound(id, requester);
     if (isVerification(input.relation) || (isVerification(existing.relation) && Object.keys(input).length > 0))
       return errorAnswer('invalid', DIRECT_VERIFICATION_MESSAGE);
     const { name } = this.#scopes.findByEntryId(id)!;
@@ -283,9 +295,9 @@ export class EntryRequests implements MemoryPart {
   /** Applies a write that only the memory's author, a federation leader or an operator of this host may make. */
   #changeAsOwner(id: string, incoming: MessageTurn, write: (scope: EntryScope) => WriteResult): memory.MemoryAnswer {
     const { speaker: requester } = incoming;
-    const entry = this.readIfAllowed(id, requester);
-    if (entry === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
-    if (!mayDelete(requester, entry.author, this.#scopes.settings(entry.scope))) {
+    const entry = this.readToActOn(id, requester);
+    if (entry === null) return notFound(id, requester);
+    if (!isUserScope(entry.scope) && !mayDelete(requester, entry.author, this.#scopes.settings(entry.scope))) {
       return errorAnswer('denied', `${id} belongs to ${entry.author}: learn your own version, or ask a federation leader`);
     }
     return this.#change(id, incoming, write, {});
@@ -297,8 +309,12 @@ export class EntryRequests implements MemoryPart {
     const scope = this.#readableScope(id, requester);
     const entry = scope?.read(id) ?? null;
     // An unreadable memory can still be erased if its text or its copies remain.
-    if (scope === null || (entry === null && !(copies && this.erasures.hasRemains(scope, id)))) {
-      return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    if (
+      scope === null ||
+      !mayActOn(requester, scope.name) ||
+      (entry === null && !(copies && this.erasures.hasRemains(scope, id)))
+    ) {
+      return notFound(id, requester);
     }
     const author = entry?.author ?? (scope.wasCreatedBy(id, requester.name) ? requester.name : 'another agent');
     // An end user's memories belong to all agents that act for that user.
@@ -324,7 +340,7 @@ export class EntryRequests implements MemoryPart {
       return this.#change(episode, incoming, (into, draft) => into.update(episode, draft, incoming.now), more);
     }
     const content = { ...input, events, type: 'episodic', text: text ?? events[0]!.text } as const;
-    return this.learn(incoming, scope ?? this.#config.defaultScopes.episodic, content);
+    return this.learn(incoming, scope ?? this.#defaultScope('episodic', incoming.speaker), content);
   }
 
   attend(incoming: MessageTurn, text: string, expires: Millis, links: readonly memory.Link[] = []): memory.MemoryAnswer {
@@ -346,12 +362,12 @@ export class EntryRequests implements MemoryPart {
    * Copies a memory to a wider scope and records its origin. It cannot be moved, because logs and permissions belong to a scope.
    */
   #promote({ id, scope, transform }: Data<typeof memory.PromoteIntent>, incoming: MessageTurn): memory.MemoryAnswer {
-    const from = this.readIfAllowed(id, incoming.speaker);
-    if (from === null) return errorAnswer('not-found', `there is no memory ${id} that ${incoming.speaker.name} may read`);
+    const from = this.readToActOn(id, incoming.speaker);
+    if (from === null) return notFound(id, incoming.speaker);
     const denied = this.rights.refusal(incoming, from.scope);
     if (denied !== null) return denied;
     const to = resolveScopeName(scope, incoming.speaker);
-    if (isInstanceScope(to))
+    if (isInstanceScope(to) && !(scope.startsWith('agent') && isUserScope(to)))
       return errorAnswer('invalid', 'a memory cannot be promoted to an instance scope: choose a wider scope');
     const region = this.#scopes.settings(from.scope).region;
     if (region !== null && this.#scopes.settings(to).region !== region) {
@@ -365,7 +381,7 @@ export class EntryRequests implements MemoryPart {
   }
 
   #refine({ skill, ...input }: Data<typeof memory.RefineIntent>, incoming: MessageTurn): memory.MemoryAnswer {
-    const before = this.readIfAllowed(skill, incoming.speaker);
+    const before = this.readToActOn(skill, incoming.speaker);
     if (before?.type !== 'procedural')
       return errorAnswer('not-found', `there is no skill ${skill} that ${incoming.speaker.name} may read`);
     const first = this.#scopes.findByEntryId(skill)!.firstVersionId(skill);
@@ -380,8 +396,8 @@ export class EntryRequests implements MemoryPart {
    */
   #verify({ id, holds, check }: Data<typeof memory.VerifyIntent>, incoming: MessageTurn): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
-    const claim = this.readIfAllowed(id, requester);
-    if (claim === null) return errorAnswer('not-found', `there is no memory ${id} that ${requester.name} may read`);
+    const claim = this.readToActOn(id, requester);
+    if (claim === null) return notFound(id, requester);
     if (claim.author === requester.name) return errorAnswer('denied', `${id} is your own memory: another agent must verify it`);
     const relation = holds ? TRUST_HOLDS : TRUST_FAILS;
     const verdict = { type: 'semantic', text: check, subject: claim.author, relation, object: id } as const;
@@ -395,6 +411,11 @@ export class EntryRequests implements MemoryPart {
     }
     return answer;
   }
+}
+
+function notFound(id: string, requester: Requester): memory.MemoryAnswer {
+  const whose = requestingUser(requester) === null ? '' : ' of this user';
+  return errorAnswer('not-found', `there is no memory ${id}${whose} that ${requester.name} may read`);
 }
 
 /**

@@ -6,6 +6,7 @@ export { type MemoryOptions, type MemoryQuestion, MemoryActor } from './memory-a
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
+  isScopeOfUser,
   isUserInstance,
   isUserScope,
   mayRead,

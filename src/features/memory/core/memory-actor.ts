@@ -20,7 +20,7 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, parseRequester } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isScopeOfUser, parseRequester } from './access.ts';
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { inMemoryRecordSource } from './cold-source.ts';
@@ -91,8 +91,8 @@ export type MemoryQuestion =
   /** Up to a hundred problems with peers and authors, such as a log with two signed histories or an exceeded quota. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
-  /** The ids of a scope's memories that are not erased, including withdrawn ones. */
-  | { readonly ask: 'unerased'; readonly scope: string }
+  /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
+  | { readonly ask: 'unerased'; readonly user: string }
   /**
    * For a consensus group: `standing` returns a proposal's status, and `chain` the ids of the memories decided for one subject
    * and relation, oldest first.
@@ -308,7 +308,9 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   query(question: MemoryQuestion): MemoryReply {
     if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
     if (question.ask === 'unerased')
-      return [this.#scopes.get(question.scope)].flatMap((one) => (one === null ? [] : unerasedIds(one)));
+      return [...this.#scopes.names()]
+        .filter((name) => isScopeOfUser(name, question.user))
+        .flatMap((name) => unerasedIds(this.#scopes.get(name)!));
     if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE_SIZE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE_SIZE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);

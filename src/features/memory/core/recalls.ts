@@ -7,7 +7,7 @@
 import { memory } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
-import { mayRead, type Requester, resolveScopeName } from './access.ts';
+import { mayRead, type Requester, resolveScopeName, resolveSearchedScopes } from './access.ts';
 import { buildContext } from './prompt-context.ts';
 import type { EntryRequests } from './entry-requests.ts';
 import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
@@ -114,7 +114,10 @@ export class Recalls implements MemoryPart {
       return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
     const scopes: string[] = [];
     const gaps: string[] = [];
-    const known = request.scopes?.map((each) => resolveScopeName(each, requester)) ?? this.#defaultScopes(requester);
+    const known =
+      request.scopes === undefined
+        ? this.#defaultScopes(requester)
+        : [...new Set(request.scopes.flatMap((each) => resolveSearchedScopes(each, requester)))];
     for (const scope of known) {
       if (!mayRead(requester, scope, this.#scopes.settings(scope)))
         return errorAnswer('denied', `${requester.name} may not read ${scope}`);
@@ -182,7 +185,7 @@ export class Recalls implements MemoryPart {
     const shared = [...this.#scopes.federatedNames()].filter(
       (name) => !name.startsWith('control/') && mayRead(requester, name, this.#scopes.settings(name)),
     );
-    return [resolveScopeName('instance', requester), resolveScopeName('agent', requester), 'universal', ...shared];
+    return [resolveScopeName('instance', requester), ...resolveSearchedScopes('agent', requester), 'universal', ...shared];
   }
 
   #reply({ heard: incoming, tokens, gaps }: PendingRecall, { found, gaps: more }: memory.Recalled, out: Turn['out']): void {

@@ -155,7 +155,7 @@ export class Shares implements MemoryPart {
     const { speaker: requester, ctx, out } = incoming;
     const entries: memory.SharedEngram[] = [];
     for (const each of ids) {
-      const entry = this.#entries.readIfAllowed(each, requester);
+      const entry = this.#entries.readToActOn(each, requester);
       if (entry === null) return errorAnswer('not-found', `there is no memory ${each} that ${requester.name} may read`);
       const denied = this.#entries.rights.refusal(incoming, entry.scope);
       if (denied !== null) return denied;

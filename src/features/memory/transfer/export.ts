@@ -2,6 +2,7 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
+import { refuseUndefinedUser } from '../requests.ts';
 import type { MemoryEntry } from './entries.ts';
 import { exportedItem, formatFromExtension, type TransferFormat } from './formats.ts';
 import type { TransferAccess } from './store.ts';
@@ -39,6 +40,7 @@ export async function exportMemories(
   options: ExportOptions = {},
 ): Promise<ExportResult> {
   if (typeof target !== 'function') checkArgument('export', 'path', target, is.path);
+  refuseUndefinedUser('export', options);
   checkOptions<ExportOptions>('export', options, { ...SELECTION, format: is.oneOf('jsonl', 'markdown'), overwrite: is.boolean });
   const format = options.format ?? (typeof target === 'string' ? formatFromExtension(target) : null) ?? 'jsonl';
   const { scopes, withheld } = await access.exportScopes(agent, options.scopes ?? null);
@@ -59,6 +61,7 @@ export async function* exportedEntries(
   agent: string,
   options: Pick<ExportOptions, 'scopes' | 'tags'> = {},
 ): AsyncGenerator<MemoryEntry, void> {
+  refuseUndefinedUser('entries', options);
   checkOptions('entries', options, SELECTION);
   const { scopes } = await access.exportScopes(agent, options.scopes ?? null);
   for await (const entries of pages(access, agent, scopes, options.tags)) yield* entries;

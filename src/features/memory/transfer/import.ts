@@ -11,6 +11,7 @@
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { refuseUndefinedUser } from '../requests.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
 import { noteKey, sourceHash, sourcesIn } from './note-keys.ts';
@@ -91,6 +92,7 @@ export async function importMemories(
     tags: is.listOf(aTag, 0, 24),
     append: is.boolean,
   };
+  refuseUndefinedUser('import', options);
   checkOptions<ImportOptions>('import', options, rules);
   const paths = sourcePaths(source);
   // Prevent an unhandled error before reading starts; reading reports it.
