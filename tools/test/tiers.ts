@@ -96,7 +96,7 @@ export const LONG: readonly string[] = [
 export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing}.test.ts',
   'test/core/host/cold-records.test.ts',
-  'src/features/memory/core/convergence.test.ts',
+  'src/features/memory/core/{convergence,fact-periods}.test.ts',
   'test/features/flow/{canary,explicit-identity,storm,storm-handlers}.test.ts',
   'test/features/memory/{consensus/simulation,model}.test.ts',
   'test/features/mesh/{members/simulation,sentences}.test.ts',

@@ -193,6 +193,8 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'c0373f51685af08204f64d1809d0e3b5bc3d66095159b388b31a63bae9ec5610', // work.intent.run.v1, minor 0
   '509d2e06843f048464dd465a476e57313a7ca945f852428124b39b9371336c09', // work.intent.resume.v1, minor 0
   '041eb3de93b4447f63a7f12987d43cc4b5362eb3c3bc2128c7e664add1d4da6e', // work.event.task-found.v1, minor 0
+  '0fdc47fcf81f226d1f6f3a242bc5b304ecea1faf74a97ff9fbe85543db85b7a0', // memory.intent.learn.v1, minor 0
+  '021c31eda32027f428fe848c73d44a08cb4e40d40cb2e32eb3ed377a88c2fea0', // memory.intent.import.v1, minor 0
   'c3153770be6b9bbe6e7885e89070b9df413cdb6ea81ced60c57342348bb41a24', // memory.intent.erase.v1, minor 0
   '72dd2116718ed6500b6c0eda7b1e08c35b70ed58770b048460607f163f31c01b', // memory.intent.promote.v1, minor 0
   'da06425116b170ed64e8605416de626aac50c5bb3db032b60ffa08a07ceb0902', // memory.intent.recall.v1, minor 0

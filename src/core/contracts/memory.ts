@@ -111,9 +111,9 @@ export interface EngramRecord {
   readonly document: string | null;
   /**
    * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
-   * file.
+   * file. `holders` identifies the further notes that have the same paragraph.
    */
-  readonly imported?: { readonly key: string; readonly author: string | null };
+  readonly imported?: { readonly key: string; readonly author: string | null; readonly holders?: readonly string[] };
 }
 
 const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
@@ -236,6 +236,7 @@ export function withReplacesAsLinks({ replaces = [], ...request }: LearnRequest)
   const links = [replaces].flat().map((to) => ({ kind: REPLACES_LINK, to }));
   return links.length === 0 ? request : { ...request, links: [...(request.links ?? []), ...links] };
 }
+export const HOLDERS_MAX = 256;
 const Import = Type.Object(
   {
     ...content,
@@ -256,12 +257,14 @@ const Import = Type.Object(
     failed: Type.Optional(Count),
     /** Adds `links`, `sources` and `origin` to this imported memory instead of creating one. */
     into: Type.Optional(EngramId),
+    /** With `into`, the import keys of all notes that have this paragraph. The first becomes the memory's key. */
+    holders: Type.Optional(Type.Array(Key, { minItems: 1, maxItems: HOLDERS_MAX })),
   },
   closed,
 );
 export type ImportRequest = Static<typeof Import>;
 /** Imports one memory from an exported file, with its original time and state. Policies treat it as a `LearnIntent`. */
-export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import);
+export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import, { minor: 1 });
 export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
 export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);

@@ -111,6 +111,7 @@ const CONFIG: OptionRules<MemoryConfig> = {
   }),
   conflicts: is.object, // `checkedRules` checks the rules
   functional: is.listOf(is.string),
+  endsUndated: is.boolean,
   trust: is.object,
   ceilings: is.recordOf(is.number(0)),
   operators: is.listOf(is.string),
@@ -175,7 +176,8 @@ export function checkedMemoryOptions(given: MemoryOptions, owner = 'openMemory')
   const options = { ...rest, ...(onConflict === undefined ? {} : { onConflict: guardedMerge(onConflict) }) };
   if (config === undefined) return options;
   const { conflicts, ...data } = withoutNulls(config, ['region', 'discovery']);
-  const rules = conflicts === undefined ? {} : { conflicts: checkedRules(owner, conflicts) };
+  const rules =
+    conflicts === undefined ? {} : { conflicts: checkedRules(owner, conflicts), endsUndated: conflicts.belief == null };
   try {
     return { ...options, config: { ...structuredClone(data), ...rules } };
   } catch (cause) {

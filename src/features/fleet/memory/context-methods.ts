@@ -130,7 +130,13 @@ export function memoryMethods(
       return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
     },
     learn(fact) {
-      const given = parseArgument(memory.LearnIntent, fact, 'the argument of learn()');
+      const what = 'the argument of learn()';
+      const parsed = parseArgument(memory.LearnIntent, fact, what);
+      for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat())
+        if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false)
+          throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
+      // As links, the request can be stored by a node of an earlier release, and also if a replaced memory is erased meanwhile.
+      const given = parseArgument(memory.LearnIntent, memory.withReplacesAsLinks(parsed), what);
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
       // The key depends on the request's content. A replay therefore gets the same key, and an attempt that learns something else
       // gets a different one.

@@ -13,6 +13,7 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
 import { baseScopeName } from './access.ts';
+import type { Succession } from './fact-order.ts';
 import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
 import { FIELD_DELETED } from './operation.ts';
 import type { Scope } from './scope.ts';
@@ -70,8 +71,13 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   /** `read` means that the memory was shared read-only. */
   { name: 'permission', kind: 'lww' },
   { name: 'document', kind: { custom: YJS } },
-  /** `[key, at, author]` of an imported entry: its identifying key, and its time and author according to the imported file. */
+  /**
+   * `[key, at, author, ...holders]` of an imported entry: its identifying key, its time and author according to the imported
+   * file, and the further notes that have it.
+   */
   { name: 'imported', kind: 'lww' },
+  /** Which earlier values a fact may end: a `Succession`, with a timestamp as `[ms, count]`. */
+  { name: 'succession', kind: 'lww' },
 ];
 
 function fieldMask(...names: readonly string[]): number {
@@ -100,11 +106,22 @@ export interface EntryDraft {
   readonly sources?: readonly string[];
   readonly events?: readonly memory.EpisodeEvent[];
   readonly document?: Uint8Array;
-  readonly imported?: readonly [key: string, at: number | null, author: string | null];
+  readonly imported?: readonly [key: string, at: number | null, author: string | null, ...holders: string[]];
+  readonly succession?: boolean | readonly [ms: number, count: number];
 }
 
 const MAIN_FIELDS = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
-const EXTRA_FIELDS = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
+const EXTRA_FIELDS = [
+  'validFrom',
+  'validTo',
+  'origin',
+  'expires',
+  'refines',
+  'permission',
+  'document',
+  'imported',
+  'succession',
+] as const;
 export const CHANGES_PER_WRITE = 28; // an operation can hold at most 32 changes; further changes go into further operations
 
 /**
@@ -306,7 +323,15 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
     failed: clampInteger(fieldValue(view, 'failed'), Number.MAX_SAFE_INTEGER),
     expires: timeOrNull(fieldValue(view, 'expires')),
     document,
-    ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
+    ...(imported === null
+      ? {}
+      : {
+          imported: {
+            key: imported.key,
+            author: imported.author,
+            ...(imported.holders.length > 0 && { holders: imported.holders }),
+          },
+        }),
   };
   // A consensus group signs a hash of the whole entry, so `proposed` can only be computed once the entry exists.
   if (!isGoverned(scope, rules)) return { view, answers, engram: entry };
@@ -336,11 +361,21 @@ export function customText({ custom }: Extract<ConflictChoice, object>, answers:
   }
 }
 
-function readImportInfo(
-  view: RecordView,
-): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
-  const [key, at = null, author = null] = fieldElements(view, 'imported');
-  return typeof key === 'string' ? { key, at: timeOrNull(at), author: stringOrNull(author) } : null;
+function readImportInfo(view: RecordView): {
+  readonly key: string;
+  readonly at: number | null;
+  readonly author: string | null;
+  readonly holders: readonly string[];
+} | null {
+  const [key, at = null, author = null, ...holders] = fieldElements(view, 'imported');
+  return typeof key === 'string' ? { key, at: timeOrNull(at), author: stringOrNull(author), holders: holders.map(asText) } : null;
+}
+
+export function readSuccession(view: RecordView): Succession {
+  const value = fieldValue(view, 'succession');
+  if (value === null || typeof value === 'boolean') return value;
+  const [ms = 0, count = 0] = fieldElements(view, 'succession').map((each) => clampInteger(each, Number.MAX_SAFE_INTEGER));
+  return { ms, count };
 }
 
 /**

@@ -28,10 +28,12 @@ export interface ScopeSummary {
    * histories of a log.
    */
   readonly isEager: boolean;
+  /** Absent if an earlier release derived the scope's entries, without `fact-periods.ts`. */
+  readonly hasPeriods?: true;
 }
 
 export function emptySummary(scope: string): ScopeSummary {
-  return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false };
+  return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false, hasPeriods: true };
 }
 
 /**

@@ -69,6 +69,8 @@ export interface CheckedEntry {
   /** Its id in the file, if that is a memory id. */
   readonly id: string | null;
   readonly request: memory.ImportRequest;
+  /** For the paragraph `request.into`: the keys of the notes that now have it, and of those that no longer do. */
+  readonly holders?: { readonly added: readonly string[]; readonly removed: readonly string[] };
 }
 
 const MEMORY_ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;

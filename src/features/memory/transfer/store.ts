@@ -32,11 +32,16 @@ const NO_OPERATORS: ReadonlySet<string> = new Set();
 
 /**
  * The result for one imported entry. `known` means that the store already had the entry. `differs` means that the store has an
- * entry with the same key but other content. `refused` is the reason why it was not stored.
+ * entry with the same key but other content. `ended` means that no note has the paragraph any more. `refused` is the reason why it was not stored.
  */
-export type Stored = { readonly id: string; readonly state: 'new' | 'known' | 'differs' } | { readonly refused: string };
+export type Stored =
+  | { readonly id: string; readonly state: 'new' | 'known' | 'differs' | 'ended' }
+  | { readonly refused: string };
 
-export type ImportedNote = Pick<memory.EngramRecord, 'id' | 'origin' | 'tags' | 'changed'> & { readonly key: string };
+export type ImportedNote = Pick<memory.EngramRecord, 'id' | 'origin' | 'tags' | 'changed'> & {
+  readonly key: string;
+  readonly holders?: readonly string[];
+};
 
 export interface NotesPage {
   readonly notes: readonly ImportedNote[];
@@ -118,7 +123,7 @@ export class TransferStore {
     const notes = page.flatMap(({ value }) => {
       const { id, author, scope: holder, imported, validTo, origin, tags, changed } = value as unknown as memory.EngramRecord;
       return imported !== undefined && validTo === null && author === agent && baseScopeName(holder) === name
-        ? { id, key: imported.key, origin, tags, changed }
+        ? { id, key: imported.key, holders: imported.holders ?? [], origin, tags, changed }
         : [];
     });
     return { notes, next: page.length < PAGE_RECORDS ? null : page.at(-1)!.key };
@@ -214,20 +219,22 @@ export class TransferStore {
   }
 
   /**
-   * Stores one batch. There are three kinds of request:
+   * Stores one batch. There are four kinds of request:
+   * - With `holders`, it records which notes have the paragraph `into`, and ends it if none does.
    * - With `into` and `validTo`, it ends the validity of the memory `into`.
    * - With only `into`, it adds references to that memory.
    * - Any other request creates a memory, unless it duplicates a stored memory or an earlier entry of the batch.
    */
   async #storeBatch(agent: string, entries: readonly CheckedEntry[]): Promise<readonly Stored[]> {
     const pending = new Map<string, Promise<Stored>>();
-    const stored = entries.map(async ({ id, request }): Promise<Stored> => {
+    const stored = entries.map(async ({ id, request, holders }): Promise<Stored> => {
+      if (request.into !== undefined && holders !== undefined) return this.#changeHolders(agent, request.into, holders);
       if (request.into !== undefined && request.validTo != null) return this.#endValidity(agent, request.into, request.validTo);
       if (request.into !== undefined) return this.#addReferences(agent, request.into, request);
       const scope = resolveScopeName(request.scope ?? 'agent', parseRequester(agent, request.instance, NO_OPERATORS));
       const own = duplicateKey(request.key, request.validTo);
       const known = this.#find(scope, [own, ...(id === null ? [] : [id])]);
-      if (known !== null) return { id: known.id, state: contentKey(known) === contentKey(request) ? 'known' : 'differs' };
+      if (known !== null) return { id: known.id, state: hasContent(known, request) ? 'known' : 'differs' };
       const key = `${scope} ${own}`;
       const duplicate = pending.get(key);
       if (duplicate !== undefined) return duplicate.then((first) => ('id' in first ? { ...first, state: 'known' } : first));
@@ -269,11 +276,20 @@ export class TransferStore {
     return this.#sendImport(agent, { into: id, key: record.imported.key, text: record.text, ...missing });
   }
 
+  async #changeHolders(agent: string, id: string, { added, removed }: NonNullable<CheckedEntry['holders']>): Promise<Stored> {
+    const record = this.#records.engram(id);
+    if (record?.imported === undefined) return { id, state: 'known' };
+    const { key, holders: others = [] } = record.imported;
+    const holders = [...new Set([key, ...others, ...added])].filter((each) => !removed.includes(each));
+    if (holders.length === 0) return this.#endValidity(agent, id, Date.now() - 1);
+    return this.#sendImport(agent, { into: id, key, text: record.text, holders: holders.slice(0, memory.HOLDERS_MAX) });
+  }
+
   /** Ends the validity of a paragraph that its note no longer has. */
   async #endValidity(agent: string, id: string, validTo: number): Promise<Stored> {
     const answer = await this.#client.say(memory.ReviseIntent, { id, validTo }, agent);
     this.#imports.clear(); // ending changes the memory's deduplication key, so the index must be rebuilt
-    return answer.ok ? { id, state: 'known' } : { refused: answer.message };
+    return answer.ok ? { id, state: 'ended' } : { refused: answer.message };
   }
 
   async #sendImport(agent: string, request: memory.ImportRequest): Promise<Stored> {
@@ -303,6 +319,11 @@ export class TransferStore {
   #checkOpen(): void {
     if (this.#isClosed) throw new ClosedError('the memory is closed');
   }
+}
+
+/** Whether a memory says what an entry says. Where the entry has no date, the memory may have a derived one. */
+function hasContent(known: memory.EngramRecord, request: memory.ImportRequest): boolean {
+  return contentKey(known) === contentKey({ validFrom: known.validFrom, validTo: known.validTo, ...request });
 }
 
 /**

@@ -20,13 +20,15 @@ export interface PendingMemory {
    * - `proposal`: a note that an agent wants to be remembered.
    * - `rejection`: a person's reason for rejecting a change.
    * - `objection`: the reviewer agent's reason for holding a change.
+   * - `lesson`: why a check rejected the attempt before this one.
    */
-  readonly kind: 'proposal' | 'rejection' | 'objection';
+  readonly kind: 'proposal' | 'rejection' | 'objection' | 'lesson';
   readonly task: string;
   /** The attempt number. */
   readonly fence: number;
   readonly author: string;
   readonly text: string;
+  readonly tags?: readonly string[];
 }
 
 export async function addPending({ home }: Places, run: string, pending: Omit<PendingMemory, 'path'>): Promise<void> {
@@ -57,6 +59,7 @@ export function runsWithPending({ home }: Places): string[] {
  * Decides whether to learn or drop a pending entry, or to wait.
  * - An objection is always learned.
  * - A rejection is learned once the run has recorded it.
+ * - A lesson is learned if any change for its task lands.
  * - A proposal is learned if its attempt's change lands. That includes landing through later attempts that continue it.
  *
  * `learn` and `drop` are final, so any process may act on the result, provided that it read `task` after the entry's file.
@@ -67,6 +70,10 @@ export function pendingMemoryAction(
 ): 'learn' | 'wait' | 'drop' {
   if (kind === 'objection') return 'learn';
   if (task === undefined || task.fence < fence) return 'wait';
+  if (kind === 'lesson') {
+    if (task.attempts.some((attempt) => attempt.fence >= fence && attempt.outcome === 'landed')) return 'learn';
+    return task.state === 'failed' || task.state === 'landed' ? 'drop' : 'wait';
+  }
   const [proposingAttempt, ...later] = task.attempts
     .filter((attempt) => attempt.fence >= fence)
     .toSorted((a, b) => a.fence - b.fence);
