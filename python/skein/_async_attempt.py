@@ -13,7 +13,7 @@ from contextvars import Context, copy_context
 from dataclasses import dataclass
 from typing import Any
 
-from ._attempt import Attempt, StepRun, current_run, reply_value
+from ._attempt import Attempt, ShouldRetry, StepRun, current_run, reply_value
 from ._errors import NonRetryableError
 from ._values import Line
 
@@ -32,6 +32,7 @@ class _Request:
     function: Callable[[str], Any] | None
     context: Context
     label: str | None
+    should_retry: ShouldRetry | None
 
     @property
     def is_in_step(self) -> bool:
@@ -92,18 +93,20 @@ class AsyncAttempt(Attempt):
         if self.cancelled.is_set():
             raise asyncio.CancelledError()
 
-    def _ask(self, kind: str, fields: Line, function: Callable[[str], Any] | None = None) -> Coroutine[Any, Any, Any]:
-        return self._value(kind, self._start(kind, fields, function))
+    def _ask(self, kind: str, fields: Line) -> Coroutine[Any, Any, Any]:
+        return self._value(kind, self._start(kind, fields))
 
     def _publish(self, kind: str, value: Any) -> Coroutine[Any, Any, Any]:
         is_alone = asyncio.current_task() is self._root and self._operations == 0
         run = self._publishing_run()
         return self._value(kind, self._start(kind, {"value": value, "run": run, "alone": is_alone}), is_in_step=run is not None)
 
-    def _start(self, kind: str, fields: Line, function: Callable[[str], Any] | None = None) -> "asyncio.Future[Line]":
+    def _start(
+        self, kind: str, fields: Line, function: Callable[[str], Any] | None = None, should_retry: ShouldRetry | None = None
+    ) -> "asyncio.Future[Line]":
         self._raise_if_cancelled()
         self._check(kind)
-        request = _Request(kind, fields, self._loop.create_future(), function, copy_context(), _label(kind, fields))
+        request = _Request(kind, fields, self._loop.create_future(), function, copy_context(), _label(kind, fields), should_retry)
         if not request.is_operation:
             self._send_request(request, is_sequential=False)
             self._writes += not request.is_in_step
@@ -169,7 +172,8 @@ class AsyncAttempt(Attempt):
         elif kind == "run":
             self._start_step(line)
         elif kind == "abort":
-            self._abort_run(line)
+            request = self._open[line["request"]]
+            self._abort_run(line, request.fields["name"], request.should_retry)
             if (task := self._step_tasks.get((line["request"], line["run"]))) is not None:
                 task.cancel()
             self._settle()
@@ -182,7 +186,7 @@ class AsyncAttempt(Attempt):
 
     def _start_step(self, line: Line) -> None:
         request = self._open[line["request"]]
-        run = self._begin_run(request.fields["name"], line)
+        run = self._begin_run(request.fields["name"], line, request.should_retry)
         task = request.context.run(self._loop.create_task, self._run_step(run, request.function))
         self._step_tasks[run.request, run.number] = task
 

@@ -6,6 +6,7 @@ from datetime import datetime
 from typing import Any, TypeVar, overload
 
 from ._async_attempt import AsyncAttempt
+from ._attempt import ShouldRetry
 from ._values import Attributes, Authorization, Backoff, CallbackAddress, Cost, Line, epoch_ms, send_options, step_options
 
 T = TypeVar("T")
@@ -38,6 +39,7 @@ class AsyncContext(AsyncAttempt):
         *,
         max_attempts: int | None = None,
         backoff: Backoff | None = None,
+        should_retry: ShouldRetry | None = None,
         timeout_ms: float | None = None,
         reserve: Cost | None = None,
         ledger: bool = False,
@@ -51,6 +53,7 @@ class AsyncContext(AsyncAttempt):
         *,
         max_attempts: int | None = None,
         backoff: Backoff | None = None,
+        should_retry: ShouldRetry | None = None,
         timeout_ms: float | None = None,
         reserve: Cost | None = None,
         ledger: bool = False,
@@ -63,6 +66,7 @@ class AsyncContext(AsyncAttempt):
         *,
         max_attempts: int | None = None,
         backoff: Backoff | None = None,
+        should_retry: ShouldRetry | None = None,
         timeout_ms: float | None = None,
         reserve: Cost | None = None,
         ledger: bool = False,
@@ -70,9 +74,11 @@ class AsyncContext(AsyncAttempt):
         """Calls and awaits `function(idempotency_key)` unless its result is already stored.
 
         The function runs on the event loop, so move blocking work into `asyncio.to_thread`. It is cancelled at `timeout_ms`.
+        An exception for which `should_retry` returns False is final, like a `NonRetryableError`.
         Raises `StepError` if the function raises and the step has no attempts left.
         """
-        return self._ask("step", {"name": name, **step_options(max_attempts, backoff, timeout_ms, reserve, ledger)}, function)
+        options = step_options(max_attempts, backoff, timeout_ms, reserve, ledger) | self._retry_fields(should_retry)
+        return self._value("step", self._start("step", {"name": name, **options}, function, should_retry))
 
     def sleep(self, ms: float | datetime) -> Pending[None]:
         """Waits for a number of milliseconds or until a time, across restarts."""

@@ -1,5 +1,6 @@
 """What the synchronous and the asynchronous context share: the message, the methods that need no reply, and running steps."""
 
+import inspect
 import itertools
 import threading
 import traceback
@@ -28,6 +29,8 @@ PUBLISHING = frozenset({"write", "status", "attributes"})
 _STACK_CHARS_MAX = 4000
 _FIRST_REVISION = frozenset({"emit", "state", "learn", "step", "sleep", "signal", "call", "recall", "flag"})
 
+ShouldRetry = Callable[[Exception], bool]
+
 
 @dataclass
 class StepRun:
@@ -38,6 +41,8 @@ class StepRun:
     number: int | None
     idempotency_key: str
     traceparent: str | None
+    attempt: int
+    should_retry: ShouldRetry | None
     cancelled: threading.Event = field(default_factory=threading.Event)
     is_aborted: bool = False
     """It has timed out, and the fleet no longer waits for it."""
@@ -80,6 +85,14 @@ class Attempt:
         """The W3C trace context of the running step, or of the message."""
         run = self._current_run()
         return self._traceparent if run is None else run.traceparent
+
+    @property
+    def step_attempt(self) -> int:
+        """The number of the running step's attempt, from 1. It counts the tries in earlier attempts of the handler too."""
+        self._require_revision("step_attempt", 3)
+        if (run := self._current_run()) is None:
+            raise NonRetryableError("step_attempt is only available inside a step")
+        return run.attempt
 
     def emit(self, contract: str, data: Any) -> None:
         """Emits one of the agent's outputs when the handler returns."""
@@ -130,8 +143,8 @@ class Attempt:
         self._check(kind)
         self._send(kind, **fields)
 
-    def _require_revision(self, what: str) -> None:
-        if self._revision < 2:
+    def _require_revision(self, what: str, revision: int = 2) -> None:
+        if self._revision < revision:
             raise NonRetryableError(f"{what} needs a newer version of Skein than this fleet runs")
 
     def _check(self, kind: str, *, is_strict: bool = False) -> None:
@@ -146,22 +159,37 @@ class Attempt:
             raise NonRetryableError(problem)
         warnings.warn(problem, RuntimeWarning, stacklevel=4)  # released handlers may do this
 
-    def _begin_run(self, name: str, line: Line) -> StepRun:
-        run = StepRun(name, line["request"], line.get("run"), line["idempotencyKey"], line.get("traceparent"))
+    def _retry_fields(self, should_retry: ShouldRetry | None) -> Line:
+        if should_retry is None:
+            return {}
+        if not callable(should_retry) or inspect.iscoroutinefunction(should_retry):
+            raise NonRetryableError("should_retry must be a function that is not `async`")
+        self._require_revision("should_retry", 3)
+        return {"judgesTimeouts": True}
+
+    def _begin_run(self, name: str, line: Line, should_retry: ShouldRetry | None) -> StepRun:
+        key, attempt = line["idempotencyKey"], line.get("attempt", 1)
+        run = StepRun(name, line["request"], line.get("run"), key, line.get("traceparent"), attempt, should_retry)
         self._runs[run.request, run.number] = run
         if self._cancelled.is_set():
             run.cancelled.set()
         return run
 
-    def _abort_run(self, line: Line) -> None:
+    def _abort_run(self, line: Line, name: str, should_retry: ShouldRetry | None) -> None:
         if (run := self._runs.get((line["request"], line["run"]))) is not None:
             run.is_aborted = True
             run.cancelled.set()
+        # The fleet waits for the verdict even if the function has ended meanwhile.
+        if should_retry is not None:
+            verdict = _judge(name, should_retry, TimeoutError(line["reason"]))
+            self._send("timeout-verdict", run=line["run"], retryable=verdict.get("retryable", True))
 
     def _end_run(self, run: StepRun, value: Any = None, error: BaseException | None = None) -> None:
         del self._runs[run.request, run.number]
         if error is not None:
             details = {"message": "cancelled"} if run.cancelled.is_set() else describe_error(error)
+            if run.should_retry is not None and not run.cancelled.is_set() and "retryable" not in details:
+                details.update(_judge(run.name, run.should_retry, _first_in_group(error)))
             self._send("step-error", request=run.request, run=run.number, **details)
             return
         try:
@@ -228,6 +256,14 @@ def describe_error(raised: BaseException) -> Line:
     traceback.print_exception(raised)
     wait = {"retryAfterMs": error.retry_after_ms} if isinstance(error, RetryableError) and 0 < error.retry_after_ms < 1e13 else {}
     return {"message": _well_formed(f"{name}: {text}"), **details, **wait}
+
+
+def _judge(step: str, should_retry: ShouldRetry, error: BaseException) -> Line:
+    """The fields that make the error of a step final, unless `should_retry` accepts it."""
+    try:
+        return {} if not isinstance(error, Exception) or should_retry(error) else {"retryable": False}
+    except Exception as problem:
+        return {"message": f'the should_retry of step "{step}" raised {describe_error(problem)["message"]}', "retryable": False}
 
 
 def _first_in_group(error: BaseException) -> BaseException:

@@ -8,7 +8,7 @@ from contextvars import copy_context
 from datetime import datetime
 from typing import Any, TypeVar, cast
 
-from ._attempt import Attempt, StepRun, current_run, reply_value
+from ._attempt import Attempt, ShouldRetry, StepRun, current_run, reply_value
 from ._errors import Cancelled, NonRetryableError
 from ._values import Attributes, Authorization, Backoff, CallbackAddress, Cost, Line, epoch_ms, send_options, step_options
 
@@ -43,6 +43,7 @@ class Context(Attempt):
         *,
         max_attempts: int | None = None,
         backoff: Backoff | None = None,
+        should_retry: ShouldRetry | None = None,
         timeout_ms: float | None = None,
         reserve: Cost | None = None,
         ledger: bool = False,
@@ -51,16 +52,20 @@ class Context(Attempt):
 
         The result is JSON, or has dataclasses and Pydantic models, which keep their classes.
         With `timeout_ms` the function runs in another thread, which should stop once `ctx.cancelled` is set.
+        An exception for which `should_retry` returns False is final, like a `NonRetryableError`.
         Raises `StepError` if the function raises and the step has no attempts left.
         """
-        options = step_options(max_attempts, backoff, timeout_ms, reserve, ledger)
+        options = step_options(max_attempts, backoff, timeout_ms, reserve, ledger) | self._retry_fields(should_retry)
         if options:
             self._require_revision("a step with options")
         latest: threading.Thread | None = None
 
-        def start(line: Line) -> None:
+        def receive(line: Line) -> None:
             nonlocal latest
-            run = self._begin_run(name, line)
+            if line["type"] == "abort":
+                self._abort_run(line, name, should_retry)
+                return
+            run = self._begin_run(name, line, should_retry)
             if run.cancelled.is_set():
                 self._end_run(run, error=Cancelled())
             elif timeout_ms is None:
@@ -72,7 +77,7 @@ class Context(Attempt):
                 latest.start()
 
         try:
-            return cast(T, self._ask("step", {"name": name, **options}, start))
+            return cast(T, self._ask("step", {"name": name, **options}, receive))
         except Cancelled:
             # The attempt lasts as long as its step, so that the fleet kills a worker whose step ignores a halt.
             if latest is not None and any(not run.is_aborted for run in list(self._runs.values())):
@@ -190,7 +195,7 @@ class Context(Attempt):
         is_alone = threading.current_thread() is self._thread and not self._open_callbacks
         self._ask(kind, {"value": value, "run": self._publishing_run(), "alone": is_alone})
 
-    def _ask(self, kind: str, fields: Line, start_run: Callable[[Line], None] | None = None) -> Any:
+    def _ask(self, kind: str, fields: Line, on_step_line: Callable[[Line], None] | None = None) -> Any:
         self._check(kind)
         is_sequential = threading.current_thread() is self._thread and current_run.get(None) is None
         request = next(self._requests)
@@ -202,10 +207,8 @@ class Context(Attempt):
             while (line := inbox.get()) is not None:
                 if line["type"] == "reply":
                     return reply_value(kind, line)
-                if line["type"] == "run" and start_run is not None:
-                    start_run(line)
-                elif line["type"] == "abort":
-                    self._abort_run(line)
+                if line["type"] in ("run", "abort") and on_step_line is not None:
+                    on_step_line(line)
             raise Cancelled()
         finally:
             del self._inboxes[request]

@@ -28,7 +28,7 @@ import { WorkerSteps } from './worker-steps.ts';
 
 const REQUESTS_MAX = 10_000; // the most unanswered requests of one attempt
 /** The line types that still apply after the attempt has ended. */
-const ACCEPTED_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error']);
+const ACCEPTED_AFTER_END: ReadonlySet<string> = new Set(['spend', 'step-done', 'step-error', 'timeout-verdict']);
 
 export class WorkerAttempt {
   readonly #label: string;
@@ -136,6 +136,7 @@ export class WorkerAttempt {
     else if (type === 'learn') ctx.learn(line['memory'] as string);
     else if (type === 'step-done') this.#steps.end(line).outcome.resolve(line['value'] ?? null);
     else if (type === 'step-error') this.#steps.end(line).outcome.reject(reportedError(this.#label, line));
+    else if (type === 'timeout-verdict') this.#steps.judge(line);
     else if (type === 'concurrent') this.#isConcurrent = true;
     else if (type === 'flush') for (const one of this.#unflushed.splice(0)) this.#startRequest(one);
     else if (type === 'idle') this.#handleIdle(line['replies']);

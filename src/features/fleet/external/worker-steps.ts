@@ -6,7 +6,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { describeValue, errorMessage } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
-import type { AgentContext } from '../../flow/index.ts';
+import type { AgentContext, Step } from '../../flow/index.ts';
 import { traceFor } from './answer.ts';
 import { type Line, pickFields, type Send } from './worker-line.ts';
 
@@ -25,6 +25,8 @@ export class WorkerSteps {
   readonly #send: Send;
   /** The runs that the worker has not ended, by number. */
   readonly #runs = new Map<unknown, StepRun>();
+  /** By run: the timeouts of which the worker has yet to say whether they are retried. */
+  readonly #verdicts = new Map<unknown, (isRetryable: boolean) => void>();
   #count = 0;
   #failure: { readonly error: unknown } | null = null;
 
@@ -41,11 +43,23 @@ export class WorkerSteps {
   start(line: Line): Promise<unknown> {
     const options = pickFields(line, 'maxAttempts', 'backoff', 'timeoutMs', 'reserve', 'ledger');
     const hasTimeout = 'timeoutMs' in options;
+    let verdict: Promise<boolean> | undefined;
+    const askVerdict = (run: number): void => void (verdict = new Promise((resolve) => void this.#verdicts.set(run, resolve)));
+    const isJudged = line['judgesTimeouts'] === true;
     return this.#ctx.step(
       line['name'] as string,
-      (step) => this.#run(line['request'], step.idempotencyKey, hasTimeout ? step.signal : null),
-      options,
+      (step) => {
+        verdict = undefined;
+        return this.#run(line['request'], step, hasTimeout ? step.signal : null, isJudged ? askVerdict : undefined);
+      },
+      isJudged ? { ...options, shouldRetry: () => verdict ?? true } : options,
     );
+  }
+
+  /** Applies a `timeout-verdict` line. */
+  judge({ run, retryable }: Line): void {
+    this.#verdicts.get(run)?.(retryable !== false);
+    this.#verdicts.delete(run);
   }
 
   /**
@@ -73,19 +87,26 @@ export class WorkerSteps {
   fail(error: unknown): void {
     this.#failure ??= { error };
     for (const { outcome } of this.#runs.values()) outcome.reject(error);
+    for (const resolve of this.#verdicts.values()) resolve(true);
   }
 
-  #run(request: unknown, idempotencyKey: string, timeout: AbortSignal | null): Promise<unknown> {
+  #run(
+    request: unknown,
+    { idempotencyKey, attempt }: Step,
+    timeout: AbortSignal | null,
+    onAbort?: (run: number) => void,
+  ): Promise<unknown> {
     if (this.#failure !== null) throw this.#failure.error;
     const number = ++this.#count;
     const run: StepRun = { request, outcome: Promise.withResolvers(), within: AsyncLocalStorage.snapshot(), isAborted: false };
     const abort = (): void => {
       if (this.#failure !== null) return;
       run.isAborted = true;
+      onAbort?.(number);
       this.#send('abort', { request, run: number, reason: errorMessage(timeout!.reason) });
     };
     this.#runs.set(number, run);
-    this.#send('run', { request, run: number, idempotencyKey, ...traceFor(this.#ctx.message) });
+    this.#send('run', { request, run: number, idempotencyKey, attempt, ...traceFor(this.#ctx.message) });
     timeout?.addEventListener('abort', abort, { once: true });
     return run.outcome.promise.finally(() => timeout?.removeEventListener('abort', abort));
   }

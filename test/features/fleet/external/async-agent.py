@@ -38,6 +38,28 @@ async def retries(ctx):
         return [first, error.error_type, str(error)]
 
 
+async def declined(ctx):
+    def pay(_key):
+        log(f"pay {ctx.step_attempt}")
+        raise ConnectionError("busy") if ctx.step_attempt < 3 else ValueError("declined")
+
+    await ctx.step("pay", pay, max_attempts=9, backoff=FAST, should_retry=lambda error: isinstance(error, ConnectionError))
+
+
+async def late(ctx):
+    async def slow(_key):
+        await asyncio.sleep(600)
+
+    def should_retry(error):
+        return log(type(error).__name__) < 2
+
+    await ctx.step("slow", slow, timeout_ms=30, max_attempts=9, backoff=FAST, should_retry=should_retry)
+
+
+async def mistyped(ctx):
+    await ctx.step("pay", lambda _key: log("paid") / 0, should_retry=lambda error: error.status)
+
+
 async def timeouts(ctx):
     async def slow(_key):
         try:

@@ -49,6 +49,14 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
       expect(await status()).toMatchObject({ budget: { total: { tokens: 9 } } });
     });
 
+    it('tells a step its attempt, and retries only the errors and timeouts that it accepts', async () => {
+      const { run, logged } = await start(kind);
+      await expect(run('declined')).rejects.toThrow('ValueError: declined');
+      await expect(run('late')).rejects.toThrow('did not finish within 30 ms');
+      await expect(run('mistyped')).rejects.toThrow('the should_retry of step "pay" raised AttributeError');
+      expect(logged()).toEqual(['pay 1', 'pay 2', 'pay 3', 'TimeoutError', 'TimeoutError', 'paid']);
+    });
+
     it('stops a step at its timeout, and counts what it spends afterwards', async () => {
       const { run, status } = await start(kind);
       expect(await run('timeouts')).toBe('step "slow" did not finish within 30 ms');

@@ -40,6 +40,28 @@ def retries(ctx):
         return [first, error.error_type, str(error)]
 
 
+def declined(ctx):
+    def pay(_key):
+        log(f"pay {ctx.step_attempt}")
+        raise ConnectionError("busy") if ctx.step_attempt < 3 else ValueError("declined")
+
+    ctx.step("pay", pay, max_attempts=9, backoff=FAST, should_retry=lambda error: isinstance(error, ConnectionError))
+
+
+def late(ctx):
+    def slow(_key):
+        ctx.cancelled.wait()
+
+    def should_retry(error):
+        return log(type(error).__name__) < 2
+
+    ctx.step("slow", slow, timeout_ms=30, max_attempts=9, backoff=FAST, should_retry=should_retry)
+
+
+def mistyped(ctx):
+    ctx.step("pay", lambda _key: log("paid") / 0, should_retry=lambda error: error.status)
+
+
 def timeouts(ctx):
     def slow(_key):
         ctx.cancelled.wait()
