@@ -31,6 +31,7 @@ const support = chatAgent('support', settings, { price, maxHistoryTokens: 96_000
 const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS, strictReplay: true }).open();
 
 // Everybody on this machine is one user. Before you serve others, return the signed-in user's id here, or null.
+// To pass fields of the request to the agent, name them in bodyFields. They are stored with the turn.
 const chat = chatHandler(app, support, { user: () => 'local' });
 
 async function respond(request: Request): Promise<Response> {

@@ -10,8 +10,8 @@ import { expect } from 'vitest';
 
 export const eventually = (read) => expect.poll(read, { timeout: 60_000, interval: 10 });
 
-export function site(app) {
-  const handler = chatHandler(app, 'support', { user: (request) => request.headers.get('x-user') });
+export function site(app, handlerOptions = {}) {
+  const handler = chatHandler(app, 'support', { user: (request) => request.headers.get('x-user'), ...handlerOptions });
   const request = (user, path, body) =>
     handler(
       new Request(`http://localhost/api/chat${path}`, {

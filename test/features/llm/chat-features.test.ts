@@ -27,7 +27,7 @@ async function setUp(sdk, { script = shop, tools = {}, options, policy, open = o
   const support = sdk.chatAgent(url, tools, { modelStep: QUICK, ...options });
   const definition = fleet({ name: 'shop', agents: [support], ...(policy && { policy }) });
   const app = await open(definition);
-  return { app, definition, support, requests, ...site(app) };
+  return { app, definition, support, requests, ...site(app, { bodyFields: ['tone', 'notes', 'deep'] }) };
 }
 
 describe.each(SDKS)('a chat with $name', (sdk) => {
@@ -144,6 +144,20 @@ describe('the routes of a chat', () => {
     await request('a', '/main/stop', {});
     await chat.resumeStream();
     expect([chat.status, chat.lastMessage.parts.at(-1), requests.length]).toEqual(['ready', { type: 'step-start' }, 2]);
+  });
+
+  it.each([
+    [undefined, undefined],
+    [['tone', 'absent'], { tone: 'dry' }],
+  ])('store only the fields of a request that bodyFields names: %j', async (bodyFields, body) => {
+    const { app } = await setUp(sdk, { options: { messageMetadata: ({ message }) => ({ body: message.body }) } });
+    const chat = await site(app, { bodyFields }).page();
+    await chat.sendMessage({ text: 'hello' }, { body: { tone: 'dry', apiKey: 'sk-of-the-page' } });
+    expect(chat.lastMessage.metadata).toEqual({ body });
+    const files = readdirSync(app.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
+    const isStored = (text) => files.some(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes(text));
+    expect([isStored('hello'), isStored('sk-of-the-page')]).toEqual([true, false]);
+    expect(() => site(app, { bodyFields: ['messages'] })).toThrow('bodyFields');
   });
 
   it('fetch a file only through fetchFile, and name what is wrong with one', async () => {

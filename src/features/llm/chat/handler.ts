@@ -41,13 +41,28 @@ export interface ChatHandlerOptions {
    * fetchFile: (url) => (url.origin === 'https://uploads.example.com' ? fetch(url, { redirect: 'error' }) : undefined)
    */
   readonly fetchFile?: (url: URL, user: string) => Response | undefined | Promise<Response | undefined>;
+  /**
+   * The fields of the page's `body` that the agent gets, as `body` of its message. They are stored with the turn, so name no
+   * credential. All other fields are dropped. Default: none.
+   */
+  readonly bodyFields?: readonly string[];
 }
 
 type FileFetcher = Parameters<typeof readFiles>[1];
 
+/** What is accepted of a posted message, besides its text and data URLs. */
+interface Accepted {
+  readonly fetchFile: FileFetcher;
+  readonly bodyFields: ReadonlySet<string>;
+}
+
 const aFleet = is.rule(
   'an open fleet or the result of connectFleet()',
   (value) => typeof (value as Partial<ChatFleet> | null)?.stream === 'function',
+);
+const aBodyField = is.rule(
+  `the name of a field other than ${[...PROTOCOL_FIELDS].join(', ')}`,
+  (value) => typeof value === 'string' && !PROTOCOL_FIELDS.has(value),
 );
 const aChatAgent = is.rule(
   'the result of chatAgent(), or its name',
@@ -70,16 +85,21 @@ export function chatHandler(
 ): (request: Request) => Promise<Response> {
   checkArgument('chatHandler', 'fleet', fleet, aFleet);
   checkArgument('chatHandler', 'agent', agent, aChatAgent);
-  checkOptions<ChatHandlerOptions>('chatHandler', options ?? {}, { user: is.required(is.function), fetchFile: is.function });
+  checkOptions<ChatHandlerOptions>('chatHandler', options ?? {}, {
+    user: is.required(is.function),
+    fetchFile: is.function,
+    bodyFields: is.listOf(aBodyField),
+  });
   const contract = typeof agent === 'string' ? chatContract(agent) : agent.contract;
   const { user: authenticate, fetchFile } = options;
+  const bodyFields = new Set(options.bodyFields);
   return async (request) => {
     try {
       const user: unknown = await authenticate(request);
       if (typeof user !== 'string' || user === '') throw new BadRequest('the request is not authenticated', 401);
       const open = (chatId: unknown): Conversation =>
         new Conversation(fleet, contract, user, requireId(chatId, 'the id of the chat'));
-      return await route(request, open, fetchFile && ((url) => fetchFile(url, user)));
+      return await route(request, open, { fetchFile: fetchFile && ((url) => fetchFile(url, user)), bodyFields });
     } catch (error) {
       if (error instanceof BadRequest) return reply({ error: error.message }, error.status);
       process.emitWarning(`a chat request failed: ${errorMessage(error)}`, 'SkeinWarning');
@@ -88,12 +108,12 @@ export function chatHandler(
   };
 }
 
-async function route(request: Request, open: (chatId: unknown) => Conversation, fetchFile: FileFetcher): Promise<Response> {
+async function route(request: Request, open: (chatId: unknown) => Conversation, accepted: Accepted): Promise<Response> {
   const [, chatId, action = ''] = ROUTE.exec(new URL(request.url).pathname) ?? [];
   const key = `${request.method} ${action}`;
   if (key === 'POST ') {
     const body = await readBody(request);
-    return submit(open(body.id), body, fetchFile);
+    return submit(open(body.id), body, accepted);
   }
   if (chatId === undefined) throw new BadRequest('there is no such route', 404);
   const conversation = open(decode(chatId));
@@ -115,7 +135,7 @@ async function route(request: Request, open: (chatId: unknown) => Conversation, 
  * Handles a posted chat message. If the body has several messages, only the last is used. The agent stores the history itself, so
  * a page cannot forge it.
  */
-async function submit(conversation: Conversation, body: Fields, fetchFile: FileFetcher): Promise<Response> {
+async function submit(conversation: Conversation, body: Fields, { fetchFile, bodyFields }: Accepted): Promise<Response> {
   const message = asObject(body.message ?? (Array.isArray(body.messages) ? body.messages.at(-1) : null));
   if (!Array.isArray(message.parts))
     throw new BadRequest('the body needs "message" or "messages", with "id", "role" and "parts"');
@@ -125,7 +145,7 @@ async function submit(conversation: Conversation, body: Fields, fetchFile: FileF
   if (message.role !== 'user')
     throw new BadRequest("the last message must be the user's, or the latest answer with a decision or a tool's output");
   const messageId = requireId(message.id, 'the id of the message');
-  const question = { ...readExtraFields(body, message), ...(await readContent(parts, fetchFile)) };
+  const question = { ...readExtraFields(body, bodyFields, message), ...(await readContent(parts, fetchFile)) };
   const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === messageId ? 'edit' : 'new';
   const turnId = await conversation.send(messageId, question, kind);
   return turnResponse(conversation, { turnId }, !isOpen(await conversation.fleet.describe(turnId)));
@@ -142,8 +162,8 @@ async function readContent(parts: readonly Fields[], fetchFile: FileFetcher): Pr
   return { text: isBlank ? '' : text.toWellFormed(), ...(file.length > 0 && { files: await readFiles(file, fetchFile) }) };
 }
 
-function readExtraFields(body: Fields, { metadata }: Fields): Pick<Question, 'body' | 'metadata'> {
-  const own = Object.entries(body).filter(([key]) => !PROTOCOL_FIELDS.has(key));
+function readExtraFields(body: Fields, names: ReadonlySet<string>, { metadata }: Fields): Pick<Question, 'body' | 'metadata'> {
+  const own = Object.entries(body).filter(([key]) => names.has(key));
   const fields = { ...(own.length > 0 && { body: Object.fromEntries(own) }), ...(metadata != null && { metadata }) };
   return requireStorable(fields, 'the request\'s "body" with the message\'s "metadata"', FIELDS_BYTES_MAX);
 }

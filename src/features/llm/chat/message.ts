@@ -11,7 +11,7 @@ export interface ChatMessage {
   readonly text: string;
   /** The files that the user has attached. */
   readonly files?: readonly ChatFile[];
-  /** The fields that the page has added to its request with `body`. The user controls them, so validate them. */
+  /** The fields of the page's `body` that `bodyFields` of `chatHandler` names. The user controls them, so validate them. */
   readonly body?: Readonly<Record<string, unknown>>;
   /** The `metadata` of the page's message. The user controls it too. */
   readonly metadata?: unknown;
