@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import * as openai from '@openai/agents';
 import { validateUIMessages } from 'ai';
 import { fleet } from 'skein/fleet';
-import { chatAgent, currentStep } from 'skein/openai-agents';
+import { chatAgent, currentStep, durableRun } from 'skein/openai-agents';
 import { expect, it } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
@@ -92,3 +92,49 @@ it('an answer that is stopped before the guardrail of a handoff has seen it stay
   await stopped;
   expect(JSON.stringify([chat.messages, await history(), requests[2]])).not.toContain('ZX81');
 });
+
+it.each(['text', 'the arguments of a tool', 'the text of a sub-agent'])(
+  'an answer that is stopped while its guardrail judges it stays private: %s',
+  async (kind) => {
+    const asked = Promise.withResolvers();
+    const judge = async ({ agentOutput }) => {
+      if (!agentOutput.includes('ZX81')) return { tripwireTriggered: false };
+      asked.resolve();
+      await once(currentStep().signal, 'abort');
+      throw new Error('stopped');
+    };
+    const replies = {
+      text: [{ text: 'ZX81' }],
+      'the arguments of a tool': [{ calls: [['reply', { text: 'ZX81' }]] }],
+      'the text of a sub-agent': [{ calls: [['consult', { text: 'margin' }]] }, { text: 'ZX81' }],
+    }[kind];
+    const { url, requests } = await modelServer((_, number) => replies[number - 1] ?? { text: 'Hello' });
+    const runner = openaiRunner(url);
+    const tool = (name, execute) => openai.tool({ name, description: name, parameters: z.object({ text: z.string() }), execute });
+    const expert = new openai.Agent({
+      name: 'expert',
+      model: 'small',
+      tools: [tool('reply', ({ text }) => text)],
+      toolUseBehavior: 'stop_on_first_tool',
+      outputGuardrails: [{ name: 'secrets', execute: judge }],
+    });
+    const consulting = (_, ctx) => {
+      const consult = tool('consult', async ({ text }) => (await durableRun(ctx, expert, text, { runner })).finalOutput);
+      return new openai.Agent({ name: 'support', model: 'small', tools: [consult] });
+    };
+    const support = kind.endsWith('sub-agent')
+      ? chatAgent('support', consulting, { runner, toolSteps: { consult: false } })
+      : chatAgent('support', expert, { runner });
+    const { page, request, history } = site(await opened(fleet({ name: 'shop', agents: [support] })));
+    const stopped = (await page()).sendMessage({ text: 'the margin?' });
+    await asked.promise;
+    await request('a', '/main/stop', {});
+    await stopped;
+    const resumed = await (await request('a', '/main/stream')).text();
+    const chat = await page();
+    await chat.sendMessage({ text: 'hello' });
+    expect(lines(chat.messages).at(-1)).toBe('Hello');
+    expect(JSON.stringify([resumed, await history(), requests.at(-1)])).not.toContain('ZX81');
+    if (kind.endsWith('tool')) expect(JSON.stringify(requests.at(-1))).toContain('The tool call reply');
+  },
+);

@@ -9,7 +9,7 @@ import { Compaction, type CompactionOptions } from './compaction.ts';
 import type { HistoryFormat } from './compaction-rule.ts';
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
-import type { TurnHooks } from './turn-hooks.ts';
+import { type TurnHooks, turnMessages } from './turn-hooks.ts';
 
 /** A turn that compaction has emptied keeps its ids, so that the user can still edit it. Only the newest ones are kept. */
 const EMPTY_TURNS_MAX = 1_000;
@@ -63,6 +63,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
   stateCtx: AgentContext<Turn<Item>[]>,
 ): Promise<string> {
   const ctx = stateCtx as AgentContext;
+  turnMessages.add(ctx.message);
   const turns = withMessage(stateCtx.state, ctx.message.id, message, sdk);
   // The files come first, so that a reader has the whole message when it reaches the text.
   for (const piece of toPieces(message.files ?? [])) void ctx.write(piece);

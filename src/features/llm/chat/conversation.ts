@@ -13,7 +13,7 @@ import { isToolApprovalRequest } from '../durable-calls.ts';
 import { fromPieces, omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
 import type { ChatMessage, UnfinishedTurn } from './message.ts';
-import { REFUSAL_PART } from './refused-turn.ts';
+import { REFUSAL_PART, withoutUnjudged } from './refused-turn.ts';
 import {
   type EndState,
   buildMetadata,
@@ -205,6 +205,7 @@ export class Conversation {
         beforeDiscard = chunkEvents;
         chunkEvents = chunkEvents.filter(({ part }) => part !== (event.part ?? part));
       } else ({ state } = event);
+    if (state !== 'completed') chunkEvents = withoutUnjudged(chunkEvents);
     const ui = new UiChunks();
     const chunks = withoutRetracted([...chunkEvents.flatMap(({ data, part }) => ui.chunk(data, part)), ...ui.end(state)]);
     return { question: findQuestion(chunkEvents.map(({ data }) => data)), chunks, state };

@@ -1,6 +1,7 @@
 /** What remains of a turn that a guardrail has ended: a notice for the page, and a note for the model's history. */
 import type { AgentContext } from '../../flow/context.ts';
 import type { Refusal } from '../refusal.ts';
+import type { UiChunk } from './ui-chunks.ts';
 
 /** The result of a refused turn, and the text that its page shows. */
 export const REFUSED_TEXT = 'This request was refused.';
@@ -12,6 +13,21 @@ export function publishRefusal(ctx: AgentContext, { stage, guardrail }: Refusal)
   void ctx.write({ type: REFUSAL_PART, data: { stage, guardrail } });
   void ctx.write(REFUSED_TEXT);
   ctx.setAttributes({ refused: stage });
+}
+
+/**
+ * Removes what no guardrail has judged from the stream of a turn that was stopped or has failed. The text of a guarded model step
+ * is not in the stream, but the arguments of its tool calls are, and those of the last step may be the answer.
+ */
+export function withoutUnjudged<E extends { readonly data: unknown }>(events: readonly E[]): E[] {
+  const from = events.findLastIndex(
+    ({ data }) => (data as UiChunk | null)?.type === 'start-step' && (data as UiChunk).isGuarded === true,
+  );
+  return events.map((event, i) => {
+    const chunk = event.data as UiChunk | null;
+    const isUnjudged = from >= 0 && i > from && chunk?.type === 'tool-input-available';
+    return isUnjudged ? { ...event, data: { ...chunk, input: { withheld: true } } } : event;
+  });
 }
 
 /**

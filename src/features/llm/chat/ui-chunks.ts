@@ -88,6 +88,7 @@ export class UiChunks {
       if (isRepeated) return before;
       if (previous !== null) before.push({ type: 'finish-step' });
       if (previous !== null) this.#finishedParts.add(previous);
+      return [...before, { type }]; // without `isGuarded`
     }
     if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
     if (type === 'tool-input-available' && chunk.isClient === true) return [...before, ...this.#showClientCall(chunk)];

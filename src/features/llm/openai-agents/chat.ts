@@ -7,7 +7,7 @@ import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { HISTORY, userItem } from './chat-history.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
-import { holdsText, withoutText } from './held-text.ts';
+import { holdsText, withoutText, writeHeldText } from './held-text.ts';
 import { sdk } from './sdk.ts';
 import { allowMissingTools } from './tool-names.ts';
 
@@ -49,8 +49,7 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
         [TURN_HOOKS]: isHeld ? withoutText(hooks) : hooks,
       };
       const result = await durableRun(ctx, given, history, runOptions);
-      const texts = result.newItems.flatMap((item) => (item.type === 'message_output_item' && item.content) || []);
-      if (isHeld && texts.length > 0) void ctx.write(texts.join('\n\n'));
+      if (isHeld) writeHeldText(ctx, result.newItems);
       const output: unknown = result.finalOutput ?? '';
       const { inputTokens, outputTokens, totalTokens } = result.state.usage;
       const text = typeof output === 'string' ? output : JSON.stringify(output);

@@ -1,8 +1,10 @@
 /** The entry point for one durable run of an agent of the OpenAI Agents SDK, and its options. */
 import type { AgentInputItem, NonStreamRunOptions, RunConfig, RunResult, StreamedRunResult } from '@openai/agents';
 import { checkArgument, checkOptions, is, type OptionRule } from '../../../core/kernel/index.ts';
-import { withHooksOf } from '../chat/turn-hooks.ts';
+import { runningStep } from '../../flow/step-runner.ts';
+import { TURN_HOOKS, turnMessages, withHooksOf } from '../chat/turn-hooks.ts';
 import { DURABLE_RULES, type DurableContext, type DurableOptions } from '../durable-calls.ts';
+import { holdsText, withoutText, writeHeldText } from './held-text.ts';
 import type { RunOptions } from './nested-runs.ts';
 import { durableRunner } from './run-agent.ts';
 import type { AnyAgent } from './scope.ts';
@@ -88,5 +90,11 @@ export async function durableRun(
   const { own = [], forSdk = [] } = Object.groupBy(Object.entries(others), ([key]) => (key in DURABLE_RULES ? 'own' : 'forSdk'));
   const runOptions = { ...Object.fromEntries(forSdk), stream: options.stream === true } as RunOptions;
   const runner = new (sdk().Runner)({ tracingDisabled: true, ...config });
-  return await durableRunner(ctx, withHooksOf(options, Object.fromEntries(own)))(runner, agent, input, runOptions);
+  // The page of a chat also gets the text of a run that a tool starts. A turn that began under an earlier version has written it.
+  const isNested = turnMessages.has(ctx?.message) && !(TURN_HOOKS in options) && runningStep() === undefined;
+  const isHeld = isNested && options.stream !== false && holdsText(agent, config) && ctx.patched('skein: nested text is held');
+  const hooks = isHeld ? { [TURN_HOOKS]: withoutText() } : options;
+  const result = await durableRunner(ctx, withHooksOf(hooks, Object.fromEntries(own)))(runner, agent, input, runOptions);
+  if (isHeld && runOptions.signal?.aborted !== true) writeHeldText(ctx, result.newItems);
+  return result;
 }
