@@ -211,8 +211,8 @@ export class Execution {
     if (entry.is === 'ended' && !this.#isTickPending) this.#deliverNext();
   };
 
-  /** Calls the handler. Never rejects. */
-  run(handler: () => unknown): Promise<RunEnd> {
+  /** Calls the handler, and then `finishWork` if it has returned. Never rejects. */
+  run(handler: () => unknown, finishWork?: () => Promise<void> | undefined): Promise<RunEnd> {
     this.log.loaded();
     this.#order.beginTurn();
     let hasWaited = false;
@@ -229,12 +229,13 @@ export class Execution {
         if (end.is === 'returned') this.abandoned = findAbandoned(this.started.values(), this.log, this.#order.turn);
         this.#stop(end);
       };
-      const root = (): Promise<void> =>
-        skeinHandlerRoot(
-          handler,
-          (value) => settled({ is: 'returned', value }),
-          (error) => settled({ is: 'threw', error, failed: this.#lastFailures[0] }),
-        );
+      const threw = (error: unknown): void => settled({ is: 'threw', error, failed: this.#lastFailures[0] });
+      const returned = (value: unknown): void => {
+        const work = finishWork?.();
+        if (work === undefined) settled({ is: 'returned', value });
+        else void work.then(() => settled({ is: 'returned', value }), threw);
+      };
+      const root = (): Promise<void> => skeinHandlerRoot(handler, returned, threw);
       this.#signals.graph.run(root, hasWaited);
       if (this.#signals.graph.isOn) this.#signal.addEventListener('abort', this.#abort, { once: true });
     });

@@ -27,6 +27,7 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, referencedBlob, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
+import { beforeReturn } from './before-return.ts';
 import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 import { findRethrown, type RethrownFailure } from './caught-failures.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
@@ -220,7 +221,8 @@ class HandlerRun implements SuspendedRun {
     const cancelled = compensating === true || io.isCheck === true ? new AbortController() : null;
     const ctx = this.#context(data, state, runtime, cancelled?.signal);
     const handler = (): unknown => this.#agent.handler(data as never, ctx as never);
-    return this.#finish(await this.#execution.run(cancelled === null ? handler : () => this.#compensate(handler, cancelled)));
+    if (cancelled !== null) return this.#finish(await this.#execution.run(() => this.#compensate(handler, cancelled)));
+    return this.#finish(await this.#execution.run(handler, () => beforeReturn.get(ctx.message)?.()));
   }
 
   /**

@@ -117,6 +117,13 @@ export function tokensSpentInStep(): number {
   return stepScopes.getStore()?.tokens ?? 0;
 }
 
+/** Calls `spend`, and leaves what it reports out of `tokensSpentInStep`, because it covers no other call of the step. */
+export function spendSeparately(spend: () => void): void {
+  const [scope, tokens] = [stepScopes.getStore(), tokensSpentInStep()];
+  spend();
+  if (scope !== undefined) scope.tokens = tokens;
+}
+
 export class StepRunner {
   /** The results that steps have asked to be recorded in the ledger. */
   readonly results: { readonly step: string; readonly value: Json }[] = [];

@@ -9,7 +9,7 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { failRunningStep, noteStepInput } from '../flow/step-runner.ts';
+import { failRunningStep, noteStepInput, spendSeparately } from '../flow/step-runner.ts';
 import { aiUsage, asObserved, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
@@ -207,7 +207,8 @@ export class DurableCalls {
     const spend = (usage: ModelUsage, images = 0): void => {
       const cost = aiUsage(usage, price);
       const charged = { ...cost, usd: cost.usd + images * (call.pricePerImage ?? 0), model: call.model, provider: call.provider };
-      this.#ctx.spend(call.step === undefined ? charged : asObserved(charged));
+      if (call.kind === 'image') spendSeparately(() => this.#ctx.spend(charged));
+      else this.#ctx.spend(call.step === undefined ? charged : asObserved(charged));
     };
     const signal = combineSignals(stepSignal, call.signal);
     signal.throwIfAborted();

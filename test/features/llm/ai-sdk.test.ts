@@ -2,7 +2,7 @@ import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import * as ai from 'ai';
 import { chatAgent, durable } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
 import { opened } from '../fleet/running-fleets.ts';
 import { modelServer, shop } from './model-server.ts';
@@ -161,6 +161,47 @@ describe('errors', () => {
     expect([error, reported, (await app.deadLetters()).length]).toEqual([expect.stringContaining('status 503'), [503], 1]);
   });
 
+  const ways = {
+    consumeStream: (result) => result.consumeStream(),
+    'an unawaited consumeStream': (result) => void result.consumeStream(),
+    'a UI stream': (result) => Array.fromAsync(result.toUIMessageStream()).catch(() => {}),
+    'nothing but a wait': (_, ctx) => ctx.sleep(1),
+    nothing: () => {},
+  };
+  it.each(Object.keys(ways))('a message whose model is down fails if its stream is read by %s', async (way) => {
+    let isDown = true;
+    const { url, requests } = await modelServer((body) => (isDown ? { status: 503 } : shop(body)));
+    const support = agent('support', { offers: [Ask] }, async (_, ctx) => {
+      await ways[way](ai.streamText(durable(ctx, { model: aiModel(url), prompt: 'Go', onError() {} }, options)), ctx);
+      return 'done';
+    });
+    const app = await opened(fleet({ name: 'shop', agents: [support] }));
+    const { id } = await app.send(Ask, '');
+    await expect(app.result(id)).rejects.toThrow('a streamed model call failed: status 503');
+    expect(requests).toHaveLength(3);
+    isDown = false;
+    const [{ letter }] = await app.deadLetters();
+    await app.retry(letter);
+    expect([await app.result(id), await app.stream(id).text()]).toEqual(['done', 'You said: Go']);
+  });
+
+  it('a handler with requireAnswer: false can fall back if its stream fails', async () => {
+    const settings = { model: aiModel((await modelServer(() => ({ status: 503 }))).url), prompt: 'Go', onError() {} };
+    const { result, isReplayed } = await run((ctx) =>
+      ai.streamText(durable(ctx, settings, { ...options, requireAnswer: false })).text.catch(() => 'Try later'),
+    );
+    expect([result, isReplayed]).toEqual(['Try later', true]);
+  });
+
+  it('a message that had caught a failed stream before an answer was required continues', async () => {
+    const settings = { model: aiModel((await modelServer(() => ({ status: 400 }))).url), prompt: 'Go', onError() {} };
+    let runs = 0;
+    const { result } = await run((ctx) =>
+      ai.streamText(durable(ctx, settings, { requireAnswer: ++runs > 1 })).text.catch(() => 'Try later'),
+    );
+    expect([result, runs > 1]).toEqual(['Try later', true]);
+  });
+
   it('a stream that the application has aborted does not fail, nor does its replay', async () => {
     let controller;
     const { url } = await modelServer(() => (controller.abort(), { text: 'a b c', hold: new Promise(() => {}) }));
@@ -263,6 +304,56 @@ describe('other models', () => {
       return (await ai.generateText(durable(ctx, { model: aiModel(url), tools: { refund }, prompt: 'refund A', stopWhen }))).text;
     });
     expect([result, requests.length, spent.tokens]).toEqual(['The tool said: You said: check', 3, 360]);
+  });
+
+  const painter = {
+    specificationVersion: 'v4',
+    provider: 'test',
+    modelId: 'painter',
+    maxImagesPerCall: 1,
+    doGenerate: async () => ({ images: [Uint8Array.of(7)], warnings: [], response: { timestamp: new Date(0) } }),
+  };
+  const paint = (ctx) => ai.generateImage(durable(ctx, { model: painter, prompt: 'A cat' }, { pricePerImage: 0.25 }));
+
+  /** Runs a model that calls the tool once. Returns what was spent, and the warnings that name the tool. */
+  async function runTool(name, isStep, makeExecute) {
+    const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+    onTestFinished(() => warn.mockRestore());
+    const [outer, inner] = [await script([name]), await modelServer()];
+    const { result, spent } = await run(async (ctx) => {
+      const tools = { [name]: tool(makeExecute(ctx, { model: aiModel(inner.url), prompt: 'check' })) };
+      const settings = { model: aiModel(outer.url), tools, prompt: 'Go', stopWhen };
+      return (await ai.generateText(durable(ctx, settings, { toolSteps: isStep ? {} : { [name]: false } }))).text;
+    });
+    expect(result).toBe('Done');
+    return { spent, warnings: warn.mock.calls.map(([text]) => String(text)).filter((text) => text.includes(`tool ${name} `)) };
+  }
+
+  it('counts a durable image and a plain model call in the same tool', async () => {
+    const outcome = await runTool(
+      'both',
+      true,
+      (ctx, inner) => async () => void [await paint(ctx), await ai.generateText(inner)],
+    );
+    expect(outcome).toEqual({ spent: { tokens: 360, usd: 0.25 }, warnings: [] });
+  });
+
+  it('counts the durable and the reported calls of a tool that is no step, without a warning', async () => {
+    const outcome = await runTool('counted', false, (ctx, inner) => async () => {
+      await paint(ctx);
+      await ai.generateText(durable(ctx, inner));
+      await ai.streamText(durable(ctx, inner)).text;
+      await ctx.step('check', async () => ctx.spend({ tokens: (await ai.generateText(inner)).usage.totalTokens }));
+    });
+    expect(outcome).toEqual({ spent: { tokens: 600, usd: 0.25 }, warnings: [] });
+  });
+
+  it.each([
+    ['plain', false, (_, inner) => async () => void (await ai.generateText(inner)), 'each replay repeats it'],
+    ['unreported', false, (ctx, inner) => () => ctx.step('check', async () => void (await ai.generateText(inner))), 'ctx.spend'],
+    ['image', true, () => async () => void (await ai.generateImage({ model: painter, prompt: 'A cat' })), 'generateImage'],
+  ])('warns of the %s call of a tool, which it cannot count', async (name, isStep, makeExecute, warning) => {
+    expect((await runTool(name, isStep, makeExecute)).warnings).toEqual([expect.stringContaining(warning)]);
   });
 
   it.each(['a sub-agent with tools', 'a sleep'])('refuses %s in the step of a tool', async (what) => {

@@ -24,7 +24,9 @@ import { checkToolSteps, type DurableCallOptions } from './settings.ts';
 export function chatAgent<Tools extends ToolSet = {}>(
   name: string,
   settings: PerTurn<ToolLoopAgentSettings<never, Tools>>,
-  options: Omit<DurableCallOptions<NoInfer<Tools>>, 'pricePerImage'> & ChatLimits & ChatOptions<ModelMessage> = {},
+  options: Omit<DurableCallOptions<NoInfer<Tools>>, 'pricePerImage' | 'requireAnswer'> &
+    ChatLimits &
+    ChatOptions<ModelMessage> = {},
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
   if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);

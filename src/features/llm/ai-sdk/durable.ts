@@ -9,9 +9,9 @@ import { NonRetryableError } from '../../flow/open.ts';
 import { runningStep } from '../../flow/step-runner.ts';
 import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall, warnOnce } from '../durable-calls.ts';
 import { enclosingTool } from '../tool-step.ts';
-import { durableModel, type ResponseSettings, unsupportedModel } from './model.ts';
+import { durableModel, type ResponseSettings, type StartCall, unsupportedModel } from './model.ts';
 import { durableEmbeddingModel, durableImageModel } from './other-models.ts';
-import { countPlainCalls } from './plain-calls.ts';
+import { countPlainCalls, expectDurableCall, warnOfPlainCalls, warnOfUnseenCalls } from './plain-calls.ts';
 import { findLostChange, type StepQuery } from './prepared-steps.ts';
 import { sdk } from './sdk.ts';
 import {
@@ -23,6 +23,7 @@ import {
   type OnlySettings,
   type PreparedSettings,
 } from './settings.ts';
+import { StreamedCalls } from './streamed-calls.ts';
 
 export type { ModelSettings } from './settings.ts';
 
@@ -88,8 +89,9 @@ export function durable<S extends CallSettings>(
 ): S;
 export function durable(ctx: DurableContext, given: CallSettings, allOptions: DurableCallOptions = {}): unknown {
   checkArgument('durable', 'options', allOptions, is.object);
-  const { pricePerImage, ...options } = allOptions;
+  const { pricePerImage, requireAnswer = true, ...options } = allOptions;
   checkArgument('durable', 'pricePerImage', pricePerImage, is.optional(is.number(0)));
+  checkArgument('durable', 'requireAnswer', requireAnswer, is.boolean);
   const calls = new DurableCalls('durable', ctx, options as DurableOptions, sdk);
   const model: unknown = (given as CallSettings | null)?.model;
   if (hasMethod(model, 'doRerank')) throw unsupportedModel((model as { modelId: string }).modelId);
@@ -103,7 +105,7 @@ export function durable(ctx: DurableContext, given: CallSettings, allOptions: Du
   // A message that stored its steps under a release without this check continues.
   if (problem !== null && runningStep() === undefined && !ctx.patched('skein: toolSteps are checked')) warnOnce(problem);
   else if (problem !== null) checkToolSteps('durable', options.toolSteps, settings.tools);
-  return durableSettings(ctx, calls, settings, options as DurableOptions);
+  return durableSettings(ctx, calls, settings, options as DurableOptions, requireAnswer ? StreamedCalls.of(ctx) : undefined);
 }
 
 /** `durable` for a turn of a chat. It streams, and only warns of an unknown tool, which other turns or users may have. */
@@ -116,7 +118,19 @@ export function durableTurn<S extends ModelSettings>(ctx: DurableContext, settin
 }
 
 /** Wraps the settings of a language model. */
-function durableSettings(ctx: DurableContext, calls: DurableCalls, settings: Settings, options: DurableOptions): Settings {
+function durableSettings(
+  ctx: DurableContext,
+  calls: DurableCalls,
+  settings: Settings,
+  options: DurableOptions,
+  streamed?: StreamedCalls,
+): Settings {
+  streamed?.unused.add(calls);
+  const startCall: StartCall = (start, isAborted) => {
+    expectDurableCall();
+    streamed?.unused.delete(calls);
+    return streamed === undefined || isAborted === undefined ? start() : streamed.track(ctx, start, isAborted);
+  };
   const wrapped = new WeakSet<object>();
   // The tool calls that the approval hook has allowed and that have not run yet, each with the contexts of its run.
   const authorized = new Map<string, object>();
@@ -154,7 +168,8 @@ function durableSettings(ctx: DurableContext, calls: DurableCalls, settings: Set
       }
       return await calls.tool(call, callerSignal, (abortSignal, progress) => {
         const invoke = (): Promise<unknown> => finalOutput(execute.call(tool, input, { ...given, abortSignal }), progress);
-        return enclosingTool(ctx) === undefined ? invoke() : countPlainCalls(calls, invoke);
+        warnOfUnseenCalls(name, execute);
+        return enclosingTool(ctx) === undefined ? warnOfPlainCalls(name, invoke) : countPlainCalls(calls, invoke);
       });
     };
     // The SDK reports the outputs of a generator as preliminary, so only a generator is wrapped in one.
@@ -196,7 +211,10 @@ function durableSettings(ctx: DurableContext, calls: DurableCalls, settings: Set
     const givenModel: unknown = given?.model;
     return givenModel === undefined
       ? given
-      : { ...given, model: wrapOnce(givenModel, (model) => durableModel(calls, model as LanguageModel, outer, options.stream)) };
+      : {
+          ...given,
+          model: wrapOnce(givenModel, (model) => durableModel(calls, model as LanguageModel, outer, options.stream, startCall)),
+        };
   };
 
   const wrap = (given: Settings): Settings => {

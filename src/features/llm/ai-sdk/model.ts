@@ -26,12 +26,16 @@ export interface ResponseSettings {
   readonly timeout?: number | ChunkTimeouts | undefined;
 }
 
+/** Starts a call of the model. `isAborted` is given for a streamed one, and tells whether the application has stopped it. */
+export type StartCall = (start: () => Promise<Response>, isAborted?: () => boolean) => Promise<Response>;
+
 /** `stream` is the option of that name. Without it, the provider gets the kind of request that the SDK makes. */
 export function durableModel(
   calls: DurableCalls,
   given: LanguageModel,
   { include, timeout }: ResponseSettings,
   stream: boolean | undefined,
+  startCall: StartCall,
 ): LanguageModel {
   const respond = async (model: Model, params: Params, isStreamed: boolean, onAborted?: () => void): Promise<Response> => {
     if (!Array.isArray(params.prompt)) throw unsupportedModel(model.modelId);
@@ -69,11 +73,12 @@ export function durableModel(
   }): Promise<Awaited<ReturnType<Model['doStream']>>> => {
     let stored: Response;
     let wasAborted = false;
+    const isAborted = (): boolean => wasAborted || params.abortSignal?.aborted === true;
     try {
-      stored = await respond(model, params, true, () => (wasAborted = true));
+      stored = await startCall(() => respond(model, params, true, () => (wasAborted = true)), isAborted);
     } catch (error) {
       // The application has stopped the run itself, so it ends as it would without Skein.
-      if (wasAborted || params.abortSignal?.aborted === true) throw error;
+      if (isAborted()) throw error;
       return { stream: failingStream(error) };
     }
     if (stored.parts === undefined)
@@ -82,8 +87,11 @@ export function durableModel(
     return { stream: ReadableStream.from(toParts(stored)), request, response };
   };
   const wrapGenerate = ({ model, params }: { model: Model; params: Params }): Promise<Response> =>
-    calls.turn?.callModel(params.prompt, (prompt) => respond(model, { ...params, prompt }, false)) ??
-    respond(model, params, false);
+    startCall(
+      () =>
+        calls.turn?.callModel(params.prompt, (prompt) => respond(model, { ...params, prompt }, false)) ??
+        respond(model, params, false),
+    );
   const model = typeof given === 'string' ? defaultProvider().languageModel(given) : given;
   return sdk().wrapLanguageModel({ model, middleware: { wrapGenerate, wrapStream } });
 }

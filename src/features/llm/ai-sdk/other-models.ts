@@ -2,6 +2,7 @@
 import type { EmbeddingModel, ImageModel } from 'ai';
 import type { DurableCalls } from '../durable-calls.ts';
 import { defaultProvider, storedMetadata } from './model.ts';
+import { expectDurableCall } from './plain-calls.ts';
 import { sdk } from './sdk.ts';
 
 /** A step stores at most 16 MiB. That holds this many vectors of 4,096 numbers. */
@@ -13,8 +14,9 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
     middleware: {
       overrideMaxEmbeddingsPerCall: async ({ model }) =>
         Math.min((await model.maxEmbeddingsPerCall) ?? Infinity, EMBEDDINGS_PER_STEP_MAX),
-      wrapEmbed: ({ model, params }) =>
-        calls.model({
+      wrapEmbed({ model, params }) {
+        expectDurableCall();
+        return calls.model({
           kind: 'embedding',
           model: model.modelId,
           provider: model.provider,
@@ -29,7 +31,8 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
               usage: { inputTokens: output.usage?.tokens || 0 },
             };
           },
-        }),
+        });
+      },
     },
   });
 }

@@ -38,6 +38,11 @@ export interface DurableCallOptions<Tools extends ToolSet = ToolSet> extends Omi
   readonly toolSteps?: { readonly [Name in keyof Tools]?: StepOptions | false };
   /** US dollars for each generated image, on top of `price`. An image model needs it under a budget in dollars. */
   readonly pricePerImage?: number;
+  /**
+   * Whether the message needs the answer of each streamed call: the handler's return waits for it, and fails if the call has failed,
+   * even if that error was caught. Pass `false` if the handler has a fallback. Default: true.
+   */
+  readonly requireAnswer?: boolean;
 }
 
 type KeysOf<T> = T extends unknown ? keyof T : never;

@@ -1,0 +1,58 @@
+/**
+ * Keeps a message from completing without the answer of a streamed model call. The SDK tells the handler of a failure only if the
+ * result is read in certain ways, and Skein cannot see the result. So the handler's return waits for these calls, and fails with them.
+ */
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { beforeReturn } from '../../flow/before-return.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import { runningStep } from '../../flow/step-runner.ts';
+import type { DurableContext } from '../durable-calls.ts';
+
+/** A message that had passed a streamed call before this marker existed continues as it began. */
+const PATCH = 'skein: streams need an answer';
+
+const byRun = new WeakMap<object, StreamedCalls>();
+
+/** The streamed calls of one run of a handler. */
+export class StreamedCalls {
+  /** The settings whose model has not been called. `streamText` calls it only after it has returned. */
+  readonly unused: Set<object> = new Set();
+  readonly #ctx: DurableContext;
+  readonly #open = new Set<Promise<unknown>>();
+  #failure: Error | undefined;
+
+  /** Undefined inside a step, which a replay skips. */
+  static of(ctx: DurableContext): StreamedCalls | undefined {
+    return runningStep() === undefined ? (byRun.get(ctx.message) ?? new StreamedCalls(ctx)) : undefined;
+  }
+
+  private constructor(ctx: DurableContext) {
+    this.#ctx = ctx;
+    byRun.set(ctx.message, this);
+    beforeReturn.set(ctx.message, () =>
+      this.unused.size + this.#open.size > 0 || this.#failure !== undefined ? this.#finish() : undefined,
+    );
+  }
+
+  /** Starts a call and returns its own promise. `isAborted` tells whether the application has stopped it. */
+  track<T>(ctx: DurableContext, start: () => Promise<T>, isAborted: () => boolean): Promise<T> {
+    if (runningStep() !== undefined || !ctx.patched(PATCH)) return start();
+    const call = start();
+    const end = (): boolean => this.#open.delete(ended);
+    const ended: Promise<unknown> = call.then(end, (cause: unknown) => {
+      end();
+      const problem = `a streamed model call failed: ${errorMessage(cause)}; if the handler deals with that itself, pass requireAnswer: false to durable`;
+      if (!isAborted()) this.#failure ??= new NonRetryableError(problem, { cause });
+    });
+    this.#open.add(ended);
+    return call;
+  }
+
+  async #finish(): Promise<void> {
+    if (this.unused.size > 0) await this.#ctx.busy(nextTurn());
+    // oxlint-disable-next-line no-await-in-loop -- further calls may have started
+    while (this.#open.size > 0) await Promise.all(this.#open);
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+}
