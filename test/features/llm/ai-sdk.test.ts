@@ -180,8 +180,8 @@ describe('errors', () => {
     await expect(app.result(id)).rejects.toThrow('a streamed model call failed: status 503');
     expect(requests).toHaveLength(3);
     isDown = false;
-    const [{ letter }] = await app.deadLetters();
-    await app.retry(letter);
+    const [{ key }] = await app.deadLetters();
+    await app.retry(key);
     expect([await app.result(id), await app.stream(id).text()]).toEqual(['done', 'You said: Go']);
   });
 
