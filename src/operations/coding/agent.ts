@@ -71,12 +71,13 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
       const next = await ctx.step('deliver', () => steps.deliverStep(call), LONG_RETRY);
       if ('state' in next) return next;
       const isFree = 'isFree' in next;
-      const renewsAt = await ctx.step(
+      const outcome = await ctx.step(
         'work',
         () => steps.workStep(call, isFree),
         isFree ? LONG_RETRY : { ...LONG_RETRY, reserve: next },
       );
-      if (renewsAt !== null) await ctx.sleep(new Date(renewsAt));
+      if (typeof outcome === 'number') await ctx.sleep(new Date(outcome));
+      else if (outcome !== null) return outcome;
     }
   };
   // The queue is unbounded: tasks wait for hours, and a full queue would block every input of the fleet.

@@ -1,9 +1,9 @@
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { ForgeError } from '../../features/forges/index.ts';
-import { attachmentsDirectory, removeAttachments, storeAttachments } from './attachments.ts';
+import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } from './attachments.ts';
 
 const PNG = Buffer.from('89504e470d0a1a0a00', 'hex');
 const MIB = 1024 * 1024;
@@ -14,19 +14,26 @@ function task(uploads = {}) {
   const home = mkdtempSync(join(tmpdir(), 'skein-attachments-'));
   onTestFinished(() => rmSync(home, { recursive: true }));
   const directory = attachmentsDirectory({ home }, '../a/b');
-  expect(dirname(directory)).toBe(join(home, 'attachments'));
+  expect(dirname(directory)).toBe(join(home, 'run'));
   const requests = [];
   const download = async (source) => {
     requests.push(source);
     if (uploads[source] instanceof Error) throw uploads[source];
     return uploads[source] ?? null;
   };
+  let contents = {};
+  const use = (list, work, signal = new AbortController().signal) => withAttachments(directory, list, { download, signal }, work);
+  const readAll = async () => {
+    contents = Object.fromEntries(readdirSync(directory).map((name) => [name, readFileSync(join(directory, name), 'utf8')]));
+  };
   return {
+    home,
     directory,
     requests,
-    store: (list, signal = new AbortController().signal) => storeAttachments(directory, list, download, signal),
-    files: () => readdirSync(directory).flatMap((name) => (name.startsWith('.') ? [] : name.replace(/-[0-9a-f]{16}\./, '-#.'))),
-    read: (name) => readFileSync(join(directory, name), 'utf8'),
+    use,
+    store: (list, signal) => use(list, readAll, signal),
+    files: () => Object.keys(contents).flatMap((name) => (name.startsWith('.') ? [] : name.replace(/-[0-9a-f]{16}\./, '-#.'))),
+    read: (name) => contents[name],
   };
 }
 
@@ -44,41 +51,48 @@ it('gives files safe, unique names, and an image the extension of its bytes', as
   expect(read('.notes')).toMatch(/^s-\w+\.png is the image "a"\.$/m);
 });
 
-it('downloads a source once, updates texts, and removes what is no longer listed', async () => {
-  const { directory, store, files, read, requests } = task({ a: PNG, b: PNG });
-  await store([image('a'), image('a'), image('b'), { name: 'ci.log', text: 'first' }, { name: 'old', text: '' }]);
-  await store([{ name: 'ci.log', text: 'second' }, image('b', 'renamed')]);
-  expect([requests, files(), read('ci.log')]).toEqual([['a', 'b'], ['b-#.png', 'ci.log'], 'second']);
-  await store([{ name: 'ci.log', text: 'second' }]);
-  expect(readdirSync(directory)).toEqual(['ci.log']);
-  await removeAttachments(directory);
-  await store([]);
-  expect(existsSync(directory)).toBe(false);
+it('keeps no file once the session has ended or failed', async () => {
+  const { directory, use, requests } = task({ a: PNG });
+  const copies = [await use([image('a'), image('a')], async () => realpathSync(directory))];
+  const failing = async () => {
+    copies.push(realpathSync(directory));
+    throw new Error('stopped');
+  };
+  await expect(use([image('a')], failing)).rejects.toThrow('stopped');
+  expect([requests, copies.filter((path) => existsSync(path)), readdirSync(dirname(directory))]).toEqual([['a', 'a'], [], []]);
 });
 
-it('says which images cannot be used and why, and does not download them again', async () => {
+it('removes the files of a process that has ended, and keeps those in use', async () => {
+  const { home, directory, use } = task({ a: PNG });
+  await use([image('a')], async () => {
+    const left = realpathSync(directory).replace(/-[0-9a-f]{8}(?=-[0-9a-f]{12}\.part$)/, '-00000000');
+    mkdirSync(left);
+    symlinkSync(left, attachmentsDirectory({ home }, 'other'));
+    await removeAbandonedAttachments({ home });
+    expect([existsSync(left), readdirSync(dirname(directory)).length, existsSync(directory)]).toEqual([false, 1, true]);
+  });
+});
+
+it('says which images cannot be used and why', async () => {
   const uploads = { gone: new ForgeError('refused', 'HTTP 404'), page: Buffer.from('<html>'), big: Buffer.alloc(10 * MIB + 1) };
   const { store, files, read, requests } = task(uploads);
-  for (let calls = 0; calls < 2; calls++) {
-    await store(['gone', 'page', 'big', 'other\nhost'].map((source) => image(source)));
-    expect(read('.notes').trim().split('\n')).toEqual([
-      'The image "gone" is not attached: the download failed with "HTTP 404".',
-      'The image "page" is not attached: it is not a PNG, JPEG, GIF or WebP image.',
-      'The image "big" is not attached: it is larger than 10 MiB.',
-      expect.stringContaining('"other\\nhost" is not attached: only files that were uploaded'),
-    ]);
-  }
+  await store(['gone', 'page', 'big', 'other\nhost'].map((source) => image(source)));
+  expect(read('.notes').trim().split('\n')).toEqual([
+    'The image "gone" is not attached: the download failed with "HTTP 404".',
+    'The image "page" is not attached: it is not a PNG, JPEG, GIF or WebP image.',
+    'The image "big" is not attached: it is larger than 10 MiB.',
+    expect.stringContaining('"other\\nhost" is not attached: only files that were uploaded'),
+  ]);
   expect([files(), requests.filter((source) => source in uploads)]).toEqual([[], ['gone', 'page', 'big']]);
 });
 
-it.for(['unavailable', 'rate-limit', 'token'])('throws the error %s, and continues where it stopped', async (code) => {
+it.for(['unavailable', 'rate-limit', 'token'])('throws the error %s, and can be repeated', async (code) => {
   const uploads = { a: PNG, b: new ForgeError(code, 'later') };
-  const { directory, store, files, requests } = task(uploads);
+  const { store, files } = task(uploads);
   await expect(store([image('a'), image('b')])).rejects.toBe(uploads.b);
-  writeFileSync(join(directory, '.draft'), 'left by a crash');
   uploads.b = PNG;
   await store([image('a'), image('b')]);
-  expect([requests, files(), existsSync(join(directory, '.draft'))]).toEqual([['a', 'b', 'b'], ['a-#.png', 'b-#.png'], false]);
+  expect(files()).toEqual(['a-#.png', 'b-#.png']);
 });
 
 it('downloads nothing once it is aborted', async () => {

@@ -1,13 +1,16 @@
 /**
- * Stores the files that come with a coding task, such as a ticket's images and CI logs, in the directory that the task's runs get
- * as `RunRequest.attachments`. The directory is the only state: an image's file name has a hash of its source.
+ * Provides the files that come with a call to a coding agent, such as a ticket's images and CI logs, for one session of its run.
+ * They are written to a temporary directory that names this process, so that the next start or an erasure removes what a crash
+ * has left. The run knows only a link to that directory, whose path stays the same for all its sessions.
  */
 import { createHash } from 'node:crypto';
-import { mkdir, readdir, readFile, rm } from 'node:fs/promises';
-import { join } from 'node:path';
+import { existsSync } from 'node:fs';
+import { mkdir, readdir, rm, symlink, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
 import { ForgeError } from '../../features/forges/index.ts';
 import { ATTACHMENT_LIMITS, ATTACHMENT_NOTES } from '../../features/run/agents/io/attachments.ts';
-import { type Places, syncPath, writeAtomic } from '../../runtime/embedded/index.ts';
+import { type Places, removeAbandonedFiles, temporaryName } from '../../runtime/embedded/index.ts';
 import type { Attachment } from './contract.ts';
 
 /** Resolves with the file at `source`, or with null if that is not a source from which it downloads. */
@@ -27,24 +30,53 @@ const IMAGE_FORMATS: readonly (readonly [string, RegExp])[] = [
   ['webp', /^52494646.{8}57454250/],
 ];
 
-/** The directory of one task's attachments. `conversation` is the task's unique id. */
+const LINK_PREFIX = 'attachments-';
+
+/** The path that a task's runs get as `RunRequest.attachments`. `conversation` is the task's unique id. */
 export function attachmentsDirectory(places: Pick<Places, 'home'>, conversation: string): string {
-  return join(places.home, 'attachments', shortHash(conversation, 32));
+  return join(places.home, 'run', LINK_PREFIX + shortHash(conversation, 32));
 }
 
 /**
- * Makes `directory` hold exactly these attachments. It can be repeated after a failure at any point, and downloads each source
- * once. An attachment that cannot be used is described in a note for the agent. Throws if a download may succeed later.
+ * Makes the attachments available at the path `link` until `use` has ended. An attachment that cannot be used is described in a
+ * note for the agent. Throws if a download may succeed later.
  */
-export async function storeAttachments(
+export async function withAttachments<T>(
+  link: string,
+  attachments: readonly Attachment[],
+  { download, signal }: { readonly download: Download | undefined; readonly signal: AbortSignal },
+  use: () => Promise<T>,
+): Promise<T> {
+  await rm(link, { force: true });
+  if (attachments.length === 0) return use();
+  const directory = resolve(tmpdir(), temporaryName());
+  await mkdir(directory, { mode: 0o700 });
+  try {
+    await writeAttachments(directory, attachments, download, signal);
+    await mkdir(dirname(link), { recursive: true, mode: 0o700 });
+    await symlink(directory, link);
+    return await use();
+  } finally {
+    await rm(directory, { recursive: true, force: true });
+    await rm(link, { force: true });
+  }
+}
+
+/** Removes the attachments of processes that have ended, and the links to them. */
+export async function removeAbandonedAttachments({ home }: Pick<Places, 'home'>): Promise<void> {
+  const directory = join(home, 'run');
+  removeAbandonedFiles(tmpdir());
+  for (const name of existsSync(directory) ? await readdir(directory) : [])
+    if (name.startsWith(LINK_PREFIX) && !existsSync(join(directory, name))) await rm(join(directory, name), { force: true });
+}
+
+async function writeAttachments(
   directory: string,
   attachments: readonly Attachment[],
   download: Download | undefined,
   signal: AbortSignal,
 ): Promise<void> {
-  if (attachments.length === 0) return removeAttachments(directory);
-  await mkdir(directory, { recursive: true, mode: 0o700 });
-  const store = new Store(directory, await readdir(directory));
+  const store = new Store(directory);
   const texts = attachments.filter((each) => 'text' in each);
   const images = new Map(attachments.flatMap((each) => ('source' in each ? [[each.source, each] as const] : [])));
   // Texts go first, so that many images cannot crowd out a log.
@@ -61,22 +93,15 @@ export async function storeAttachments(
   await store.finish();
 }
 
-export async function removeAttachments(directory: string): Promise<void> {
-  await rm(directory, { recursive: true, force: true });
-}
-
 class Store {
   readonly notes: string[] = [];
   readonly #directory: string;
-  /** The directory's entries before this call. */
-  readonly #existing: readonly string[];
-  /** The entries to keep. All are in lower case, because some file systems ignore case. */
-  readonly #kept = new Set<string>();
-  #files = 0;
+  /** All are in lower case, because some file systems ignore case. */
+  readonly #files = new Set<string>();
   #bytes = 0;
 
-  constructor(directory: string, existing: readonly string[]) {
-    [this.#directory, this.#existing] = [directory, existing];
+  constructor(directory: string) {
+    this.#directory = directory;
   }
 
   async addText(name: string, text: string): Promise<void> {
@@ -88,50 +113,33 @@ class Store {
     const extension = /\.log$/i.test(name) ? 'log' : 'txt';
     const stem = safeStem(name.replace(/\.(?:log|txt)$/i, ''));
     let file = `${stem}.${extension}`;
-    for (let n = 2; this.#kept.has(file); n++) file = `${stem}-${n}.${extension}`;
+    for (let n = 2; this.#files.has(file); n++) file = `${stem}-${n}.${extension}`;
     await this.#attach(file, bytes);
     if (bytes.length < whole.length) this.notes.push(`${file} has only the last ${FILE_BYTES_MAX / MIB} MiB of its text.`);
   }
 
   async addImage(name: string, source: string, download: Download | undefined): Promise<void> {
     const leaveOut = (reason: string): void => void this.notes.push(`The image ${quote(source)} is not attached: ${reason}.`);
-    const hash = shortHash(source, 16);
-    const refusalFile = `.${hash}.refused`;
-    if (this.#existing.includes(refusalFile)) {
-      this.#kept.add(refusalFile);
-      return leaveOut(await readFile(join(this.#directory, refusalFile), 'utf8'));
-    }
-    const stored = this.#existing.find((file) => IMAGE_FORMATS.some(([format]) => file.endsWith(`-${hash}.${format}`)));
     const isFull = this.#limitProblem(1);
     if (isFull !== null) return leaveOut(isFull);
-    const bytes = stored === undefined ? await tryDownload(source, download) : await readFile(join(this.#directory, stored));
-    // This costs no request and depends on the caller's settings, so it is not remembered.
+    const bytes = await tryDownload(source, download);
     if (bytes === null) return leaveOut("only files that were uploaded to the task's own tracker or forge are downloaded");
-    const format = typeof bytes === 'string' ? undefined : imageFormat(bytes);
-    if (typeof bytes === 'string' || format === undefined) {
-      const reason = typeof bytes === 'string' ? bytes : 'it is not a PNG, JPEG, GIF or WebP image';
-      await this.#write(refusalFile, Buffer.from(reason));
-      return leaveOut(reason);
-    }
+    if (typeof bytes === 'string') return leaveOut(bytes);
+    const format = imageFormat(bytes);
+    if (format === undefined) return leaveOut('it is not a PNG, JPEG, GIF or WebP image');
     const problem = this.#limitProblem(bytes.length);
-    if (problem !== null) {
-      await this.#write(refusalFile, Buffer.from(problem));
-      return leaveOut(problem);
-    }
-    const file = stored ?? `${safeStem(name.replace(/\.\w{1,5}$/, ''))}-${hash}.${format}`;
+    if (problem !== null) return leaveOut(problem);
+    const file = `${safeStem(name.replace(/\.\w{1,5}$/, ''))}-${shortHash(source, 16)}.${format}`;
     await this.#attach(file, bytes);
     this.notes.push(`${file} is the image ${quote(source)}.`);
   }
 
   async finish(): Promise<void> {
     if (this.notes.length > 0) await this.#write(ATTACHMENT_NOTES, Buffer.from(`${this.notes.join('\n')}\n`));
-    for (const file of this.#existing)
-      if (!this.#kept.has(file)) await rm(join(this.#directory, file), { recursive: true, force: true });
-    await syncPath(this.#directory);
   }
 
   #limitProblem(bytes: number): string | null {
-    if (this.#files >= ATTACHMENT_LIMITS.files) return `a task can have at most ${ATTACHMENT_LIMITS.files} files`;
+    if (this.#files.size >= ATTACHMENT_LIMITS.files) return `a task can have at most ${ATTACHMENT_LIMITS.files} files`;
     return this.#bytes + bytes > ATTACHMENT_LIMITS.bytes
       ? `a task's files can have at most ${ATTACHMENT_LIMITS.bytes / MIB} MiB in total`
       : null;
@@ -139,15 +147,12 @@ class Store {
 
   async #attach(file: string, bytes: Uint8Array): Promise<void> {
     await this.#write(file, bytes);
-    this.#files += 1;
+    this.#files.add(file);
     this.#bytes += bytes.length;
   }
 
   async #write(file: string, bytes: Uint8Array): Promise<void> {
-    const path = join(this.#directory, file);
-    this.#kept.add(file);
-    if (this.#existing.includes(file) && (await readFile(path)).equals(bytes)) return;
-    await writeAtomic(path, bytes, { mode: 0o600, flush: true, temporary: join(this.#directory, '.draft') });
+    await writeFile(join(this.#directory, file), bytes, { mode: 0o600 });
   }
 }
 

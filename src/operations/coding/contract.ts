@@ -37,7 +37,7 @@ export interface CodingRequest {
   readonly base?: string;
   /** The most that this task may cost over all its calls. It may not exceed the agent's `maxRequestedCostUsd`. */
   readonly maxCostUsd?: number;
-  /** Files for the agent to read. The list replaces that of earlier calls. A `source` is passed to the agent's `download`. */
+  /** Files for the agent to read during this call. A `source` is passed to the agent's `download`. */
   readonly attachments?: readonly Attachment[];
   /**
    * A branch of the git remote to push the landed work to, never removing a commit. Commits that people pushed to that branch are
@@ -53,6 +53,10 @@ export interface CodingRequest {
    * an `update` if the branch was rewritten meanwhile.
    */
   readonly isSupervised?: true;
+  /** @internal For the supervisor: the number of the task's pull request. */
+  readonly pullRequest?: number;
+  /** @internal For the supervisor: the task was forgotten on purpose, so earlier work on its branch is not its result. */
+  readonly startsOver?: true;
   /** @internal Identifies the call for the agent's `onProgress`. */
   readonly progressKey?: readonly string[];
   /**
@@ -88,6 +92,13 @@ export interface CodingVerdict {
   readonly heldDiff?: { readonly text: string; readonly omittedFiles: number };
   /** Present if the task is not done because it has reached its cost limit. */
   readonly isOverBudget?: true;
+  /** @internal Present if the supervisor has stopped the call. `message` is the reason, and nothing else describes the task. */
+  readonly isWithdrawn?: true;
+  /**
+   * @internal Present if the branch had work that the task's state did not know, as after a restore. It is the time of the newest
+   * such commit. The call has then given nothing to the agent.
+   */
+  readonly recoveredUntil?: number;
   /**
    * Depending on `state`: the agent's question, the reasons for the hold, why the task is not done, or the agent's last message.
    */
@@ -141,6 +152,8 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       attachments: Type.Optional(Type.Array(File)),
       progressKey: Texts,
       isSupervised: Flag,
+      pullRequest: Type.Optional(Type.Number()),
+      startsOver: Flag,
       branch: Type.Optional(Name),
       forget: Flag,
       deleteBranch: Flag,
@@ -159,6 +172,8 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
     heldChange: MaybeText,
     heldDiff: Type.Optional(Type.Object({ text: Text, omittedFiles: Type.Number() })),
     isOverBudget: Flag,
+    isWithdrawn: Flag,
+    recoveredUntil: Type.Optional(Type.Number()),
     message: Text,
     completion: Text,
     confirmed: Type.Optional(Type.Boolean()),

@@ -3,15 +3,29 @@
  * `pushed` is the newest commit of the request's `branch` on the remote, or null.
  */
 import { NonRetryableError } from '../../features/flow/index.ts';
-import { afterDiscard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
+import { afterDiscard, type Discard, findDiscard, lastSeen, withBase, withEarlierBases } from './branch-history.ts';
 import type { CodingVerdict } from './contract.ts';
+import { findInheritedTips, findUnrecordedWork } from './foreign-commits.ts';
 import { isUnchecked, pushWork } from './push.ts';
+import type { Tip } from './remote.ts';
 import { awaitsItsMerge } from './sessions.ts';
 import { diffForReview, readChange } from './stored-change.ts';
 import type { CurrentRun, TaskCall } from './task-call.ts';
-import { summaryOf, type TaskState, totalCost } from './task-state.ts';
+import { runTaskId, type Summary, summaryOf, type TaskState, totalCost } from './task-state.ts';
 import { formatDollars, buildVerdict } from './verdict.ts';
 import { orFail } from './workplace.ts';
+
+const RECOVERY: Discard = {
+  reason: 'the branch has later work on the task than the stored state',
+  note: '',
+  isRedone: false,
+  isRewrite: false,
+};
+const RECOVERED: Summary = {
+  description: 'Skein has no record of the latest work on this branch. The commit messages describe it.',
+  completion: 'found on the branch',
+  confirmed: false,
+};
 
 /**
  * Returns the task's run and the newest commit of its branch. First discards the run if it has commits that people have removed
@@ -27,7 +41,7 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
   }
   if (call.state.bases === undefined && pushed !== null)
     await call.save(await withEarlierBases(remote, call.state, currentRun?.view ?? null, pushed, await remote.base(call.signal)));
-  const discard = await findDiscard(
+  const found = await findDiscard(
     remote,
     call.state,
     currentRun?.view ?? null,
@@ -37,26 +51,59 @@ export async function followRemote(call: TaskCall): Promise<{ currentRun: Curren
       fetchBase: () => call.base(),
     },
   );
-  if (discard === null && pushed === lastSeen(call.state, branch)) return { currentRun, pushed };
+  const seen = lastSeen(call.state, branch);
+  if (found === null && pushed === seen) return { currentRun, pushed };
   // People may have brought the branch up to date themselves.
   const base = pushed === null ? null : await call.base();
   const forkPoint = base === null ? null : await remote.mergeBase(pushed!, base.commit);
-  const state = forkPoint === null ? call.state : await withBase(remote, call.state, { ...base!, commit: forkPoint });
+  let state = forkPoint === null ? call.state : await withBase(remote, call.state, { ...base!, commit: forkPoint });
+  let until: number | null = null;
+  if (pushed !== null && base !== null && pushed !== seen) {
+    const { bases = [] } = state;
+    const inherited = seen === null ? [] : await findInheritedTips(remote, { seen, pushed, base, bases }, call.signal);
+    state = { ...state, bases: [...bases, ...inherited] };
+    if (found?.isRewrite !== true) until = await findWorkToRecover(call, currentRun, pushed, [base, ...bases, ...inherited]);
+  }
+  const discard = until === null ? found : RECOVERY;
+  if (until !== null) state = { ...state, summary: RECOVERED };
   if (discard === null) {
     await call.save({ ...state, seen: { branch, commit: pushed } });
     return { currentRun, pushed };
   }
   const after = afterDiscard(state, discard, { branch, pushed, hasWork: pushed !== null && forkPoint !== pushed });
-  await call.save({ ...after, ...(discard.isRewrite && { rewrittenIn: call.ctx.message.id }) }, [
+  const { id: message } = call.ctx.message;
+  const recovered = until === null ? {} : { recovered: { message, until } };
+  await call.save({ ...after, ...(discard.isRewrite && { rewrittenIn: message }), ...recovered }, [
     { note: `the run is discarded, because ${discard.reason}${discard.isRedone ? '; its latest work is done again' : ''}` },
   ]);
   return { currentRun: await call.findCurrentRun(), pushed };
 }
 
+/** The time of the task's own work on the branch that its state does not know, or null. No agent is paid to do it again. */
+async function findWorkToRecover(
+  { state, request, workplace }: TaskCall,
+  currentRun: CurrentRun | null,
+  pushed: string,
+  bases: readonly Tip[],
+): Promise<number | null> {
+  const { supervisor, remote } = workplace;
+  if (supervisor === undefined) return null;
+  const { seen, pushed: own, verdict, call: lastCall } = state;
+  const known = [seen?.commit, seen?.pushing, own?.commit, verdict?.commit, currentRun?.view.run.tip].flatMap((one) => one ?? []);
+  const id = runTaskId(request.task);
+  // A reply to landed work becomes a task with an id such as `ticket-1.2`.
+  const isOwn = (task: string): boolean => id === null || task.split('.', 1)[0] === id;
+  const until = await findUnrecordedWork(remote, pushed, [...known, ...bases.map(({ commit }) => commit)], isOwn);
+  if (until === null) return null;
+  // An older commit is one that a person has put back. Commit times have whole seconds.
+  return (lastCall === undefined ? await supervisor.adoptsBranch(request) : until + 1000 > lastCall.at) ? until : null;
+}
+
 /** Adds what is known of the remote branch to a verdict. */
 export function withBranch(call: TaskCall, verdict: CodingVerdict): CodingVerdict {
-  const [{ branch }, { bases = [] }] = [call.request, call.state];
-  return branch === undefined ? verdict : { ...verdict, branchHead: lastSeen(call.state, branch), bases };
+  const [{ branch }, { bases = [], recovered }] = [call.request, call.state];
+  const recovery = recovered?.message === call.ctx.message.id ? { recoveredUntil: recovered.until } : {};
+  return branch === undefined ? verdict : { ...verdict, branchHead: lastSeen(call.state, branch), bases, ...recovery };
 }
 
 /** Pushes the landed work if the call names a branch, then stores and returns the verdict. */

@@ -3,7 +3,16 @@ import { is, type OptionRules } from '../../core/kernel/index.ts';
 import { CANDIDATES_MAX, EVIDENCE_DEPTHS, REQUIRED_LABELS } from '../../core/protocol/evidence-options.ts';
 import type { AgentOptions } from '../../features/flow/index.ts';
 import type { RunRequest } from '../../features/run/index.ts';
+import type { CodingRequest } from './contract.ts';
 import type { ProgressListener } from './progress.ts';
+
+/** Answers questions about a call for a caller that follows tickets, such as `skein watch`. */
+export interface Supervisor {
+  /** Called before each session that may cost money. Resolves with the reason why it must not start, or null. */
+  findObstacle(request: CodingRequest): Promise<string | null>;
+  /** Whether a task that has no stored state takes Skein's earlier work on its branch as its result. */
+  adoptsBranch(request: CodingRequest): Promise<boolean>;
+}
 
 /** The options of `codingAgent`. */
 export interface CodingAgentOptions
@@ -43,6 +52,8 @@ export interface CodingAgentOptions
   readonly download?: (source: string, bytesMax: number) => Promise<Uint8Array | null>;
   /** @internal Called when a call starts to work or to wait. */
   readonly onProgress?: ProgressListener;
+  /** @internal */
+  readonly supervisor?: Supervisor;
 }
 
 const aWord = is.matching(/^[^\s-]\S*$/, 'a name without spaces that does not start with "-"');
@@ -64,6 +75,7 @@ export const RULES: OptionRules<CodingAgentOptions> = {
   gitEnvironment: is.function,
   download: is.function,
   onProgress: is.function,
+  supervisor: is.object,
   // These are passed on to the function `agent`, which validates them.
   concurrency: is.anything,
   budget: is.anything,

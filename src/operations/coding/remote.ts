@@ -21,6 +21,17 @@ export interface Tip {
   readonly branch: string;
 }
 
+export interface LoggedCommit {
+  readonly id: string;
+  readonly parents: readonly string[];
+  /** The author's email address, and the author's time in milliseconds since the epoch. */
+  readonly author: string;
+  readonly at: number;
+  readonly subject: string;
+  /** The task id in its `Skein-Task` trailer, or the empty string. */
+  readonly task: string;
+}
+
 interface GitResult {
   readonly ok: boolean;
   /** Null if git was killed or did not start. */
@@ -119,6 +130,17 @@ export class Remote {
   /** The number of commits, other than merges, that `head` has and `other` lacks. */
   async countCommits(head: string, other: string): Promise<number> {
     return Number(await this.#read(['rev-list', '--count', '--no-merges', head, `^${other}`]));
+  }
+
+  /** The commits that `head` has and `excluded` lack, parents first. Commits that are not in this repository are ignored. */
+  async log(head: string, excluded: readonly string[]): Promise<LoggedCommit[]> {
+    const options = ['--no-commit-header', '--ignore-missing', '--topo-order', '--reverse', '--format=%H%n%P%n%ae%n%at%n%B%x00'];
+    const entries = (await this.#read(['rev-list', ...options, head, '--not', ...excluded, '--'])).split('\0').slice(0, -1);
+    return entries.map((entry) => {
+      const [id = '', parents = '', author = '', seconds, subject = ''] = entry.trimStart().split('\n', 5);
+      const task = /^Skein-Task: (\S+)/m.exec(entry)?.[1] ?? '';
+      return { id, parents: parents.match(/\w+/g) ?? [], author, at: Number(seconds) * 1000, subject, task };
+    });
   }
 
   /** The files of `before` that `after` lacks. Empty if `before` is not in this repository. */

@@ -9,7 +9,7 @@ import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
 import { isUnchecked, PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
 import type { CurrentRun, Note, TaskCall } from './task-call.ts';
-import { type TaskState, taskText, withNewRun } from './task-state.ts';
+import { runTaskId, type TaskState, taskText, withNewRun } from './task-state.ts';
 import { hasWorkLeft, isInterrupted } from './verdict.ts';
 import { orFail, orRetry } from './workplace.ts';
 
@@ -31,7 +31,8 @@ export interface Session {
  * 4. Send the reply.
  */
 export async function nextSession(call: TaskCall, currentRun: CurrentRun | null, pushed: string | null): Promise<Session | null> {
-  if (currentRun === null) return restart(call, pushed);
+  // The work that was found on the branch may already answer this call, which the caller decides.
+  if (currentRun === null) return call.state.recovered?.message === call.ctx.message.id ? null : restart(call, pushed);
   const { reply } = call.request;
   const { awaitsBudget, merges } = call.state;
   const { id } = call.ctx.message;
@@ -156,9 +157,7 @@ async function startRun(
   const text = taskText(instructions, state);
   // People's commits may have broken a check. That must not keep the agent from repairing it; `update` judges the result.
   const allowed = state.startsUnchecked === true ? { allow: [...(attributes.allow ?? []), 'unusable-check'] } : {};
-  const tasks = [
-    { ...(/^[a-z][a-z0-9-]{0,39}$/.test(task) ? { id: task } : {}), title, text, attributes: { ...attributes, ...allowed } },
-  ];
+  const tasks = [{ ...(runTaskId(task) === null ? {} : { id: task }), title, text, attributes: { ...attributes, ...allowed } }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
   const prepared = orFail(await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, rerun: true }));
   await call.save(state, notes);

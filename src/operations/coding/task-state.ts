@@ -46,7 +46,7 @@ export interface TaskState {
   /** The branch that the work was last pushed to, and the commit of that work. `isUnchecked` is that of its verdict. */
   readonly pushed?: { readonly branch: string; readonly commit: string; readonly isUnchecked?: boolean };
   /**
-   * The newest commit that the remote branch was seen to have, whoever pushed it. `pushing` is the commit of a push whose outcome
+   * The newest commit that the remote branch was seen to have, from any author. `pushing` is the commit of a push whose outcome
    * is not stored yet.
    */
   readonly seen?: { readonly branch: string; readonly commit: string | null; readonly pushing?: string };
@@ -71,6 +71,8 @@ export interface TaskState {
   readonly merging?: string | undefined;
   /** The id of the fleet message during which the branch was last found rewritten. */
   readonly rewrittenIn?: string;
+  /** The fleet message during which the branch had work that this state did not know, and the time of that work. */
+  readonly recovered?: { readonly message: string; readonly until: number };
   /** Whether the run has stopped because of a usage limit, or because too little was left in a budget's window. */
   readonly awaitsBudget?: boolean;
   /**
@@ -91,6 +93,11 @@ export interface TaskState {
 
 export function newState(conversation: string): TaskState {
   return { conversation, runId: null, counted: {}, running: 0, earlier: [], recent: [], noted: [], merges: [], verdict: null };
+}
+
+/** The id that the task with this key has in its runs, or null if the key is no valid id and the run chooses one. */
+export function runTaskId(key: string): string | null {
+  return /^[a-z][a-z0-9-]{0,39}$/.test(key) ? key : null;
 }
 
 export function totalCost({ counted }: TaskState): number {

@@ -42,8 +42,6 @@ export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
     const session = await nextSession(call, currentRun, pushed);
     if (session === null)
       return currentRun === null ? withBranch(call, call.state.verdict!) : pushAndStoreVerdict(call, currentRun, pushed);
-    const { attachments } = call.request;
-    if (attachments !== undefined) await call.workplace.attach(call.state.conversation, attachments, call.signal);
     if (session.isMerge === true) return { isFree: true };
     const { costMax } = await call.runRequest();
     call.progress.expectAdmission();
@@ -54,15 +52,20 @@ export function deliverStep(call: TaskCall): Promise<CodingVerdict | Due> {
 /**
  * Runs one session of the run, spending at most what the step has reserved. Normally returns null. If the session met a usage
  * limit, or a budget's current window had too little left, returns the time at which it can continue. With `isFree`, the step
- * has reserved nothing: git merges and the checks run, and an agent that this needs is left to the next step.
+ * has reserved nothing: git merges and the checks run, and an agent that this needs is left to the next step. Returns a verdict
+ * if the supervisor no longer wants the work.
  */
-export function workStep(call: TaskCall, isFree: boolean): Promise<number | null> {
+export function workStep(call: TaskCall, isFree: boolean): Promise<number | CodingVerdict | null> {
   return call.step(async () => {
     call.progress.report({ is: 'working' });
     const [reserved, before] = [await call.meter.reservation(), totalCost(call.state)];
     const { currentRun, pushed } = await followRemote(call);
     const session = await nextSession(call, currentRun, pushed);
     if (session === null || (isFree && session.isMerge !== true)) return null;
+    // A restart, a halt or a budget may have delayed this step for long.
+    const obstacle = isFree ? null : ((await call.workplace.supervisor?.findObstacle(call.request)) ?? null);
+    if (obstacle !== null)
+      return { ...emptyVerdict(totalCost(call.state)), state: 'not-done', message: obstacle, isWithdrawn: true };
     const { costMax, costDayMax = null } = await call.runRequest();
     const taskMax = reserved === null ? costMax : Math.min(costMax, before + Math.round(reserved.usd * 1e6));
     // The run's cost limit is the task's limit minus what its other runs have cost. If a new run starts, that is all runs so
@@ -73,9 +76,12 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | null
     // A free session stops as soon as it needs an agent. Say so beforehand, so that the next step continues it after a crash too.
     if (isFree) await call.save({ ...call.state, awaitsBudget: true });
     const runMax = isFree ? (currentRun?.view.run.spent ?? 0) : Math.max(0, taskMax - costOfOtherRuns);
-    const live = await session.start({ costMax: runMax, costDayMax });
-    if (live === null) return null;
-    const view = await followSession(call, live, isFree);
+    const attachments = isFree ? [] : (call.request.attachments ?? []);
+    const view = await call.workplace.withAttachments(call.state.conversation, attachments, call.signal, async () => {
+      const live = await session.start({ costMax: runMax, costDayMax });
+      return live === null ? null : followSession(call, live, isFree);
+    });
+    if (view === null) return null;
     const { reason, detail } = view.run;
     // `mergesInto` means that the new run exists only for a merge, and `startRun` has stopped it on purpose.
     if (currentRun === null && call.state.mergesInto !== undefined) return null;
@@ -85,7 +91,7 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | null
       call.progress.report({ is: 'usage-limit', ...limit });
       return limit.until;
     }
-    if (isInterrupted(view)) throw new Error(`run ${live.run} was stopped: ${detail}`);
+    if (isInterrupted(view)) throw new Error(`run ${view.run.spec.run} was stopped: ${detail}`);
     if (isFree) return null;
     // Waiting for the budget's next window helps in two cases: this session got something done, or the next window can grant
     // more than this one did. It cannot if this reservation was already the whole budget (`isWhole`).
@@ -117,7 +123,6 @@ export function forgetStep(call: TaskCall): Promise<CodingVerdict> {
       await remote.delete(branch, pushed.commit, call.signal);
     for (const { run, id } of call.workplace.runsForConversation(conversation)) await call.drop(run, id);
     if (pushed !== undefined) await remote.untrack(pushed.branch);
-    await call.workplace.attach(conversation, [], call.signal);
     const last = runId === null ? call.state : withCost(call.state, runId, running);
     await call.meter.checkpoint(null, spendBetween(call.state, last), [{ note: 'the task was forgotten' }]);
     return emptyVerdict(totalCost(last));

@@ -12,7 +12,7 @@ import { readPullRequestTemplate, type RunRequest } from '../../features/run/ind
 import type { Outcome, Problem } from '../../platform/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/index.ts';
 import { openRuns, type Runs } from '../repo/index.ts';
-import { attachmentsDirectory, storeAttachments } from './attachments.ts';
+import { attachmentsDirectory, removeAbandonedAttachments, withAttachments } from './attachments.ts';
 import type { Attachment } from './contract.ts';
 import type { CodingAgentOptions } from './options.ts';
 import { Remote } from './remote.ts';
@@ -22,6 +22,7 @@ export class Workplace {
   readonly runs: Runs;
   readonly places: Places;
   readonly remote: Remote;
+  readonly supervisor: CodingAgentOptions['supervisor'];
   readonly #options: CodingAgentOptions;
   /**
    * Each run's caller, cached by run number. A number is reused after its run is dropped, so an entry is valid only while the
@@ -37,13 +38,16 @@ export class Workplace {
   readonly #runtimes = new WeakMap<AgentRuntime, { readonly closed: AbortController; readonly steps: Set<Promise<unknown>> }>();
 
   static async open(name: string, options: CodingAgentOptions): Promise<Workplace> {
-    return new Workplace(name, options, orFail(await openRuns(options.repository)));
+    const workplace = new Workplace(name, options, orFail(await openRuns(options.repository)));
+    await removeAbandonedAttachments(workplace.places);
+    return workplace;
   }
 
   private constructor(name: string, options: CodingAgentOptions, runs: Runs) {
     [this.name, this.#options, this.runs] = [name, options, runs];
     this.places = repositoryPlaces(runs.repository);
     this.remote = new Remote(runs.repository, options);
+    this.supervisor = options.supervisor;
   }
 
   /** Builds the request that `skein run --agent` would make. `costMax` is the limit of a whole task, which `costUsd` replaces. */
@@ -77,9 +81,10 @@ export class Workplace {
     return readPullRequestTemplate(repository, (await this.remote.base(signal)).commit, file.ok ? file.value.forge : undefined);
   }
 
-  /** Stores the files of a task, whose unique id is `conversation`. An empty list removes them. */
-  attach(conversation: string, attachments: readonly Attachment[], signal: AbortSignal): Promise<void> {
-    return storeAttachments(attachmentsDirectory(this.places, conversation), attachments, this.#options.download, signal);
+  /** Gives these files to the runs of a task, whose unique id is `conversation`, until `use` has ended. */
+  withAttachments<T>(conversation: string, files: readonly Attachment[], signal: AbortSignal, use: () => Promise<T>): Promise<T> {
+    const { download } = this.#options;
+    return withAttachments(attachmentsDirectory(this.places, conversation), files, { download, signal }, use);
   }
 
   /**

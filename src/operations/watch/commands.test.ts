@@ -17,11 +17,17 @@ test.for([
   ['/skein budget 8 USD', { name: 'budget', usd: 8 }, ''],
   ['/skein', { name: 'help' }, ''],
   ['/skein help', { name: 'help' }, ''],
-  ...['retyr', 'aprove abcdef0', 'budget', 'budget -1', 'budget 1e3', 'budget 1,000', 'budget 1000001'].map((unknown) => [
-    `/skein ${unknown}`,
-    { name: 'help', unknown },
-    '',
-  ]),
+  ...[
+    'retyr',
+    'aprove abcdef0',
+    'budgte 5',
+    'reject abcdef0',
+    'budget',
+    'budget -1',
+    'budget 1e3',
+    'budget 1,000',
+    'budget 1000001',
+  ].map((unknown) => [`/skein ${unknown}`, { name: 'help', unknown }, '']),
 ])('%j is a command', ([comment, command, text]) => {
   expect(parseComment(comment, 'bot')).toMatchObject({ text });
   expect(parseComment(comment, 'bot').command).toEqual(command);
@@ -31,6 +37,9 @@ test.for([
   ['/skein use a map', 'use a map'],
   ['/skein: retrying is wrong here', 'retrying is wrong here'],
   ['/skein reject empty names', 'reject empty names'],
+  ['/skein revert abc1234', 'revert abc1234'],
+  ['/skein fix 12', 'fix 12'],
+  ['/skein add cafe', 'add cafe'],
   ['/skein\nUse a map.', 'Use a map.'],
   ['/skein 修正して', '修正して'],
 ])('%j is an instruction', ([comment, text]) => {

@@ -1,4 +1,5 @@
 /** Reads what a comment asks of `skein watch`: a `/skein` command, or a message that is addressed to the agent. */
+import { editDistance } from '../../core/kernel/index.ts';
 
 export type Command =
   | { readonly name: 'retry' | 'reject' | 'status' }
@@ -20,8 +21,7 @@ export const BUDGET_USD_MAX = 1_000_000;
 const PREFIX = /^\s*(?:@[\w.[\]-]+[\s,:]+)?`?\/skein(?=$|[\s`:,])[\s:,]*/i;
 const FENCE = /^ {0,3}(`{3,}|~{3,})/;
 const BUDGET = /^budget\s+\$?(\d+(?:\.\d+)?)(?:\s*(?:usd|\$))?$/i;
-/** One word, perhaps with a hash or a number, is a mistyped command rather than work for the agent. */
-const COMMAND_LIKE = /^[a-z-]*(?:\s+\$?[\da-f.]+)?$/i;
+const NAMES = ['retry', 'approve', 'reject', 'budget', 'status', 'help'];
 
 /** `account` is Skein's account on the forge, or the empty string. Quotations and code blocks address nobody. */
 export function parseComment(comment: string, account: string): ParsedComment {
@@ -50,11 +50,17 @@ export function parseComment(comment: string, account: string): ParsedComment {
   const name = words.toLowerCase();
   // The instruction, or the reason for a rejection, may be on the lines that follow.
   const hasMore = lines.slice(at + 1).some((one) => one.trim() !== '');
-  const isCommand = name === 'status' || name === 'help' || /^budget\b/.test(name) || (COMMAND_LIKE.test(words) && !hasMore);
+  const isCommand = name === 'status' || name === 'help' || /^budget\b/.test(name) || (isCommandLike(name) && !hasMore);
   if (!isCommand) return { command: null, text: withLine(line), address: 'prefix' };
   const isKnown = name === 'reject' || name === 'status' || name === 'help';
   const command: Command = isKnown ? { name } : { name: 'help', ...(words === '' ? {} : { unknown: words }) };
   return { command, text: withLine(''), address: null };
+}
+
+/** One word is a command, perhaps a mistyped one. With a hash or a number, it is work for the agent unless it resembles a command. */
+function isCommandLike(words: string): boolean {
+  const [, word, argument] = /^([a-z-]*)(\s+\$?[\da-f.]+)?$/.exec(words) ?? [];
+  return word !== undefined && (argument === undefined || NAMES.some((name) => editDistance(word, name) <= 1));
 }
 
 /** The name by which people mention an account. That of an app has no `[bot]`. */

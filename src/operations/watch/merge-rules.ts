@@ -72,7 +72,7 @@ export function mergeAction(state: TicketState, observation: Open, verdict: Codi
   return { is: 'merge', head: pull.head };
 }
 
-/** What prevents the merge whoever approves it, or null. */
+/** The wait for an obstacle that no approval overrides, or null. */
 function objection({ pull, branch, blockers, remarks, withheld, objectors }: Open): WaitAction | null {
   if (pull.isDraft === true) return awaits('the pull request to be marked as ready');
   if (pull.hasConflict === true && branch?.mergesCleanly !== true) {
@@ -107,7 +107,10 @@ function runningCi(checks: readonly CommitCheck[], { expected, since }: Seen, no
 function foreignCommits({ carriedFrom }: BranchFacts, seen: Seen, approvals: readonly Remark[]): WaitAction | null {
   const { base, approvalsOfEarlierBase } = seen;
   if (carriedFrom.includes(base))
-    return awaits(`a rebase, because the branch has commits that were removed from ${base}`, `Rebase it onto ${base}.`);
+    return awaits(
+      `a rebase, because the branch has commits that were removed from ${base} or that come from another branch`,
+      `Rebase it onto ${base} without them. If they belong there, merge the pull request yourself.`,
+    );
   if (carriedFrom.length === 0 || approvals.some(({ id }) => !approvalsOfEarlierBase.includes(id))) return null;
   const obstacle = `a new approving review, because it would bring commits of ${listed(carriedFrom)} into ${base}`;
   return awaits(obstacle, `Approve that, or rebase the branch onto ${base}.`);

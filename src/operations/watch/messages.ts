@@ -82,7 +82,7 @@ export const Work: Contract<{ ticket: string; key: string; request: CodingReques
 /** The `key` of a `Work` that a person has sent from the console. */
 export const FROM_PERSON = 'person';
 
-/** The result of the `Work` with the same `key`: the coding agent's report (`verdict`), or an error. */
+/** The result of the `Work` with the same `key`: the coding agent's report (`verdict`), an error, or neither if it was withdrawn. */
 export const Worked: Contract<{ ticket: string; key: string; verdict?: CodingVerdict; error?: string }> = defineContract(
   'watch.event.worked.v1',
   Type.Object({

@@ -14,7 +14,7 @@ import { mergeAction } from './merge-rules.ts';
 import { descriptionId, type Observation, type Withheld } from './observation.ts';
 import { type Action, type Rules, wait } from './rules.ts';
 import { isHandled, lastReply, type TicketState } from './ticket-state.ts';
-import { answerComment, commentKey, withheldComment } from './ticket-text.ts';
+import { answerComment, commentKey, recoveryComment, withheldComment } from './ticket-text.ts';
 
 /** `state` must be the result of `remember` for this observation. */
 export function nextAction(state: TicketState, observation: Observation, rules: Rules, now: number): Action {
@@ -55,6 +55,7 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
 
   const content = sha256Hex(`${verdict.commit} ${verdict.description}`).slice(0, 16);
   if (rules.hasForge && verdict.commit !== null && content !== state.published) return { is: 'publish', content };
+  if (state.recoveredUntil !== undefined) return passOverRecovered(state, observation, state.recoveredUntil);
   const [action, comments] = [catchUp(state, observation, verdict) ?? command, roundForComments(state, observation)];
   if (action?.is === 'inspect') return action;
   const answer = postAnswer(state, (action ?? comments) === null && openQuestion(state, observation) !== null);
@@ -93,6 +94,22 @@ function catchUp({ handled }: TicketState, { runVersion, pull, branch }: Observa
     cause: 'a push by someone else; the agent starts only for a conflict or a failing check',
     isSync: true,
     handles: {},
+  };
+}
+
+/**
+ * The branch has later work than the stored state, as after a restore. The comments before that work have probably been acted on,
+ * so they are not paid for again. People are told, because that is not certain.
+ */
+function passOverRecovered(state: TicketState, { remarks, description }: Observation, until: number): Action {
+  // A commit's time is rounded down to a second.
+  const earlier = remarks.filter(({ at, id }) => at < until + 1000 && !isHandled(state, id));
+  const place = state.pull === null ? 'ticket' : 'pull';
+  return {
+    is: 'post',
+    posts: [{ place, key: commentKey('recovered', until), markdown: recoveryComment(until) }],
+    handles: { noted: earlier.map(({ id }) => id), ...(description && { description }) },
+    changes: { recoveredUntil: undefined },
   };
 }
 

@@ -1,7 +1,7 @@
 /** The state that `skein watch` stores for each ticket. A round is one call of the coding agent for the ticket. */
 import type { Attachment, CodingVerdict } from '../coding/contract.ts';
 import type { Progress } from '../coding/progress.ts';
-import type { Description, Place } from './observation.ts';
+import type { Description, Observation, Place } from './observation.ts';
 
 /** The inputs that a round handles. They are stored only when the round succeeds, so a stopped round is repeated. */
 export interface Handled {
@@ -123,6 +123,10 @@ export interface TicketState {
     readonly summary: string;
     readonly at: number;
   };
+  /** Present from a verdict with `recoveredUntil` until the comments up to that time are passed over. */
+  readonly recoveredUntil?: number | undefined;
+  /** Whether the ticket's earlier task was removed, because the ticket was stopped for long. */
+  readonly startsOver?: true;
   /** When the ticket was closed or lost its label. */
   readonly stoppedAt: number | null;
   /** When the ticket's pull request was first seen as merged. */
@@ -163,6 +167,7 @@ export function lastReply({ reply, verdict }: TicketState): NonNullable<TicketSt
 }
 
 export function withVerdict(state: TicketState, round: Round, verdict: CodingVerdict): TicketState {
+  if (verdict.recoveredUntil !== undefined) return withRecoveredWork(state, round, verdict);
   const [before, earlierReply] = [state.verdict, lastReply(state)];
   const isNewCommit = verdict.commit !== before?.commit;
   const askedAt = round.askedAt ?? (verdict.message === earlierReply?.text ? earlierReply.askedAt : (round.startedAt ?? 0));
@@ -186,4 +191,26 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
       : null,
     mergeRefusals: isNewCommit ? 0 : state.mergeRefusals,
   };
+}
+
+/** The round has given nothing to the agent, and what the state says about the conversation is out of date. */
+function withRecoveredWork(state: TicketState, { handles }: Round, verdict: CodingVerdict): TicketState {
+  const remarks = (state.handled.remarks ?? []).filter((id) => id.endsWith('/command') || handles.remarks?.includes(id) !== true);
+  const conversation = { handled: { ...state.handled, remarks }, reply: null, isAsking: false, listeners: [], answer: null };
+  return { ...state, ...conversation, round: null, isInterrupted: false, verdict, recoveredUntil: verdict.recoveredUntil };
+}
+
+/**
+ * What remains of a ticket whose task is removed, or null if nothing has to. If the ticket returns, its description and comments
+ * become a new task, but no command takes effect again. A merged ticket gets a new pull request, so only its own commands matter.
+ */
+export function withoutTask(state: TicketState, { remarks }: Pick<Observation, 'remarks'>): TicketState | null {
+  const { task, handled, mergedAt, budgetUsd } = state;
+  const noted = [...(handled.remarks ?? []), ...(handled.noted ?? [])].filter(
+    (id) => id.endsWith('/command') && (mergedAt === null || remarks.some((one) => one.id === id)),
+  );
+  const startsOver = task !== null || state.startsOver === true;
+  if (noted.length === 0 && !startsOver) return null;
+  const budget = task === null && budgetUsd !== undefined ? { budgetUsd } : {};
+  return { ...NEW_TICKET, handled: { noted }, ...budget, ...(startsOver && { startsOver }) };
 }

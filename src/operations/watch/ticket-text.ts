@@ -148,7 +148,7 @@ export function answerComment({ text, commit }: NonNullable<TicketState['answer'
 export function helpText(unknown: string | undefined, account: string): string {
   const mention = account === '' ? '' : `, as does a comment that mentions ${code(mentionName(account))}`;
   return [
-    `${unknown === undefined ? '' : `${code(unknown)} is not a command; `}these are the commands:\n`,
+    `${unknown === undefined ? 'these' : `${code(unknown)} is not a command, and was not given to the agent. These`} are the commands:\n`,
     `- \`/skein WHAT TO DO\` gives the agent an instruction of two words or more${mention}.`,
     '- `/skein retry` tries again after a failure or a pause.',
     '- `/skein approve COMMIT` accepts a held change, and `/skein reject` discards it.',
@@ -164,6 +164,13 @@ export function approveCommand(change: string): string {
 export function refusalComment(by: string, chars: number, charsMax: number): string {
   return skeinSays(
     `a message of ${code(by)} was not given to the agent. It has ${chars} characters, and the limit is ${charsMax}. Send it in several comments.`,
+  );
+}
+
+export function recoveryComment(until: number): string {
+  const time = new Date(until).toISOString().slice(0, 19).replace('T', ' ');
+  return skeinSays(
+    `the branch has work of ${time} UTC that my stored state lacks, as after a restore from a backup. I continue from the branch. Comments up to that time and edits of the ticket are not given to the agent again. If one of them is still open, repeat it in ${INSTRUCT}.`,
   );
 }
 

@@ -16,7 +16,7 @@ import { remember } from './remember.ts';
 import { reportFailures, withNewImages } from './round-request.ts';
 import type { Action, RoundAction, WaitAction } from './rules.ts';
 import { inspectBranch, isRefusal, type Service, serviceStep } from './service.ts';
-import { isHandled, NEW_TICKET, type Round, type TicketState, withHandled } from './ticket-state.ts';
+import { isHandled, NEW_TICKET, type Round, type TicketState, withHandled, withoutTask } from './ticket-state.ts';
 import { RETRY, type Status } from './ticket-text.ts';
 import { TicketWriter } from './ticket-writer.ts';
 
@@ -58,7 +58,7 @@ export class TicketTurn {
     // The ticket's pull request was merged earlier. If the ticket is still active after `SETTLE_MS`, it was reopened, and starts
     // again as a new ticket. The exception is a ticket that Skein failed to close (`failure`), which needs `/skein retry` first.
     if (this.#state.mergedAt !== null) {
-      if (!observation.isActive) return null;
+      if (!observation.isActive) return withoutTask(this.#state, observation);
       const isRetried = observation.remarks.some(({ id, command }) => command?.name === 'retry' && !isHandled(this.#state, id));
       if (this.#ctx.now - this.#state.mergedAt < SETTLE_MS || (this.#state.failure !== null && !isRetried)) return this.#state;
       const { remarks = [], noted = [] } = this.#state.handled;
@@ -170,7 +170,7 @@ export class TicketTurn {
       failed === undefined
         ? { reply: action.reply, files: [] }
         : await reportFailures(this.#service, this.#ctx, observation, failed);
-    const { seen, budgetUsd, images = [], feedbackRounds } = this.#state;
+    const { seen, budgetUsd, images = [], feedbackRounds, pull, startsOver } = this.#state;
     const sent = await this.#send({
       ...(observation.attributes && { attributes: observation.attributes }),
       ...(reply && { reply }),
@@ -179,6 +179,8 @@ export class TicketTurn {
       ...(update && { update }),
       ...(seen && { base: seen.base }),
       ...(budgetUsd === undefined ? {} : { maxCostUsd: budgetUsd }),
+      ...(pull && { pullRequest: pull.number }),
+      ...(startsOver && { startsOver }),
       isSupervised: true,
       attachments: [...files, ...images],
     });
@@ -186,7 +188,7 @@ export class TicketTurn {
     const askedAt = reply === undefined ? {} : { askedAt: remarks.at(-1)?.at ?? this.#ctx.now };
     // A round that gives the agent nothing new may end with the same request, which must not be posted in a second place.
     const asker = listeners.at(-1) ?? (reply === undefined && update !== true ? this.#state.place : null);
-    const { place = this.#state.pull === null ? 'ticket' : 'pull', thread }: Partial<Place> = asker ?? {};
+    const { place = pull === null ? 'ticket' : 'pull', thread }: Partial<Place> = asker ?? {};
     this.#update({
       round: { ...sent, ...askedAt, handles, cause, listeners, ...kind, startedAt: this.#ctx.now },
       work: sent.message,
@@ -240,14 +242,16 @@ export class TicketTurn {
   }
 
   /** Handles a ticket that is not active. Its round is cancelled at once, and its work is removed after `KEEP_STOPPED_MS`. */
-  async #stop({ activation }: Observation): Promise<TicketState | null> {
+  async #stop(observation: Observation): Promise<TicketState | null> {
+    const { activation } = observation;
     const { task, stoppedAt, shown } = this.#state;
     const status: Status = activation === null ? { state: 'stopped' } : { state: 'ignored', ...activation };
     if (task === null) {
       if (activation !== null || (shown !== '' && !shown.startsWith('ignored'))) await this.#show(status);
-      return activation === null ? null : this.#state;
+      return activation === null ? withoutTask(this.#state, observation) : this.#state;
     }
-    if (stoppedAt !== null && this.#ctx.now - stoppedAt >= KEEP_STOPPED_MS) return this.#send({ forget: true }).then(() => null);
+    if (stoppedAt !== null && this.#ctx.now - stoppedAt >= KEEP_STOPPED_MS)
+      return this.#send({ forget: true }).then(() => withoutTask(this.#state, observation));
     await this.#cancelRound();
     await this.#leaveQueue();
     await this.#show(status);

@@ -73,7 +73,7 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
       ctx.setState(await new TicketTurn(service, ctx, message.ticket).run());
     } else if (round?.key === message.key) {
       // Store the verdict now and act on it in a separate turn, so that a forge failure cannot lose it.
-      const { verdict, error = '' } = message;
+      const { verdict, error = null } = message;
       ctx.setState(
         verdict === undefined
           ? { ...ctx.state, round: null, isInterrupted: true, failure: error }
@@ -97,7 +97,11 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
       RETRY_FOREVER,
     );
     const outcome = await ctx.call(coding, { ...request, progressKey: [ticket, key] }).then(
-      (verdict) => ({ verdict }),
+      (verdict) => {
+        if (verdict.isWithdrawn !== true) return { verdict };
+        // The ticket repeats its own round when it can, but not a person's reply from the console.
+        return key === FROM_PERSON ? { error: `a reply from the console was not carried out, because ${verdict.message}` } : {};
+      },
       (error: unknown) => ({ error: errorMessage(error) }),
     );
     ctx.emit(Worked, { ticket, key, ...outcome });

@@ -10,6 +10,7 @@ import { BUDGET_USD_MAX } from './commands.ts';
 import { Poll, Progressed, type TicketStatus, Worked } from './messages.ts';
 import type { ImageSource } from './round-request.ts';
 import type { Service } from './service.ts';
+import { supervisor } from './supervisor.ts';
 import { watchAgents } from './watch-agents.ts';
 
 /** The options of `watchFleet`. */
@@ -110,6 +111,7 @@ export function watchFleet(options: WatchOptions): FleetDefinition {
         typeof owner === 'number' ? forge?.download?.(owner, url, bytesMax) : tickets.download?.(owner, url, bytesMax);
       return (await upload)?.bytes ?? null;
     },
+    supervisor: supervisor(() => service),
     onProgress: async ({ progressKey: [ticket, round] = [] }, progress) =>
       round !== undefined && (await opening).send(Progressed, { ticket: ticket!, round, progress }),
   });

@@ -1,5 +1,5 @@
 /** What a coding agent does when people change its branch or its base, with real git, real runs and a bare remote. */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { opened } from '../../features/fleet/running-fleets.ts';
@@ -101,6 +101,31 @@ it('does not push commits that were removed from the base', async () => {
   expect(await facts([], updated.bases)).toMatchObject({ head: head(), carriedFrom: ['main'] });
 });
 
+it('notices commits that came from the base and were removed from it between two calls', async () => {
+  const { call, push, rewrite, facts, origin, starts } = await started();
+  const { commit } = await call();
+  const carried = async () => (await facts([], (await call()).bases)).carriedFrom;
+  const reset = `reset -q --hard ${commit}`;
+  for (const update of [
+    ['rebase -q origin/main'],
+    ['merge -q --no-edit origin/main'],
+    ['rebase -q origin/main', 'reset -q --soft origin/main', 'commit -q -m squashed --date=2020-01-01T00:00:00'],
+  ]) {
+    push('main', 'customers.csv', 'a secret');
+    rewrite('work', ...update);
+    rewrite('main', 'reset -q --hard HEAD~');
+    expect(await carried(), update.join()).toEqual(['main']);
+    rewrite('work', reset);
+    expect(await carried()).toEqual([]);
+  }
+
+  // People's own commits on top of the work are not suspect, also after a rebase onto a base that keeps its commits.
+  push('main', 'other', 'a person');
+  push('work', 'first', 'a person');
+  rewrite('work', 'commit -q --allow-empty -m second', 'rebase -q origin/main');
+  expect([await carried(), git(origin, 'rev-list', '--count', 'main..work'), starts().length]).toEqual([[], '3', 1]);
+});
+
 it("checks a person's commit against the base, also past an answer of the agent", async () => {
   const { call, push, starts, origin, at, head } = await started();
   await call();
@@ -164,6 +189,7 @@ it('shows a held change, discards it on request, and takes a higher limit only i
   const { call, at, head, top } = await started('', { maxCostUsd: 0.5, maxRequestedCostUsd: 1 });
   const { commit } = await call({ attachments: [{ name: 'ci.log', text: 'red' }] });
   expect(readFileSync(at('prompt'), 'utf8')).toContain('ci.log');
+  expect(git(top, 'ls-files', '-o', '.skein')).not.toContain('attachments');
   writeFileSync(at('agent.sh'), `mkdir -p .github/workflows; printf 'on: push\\342\\200\\213\\n' > .github/workflows/ci.yml`);
   const held = await call(say('Add CI'));
   expect(held).toMatchObject({
@@ -178,6 +204,4 @@ it('shows a held change, discards it on request, and takes a higher limit only i
   await expect(call({ ...say('More'), maxCostUsd: 2 })).rejects.toThrow(/maxRequestedCostUsd allows 1/);
   const raised = await call({ ...say('Try again'), maxCostUsd: 1 });
   expect([raised.state, raised.commit, raised.costUsd, raised.hasPushes]).toEqual(['landed', head(), 0.75, undefined]);
-  await call({ forget: true });
-  expect(existsSync(join(top, '.skein/attachments')) ? git(top, 'ls-files', '-o', '.skein/attachments') : '').toBe('');
 });

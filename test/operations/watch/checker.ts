@@ -60,7 +60,7 @@ export class Checker {
 
   onPost(ticket, { key, markdown, thread }, earlier) {
     const record = this.#record(ticket);
-    // After a review, a ticket may need the same thing from a person anew.
+    // After a review, a ticket may need the same thing from a person again.
     if (key === 'status' && markdown.includes('in review'))
       record.requests = new Set([...record.requests].filter((one) => one.startsWith(markdown.split('\n')[0])));
     // A question stays open during a round that does not answer it.
@@ -77,11 +77,7 @@ export class Checker {
         record.mustContinue = markdown.includes('Work continues') && statusOf(ticket).includes('its cost limit');
         if (this.#world.now - record.shownAt > CI_START_MS) record.withCi.clear();
       }
-      // Skein stores nothing for a closed ticket without work, so it may write an answer again, in the same comment.
-      return this.#require(
-        earlier === undefined || !record.hasStarted || record.isRestarted,
-        `the answer to a command was replaced: ${markdown}`,
-      );
+      return this.#require(earlier === undefined, `the answer to a command was replaced: ${markdown}`);
     }
     if (key.startsWith('answer')) {
       const commit = /changed in (\w+)/.exec(markdown)?.[1];
@@ -183,7 +179,7 @@ export class Checker {
     this.#require(states.length > 0 || this.#record(pull.ticket).withCi.size === 0, 'a merge before CI has started');
     // While the pull request is in the forge's queue, a moving base and running CI are the forge's concern.
     if (!contains(head, base) || states.includes('pending')) return;
-    // Skein cannot know that a commit came from the base if people put it on the branch and the base lost it before a round.
+    // The model's coding agent does not trace the commits that people put on the branch. The real one does.
     const removed = commits.between(head, base).filter((one) => this.removedFromMain.has(one));
     const { isMoved, isRestarted } = this.#record(pull.ticket);
     this.#require(removed.length === 0 || isMoved === true || isRestarted === true, 'a removed commit returns');

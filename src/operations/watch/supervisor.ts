@@ -1,0 +1,31 @@
+/** Answers the coding agent's questions about a round from the current state of its ticket and pull request. */
+import { NonRetryableError } from '../../features/flow/index.ts';
+import type { CodingRequest } from '../coding/contract.ts';
+import type { Supervisor } from '../coding/options.ts';
+import { observe, taskKey, ticketBranch } from './observation.ts';
+import { isRefusal, type Service } from './service.ts';
+
+export function supervisor(service: () => Service): Supervisor {
+  return {
+    findObstacle: (request) =>
+      findObstacle(service(), request).catch((error: unknown) => {
+        throw isRefusal(error) ? new NonRetryableError(error.message) : error;
+      }),
+    adoptsBranch: async ({ branch, startsOver }) =>
+      startsOver !== true && (await service().forge?.versions(ticketBranch('')))?.has(branch!) === true,
+  };
+}
+
+/** `nextAction` must not start the same round again for any of these reasons, or the two would alternate forever. */
+async function findObstacle(service: Service, request: CodingRequest): Promise<string | null> {
+  const { progressKey, task, pullRequest = null, update, base } = request;
+  // The request of an earlier release names only the task.
+  const ticket = progressKey?.[0] ?? [...(await service.tracker.versions()).keys()].find((id) => taskKey(id) === task);
+  const observation = ticket === undefined ? null : await observe(service, ticket, pullRequest, true);
+  if (observation?.isActive !== true) return 'the ticket is not active';
+  const { pull, reopenedByStranger, problem } = observation;
+  if (pull !== null && pull.state !== 'open') return `the pull request is ${pull.state}`;
+  if (reopenedByStranger !== null) return 'someone who is not a named person has reopened the pull request';
+  if (update === true && base !== undefined && (pull?.base ?? base) !== base) return 'the pull request has another base';
+  return problem ?? null;
+}

@@ -1,0 +1,128 @@
+/** `watchFleet` after a restart, a restore and an upgrade, with real git and runs, and a forge in memory. */
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { brotliDecompressSync } from 'node:zlib';
+import { expect, it } from 'vitest';
+import { LocalForge } from '../../examples/watch/local-forge.ts';
+import { watchFleet } from '../../src/index.ts';
+import { opened } from '../features/fleet/running-fleets.ts';
+import { typedHere } from '../features/run/process.ts';
+import { git, temporary } from '../features/run/repositories.ts';
+import { scene } from './coding/scene.ts';
+
+const SLOWLY = { timeout: 120_000 };
+
+function service(world = scene(), options = {}) {
+  const local = new LocalForge(world.origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
+  const [statuses, posts] = [[], []];
+  const tickets = { ...local.tracker, comment: async (_id, _key, markdown) => void posts.push(markdown) };
+  const forge = { ...local.forge };
+  const definition = watchFleet({
+    repository: world.top,
+    base: 'main',
+    agent: 'script',
+    request: { sandbox: false, evidence: 'off' },
+    intervalMs: 200,
+    tickets,
+    forge,
+    people: ['owner'],
+    ...options,
+    onStatus: (status) => statuses.push(status),
+  });
+  const open = () => opened(definition, { home: join(world.top, '.skein') });
+  /** Waits until the ticket has this state, counting only the statuses since the previous wait. */
+  const reaches = async (state) => {
+    await expect.poll(() => statuses.at(-1)?.state, SLOWLY).toBe(state);
+    statuses.length = 0;
+  };
+  const notes = () => git(world.origin, 'show', 'skein/ticket-1:notes');
+  const id = local.open('owner', 'Add a word');
+  const ticket = Object.assign(local.tickets.get(id), { text: 'USE alpha' });
+  return { ...world, local, tickets, forge, ticket, posts, open, reaches, notes, say: (text) => local.say(id, 'owner', text) };
+}
+
+it.for(['ticket', 'pull request'])(
+  'an interrupted round does not resume while its %s is closed',
+  async (closed, { annotate }) => {
+    await annotate('three sessions of a real run');
+    const { at, local, tickets, forge, ticket, open, reaches, say, starts, notes } = service();
+    const first = await open();
+    await reaches('in-review');
+    writeFileSync(at('gate'), '');
+    say('/skein another word\nUSE beta');
+    await expect.poll(() => starts().length).toBe(2);
+    await first.close();
+    rmSync(at('gate'));
+
+    if (closed === 'ticket') ticket.isActive = false;
+    else forge.read = async (number) => ({ ...(await local.forge.read(number)), state: 'closed' });
+    // No poll ends, so none can cancel the round in time.
+    const polls = Promise.withResolvers();
+    tickets.versions = () => polls.promise.then(local.tracker.versions);
+    const app = await open();
+    const coder = async () => (await app.status()).agents.find(({ name }) => name === 'coder');
+    await reaches(closed === 'ticket' ? 'stopped' : 'declined');
+    await expect.poll(coder).toMatchObject({ waiting: 0, running: 0, suspended: 0 });
+    expect([starts().length, notes(), await app.deadLetters()]).toEqual([2, 'one\nalpha', []]);
+
+    Object.assign(ticket, { isActive: true, url: 'reopened' });
+    forge.read = local.forge.read;
+    polls.resolve();
+    await reaches('in-review');
+    expect(notes()).toMatch(/^one\nalpha\nbeta/);
+  },
+);
+
+it('a restored backup pays for no work that is already on the branch', async ({ annotate }) => {
+  await annotate('three real rounds and two restores');
+  const { top, at, local, posts, open, reaches, say, starts, notes } = service();
+  const skein = async (...words) => {
+    const { code, ...output } = await typedHere(top, words);
+    expect(code, JSON.stringify(output)).toBe(0);
+  };
+  const backUp = (name) => skein('backup', at(name));
+  local.tickets.get('1').isActive = false;
+  await (await open()).drain();
+  await backUp('before-the-ticket');
+  local.tickets.get('1').isActive = true;
+  let app = await open();
+  await reaches('in-review');
+  await app.drain();
+  await backUp('before-the-comment');
+  app = await open();
+  say('/skein another word\nUSE beta');
+  await expect.poll(notes, SLOWLY).toBe('one\nalpha\nbeta');
+  await reaches('in-review');
+
+  for (const name of ['before-the-comment', 'before-the-ticket']) {
+    await app.drain();
+    await skein('restore', at(name), '--replace');
+    posts.length = 0;
+    app = await open();
+    await expect.poll(() => posts.join(), SLOWLY).toContain('as after a restore from a backup');
+    await reaches('in-review');
+    expect([starts().length, local.pulls.size, notes()], name).toEqual([2, 1, 'one\nalpha\nbeta']);
+  }
+  say('/skein another word\nUSE gamma');
+  await expect.poll(notes, SLOWLY).toBe('one\nalpha\nbeta\ngamma');
+});
+
+// The fixture has the files of a repository and its remote after the installed release 0.3.0 had watched them. It had worked on
+// the ticket and on one comment, and its agent adds a line for each attempt. Directories are null, and contents are in Latin-1.
+it('a pull request of release 0.3.0 is merged without another attempt', async ({ annotate }) => {
+  await annotate('a real run checks the update');
+  const directory = temporary('watch');
+  const files = JSON.parse(brotliDecompressSync(readFileSync(new URL('../fixtures/watch-0.3.0.json.br', import.meta.url))));
+  for (const [path, content] of Object.entries(files))
+    if (content === null) mkdirSync(join(directory, path), { recursive: true, mode: 0o700 });
+    else writeFileSync(join(directory, path), content, { encoding: 'latin1', mode: 0o600 });
+  const world = { top: join(directory, 'repo'), origin: join(directory, 'origin.git') };
+  const { local, open, reaches, notes } = service(world, { merge: true });
+  local.pulls.set(2, { branch: 'skein/ticket-1', comments: [{ id: 'c1', at: 1, authors: ['owner'], text: 'One more' }] });
+  expect(notes()).toBe('one\nturn\nturn');
+
+  const app = await open();
+  await reaches('merged');
+  expect([git(world.origin, 'show', 'main:notes'), [...local.pulls.keys()]]).toEqual(['one\nturn\nturn', [2]]);
+  expect(await app.deadLetters()).toEqual([]);
+});
