@@ -185,6 +185,13 @@ describe('errors', () => {
     expect([await app.result(id), await app.stream(id).text()]).toEqual(['done', 'You said: Go']);
   });
 
+  it('a handler can fall back to another model if its stream fails', async () => {
+    const [down, up] = [await modelServer(() => ({ status: 503 })), await modelServer(() => ({ text: 'Gone' }))];
+    const ask = (ctx, { url }) => ai.streamText(durable(ctx, { model: aiModel(url), prompt: 'Go', onError() {} }, options)).text;
+    const { result } = await run((ctx) => ask(ctx, down).catch(() => ask(ctx, up)));
+    expect(result).toBe('Gone');
+  });
+
   it('a handler with requireAnswer: false can fall back if its stream fails', async () => {
     const settings = { model: aiModel((await modelServer(() => ({ status: 503 }))).url), prompt: 'Go', onError() {} };
     const { result, isReplayed } = await run((ctx) =>

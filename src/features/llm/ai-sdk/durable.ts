@@ -129,7 +129,7 @@ function durableSettings(
   const startCall: StartCall = (start, isAborted) => {
     expectDurableCall();
     streamed?.unused.delete(calls);
-    return streamed === undefined || isAborted === undefined ? start() : streamed.track(ctx, start, isAborted);
+    return streamed === undefined ? start() : streamed.track(ctx, start, isAborted);
   };
   const wrapped = new WeakSet<object>();
   // The tool calls that the approval hook has allowed and that have not run yet, each with the contexts of its run.

@@ -35,10 +35,17 @@ export class StreamedCalls {
     );
   }
 
-  /** Starts a call and returns its own promise. `isAborted` tells whether the application has stopped it. */
-  track<T>(ctx: DurableContext, start: () => Promise<T>, isAborted: () => boolean): Promise<T> {
-    if (runningStep() !== undefined || !ctx.patched(PATCH)) return start();
-    const call = start();
+  /**
+   * Starts a call and returns its own promise. `isAborted` is given for a streamed call, and tells whether the application has
+   * stopped it. A call that starts after a failure is its fallback: its answer replaces the missing one.
+   */
+  track<T>(ctx: DurableContext, start: () => Promise<T>, isAborted?: () => boolean): Promise<T> {
+    if (runningStep() !== undefined) return start();
+    const isRequired = isAborted !== undefined && ctx.patched(PATCH);
+    const [earlier, call] = [this.#failure, start()];
+    const replace = (): void => void (this.#failure === earlier && (this.#failure = undefined));
+    if (earlier !== undefined) call.then(replace, () => {});
+    if (!isRequired) return call;
     const end = (): boolean => this.#open.delete(ended);
     const ended: Promise<unknown> = call.then(end, (cause: unknown) => {
       end();
