@@ -33,3 +33,8 @@ it('finds what the table of matches says', async () => {
     }
   }
 });
+
+it('changes.ts prints only the current facts', async () => {
+  const { stdout, stderr } = await scratchProject().run(blockOf(blocksOf(PAGE), { file: 'changes.ts' }));
+  expect(stdout, stderr).toBe('Ann dislikes pizza, Ann lives in Ghent\n');
+});
