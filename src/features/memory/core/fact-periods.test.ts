@@ -124,8 +124,23 @@ it('the facts of an earlier release keep their status until a new fact ends them
   expect([validAt(host), host.conflicts()]).toEqual([['6', 'Initech', 'Oslo'], []]);
 });
 
+it('an upgraded replica corrects what it derived by the earlier rules, also if it stops at once', () => {
+  const host = new MemoryHost();
+  learn(host, { text: 'dislikes', replaces: learn(host, { text: 'loves' }) });
+  for (const [key, record] of host.records) {
+    const text = record.text.replace(/"validTo":\d+/, '"validTo":null').replace('"hasPeriods":true,', '');
+    host.records.set(key, { ...record, text });
+  }
+  expect(validAt(host)).toEqual(['dislikes', 'loves']);
+  host.restart();
+  host.restart();
+  host.wait(1000);
+  expect(validAt(host)).toEqual(['dislikes']);
+});
+
 describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
-  it('leave one value of a user current: the last one stated, unless an earlier one has a later date', () => {
+  it('leave one value of a user current: the last one stated, unless an earlier one has a later date', async ({ annotate }) => {
+    await annotate('many histories');
     for (let seed = 0; seed < scaled(15, 2000); seed++) {
       const [random, host] = [seededRandom(`${SEED}/${seed}`), new MemoryHost()];
       let [expected, latest] = ['', 0];
@@ -139,7 +154,8 @@ describe(`seeded histories (SKEIN_CHAOS_SEED=${SEED})`, () => {
     }
   });
 
-  it('give all replicas the same periods and conflicts, whatever the order of sync', () => {
+  it('give all replicas the same periods and conflicts, whatever the order of sync', async ({ annotate }) => {
+    await annotate('many histories on three hosts');
     let ended = 0;
     for (let seed = 0; seed < scaled(8, 1000); seed++) {
       const [random, net] = [seededRandom(`${SEED}/${seed}`), new MemoryNet(3, {}, `${SEED}/${seed}`)];

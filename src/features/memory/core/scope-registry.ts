@@ -479,13 +479,14 @@ export class ScopeRegistry {
     // `isEager` makes the next start load this scope too. That is needed if it is damaged, or if loading has removed erased text
     // from a log. The store still has that text, and the host may stop before it rewrites the log.
     const isEager = damaged.length > 0 || scope.scope.changed.size > 0;
-    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager });
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
     if (lazy.mark !== undefined) this.#recovering.add(scope);
-    else {
-      const refreshed = scope.refresh();
-      if (lazy.summary.hasPeriods !== true && scope.periods.isInUse) this.#correctPeriods(scope, refreshed);
-    }
+    const refreshed = lazy.mark === undefined ? scope.refresh() : null;
+    // The summary is stored before any corrections are, so only a later load can confirm them.
+    const hasPeriods =
+      lazy.summary.hasPeriods === true ||
+      (refreshed !== null && (!scope.periods.isInUse || !this.#correctPeriods(scope, refreshed)));
+    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager, hasPeriods });
     if (isUnfinished) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
   }
@@ -512,16 +513,21 @@ export class ScopeRegistry {
     return type === 'procedural' || sources.length > 0 || hasValue(entry) || replacedIds(entry).length > 0;
   }
 
-  /** Corrects the entries and conflicts that an earlier release derived from facts that newer replicas had written. */
-  #correctPeriods(scope: EntryScope, { engrams, opened }: EntryChanges): void {
+  /**
+   * Corrects the entries and conflicts that an earlier release derived from facts that newer replicas had written. Returns whether
+   * any entry was wrong.
+   */
+  #correctPeriods(scope: EntryScope, { engrams, opened }: EntryChanges): boolean {
     const status = (entry: memory.EngramRecord | null): string =>
       JSON.stringify([entry?.validFrom, entry?.validTo, entry?.archived, entry?.values]);
-    for (const entry of engrams) {
-      const stored = this.#stored.get(contract.ENGRAM_TABLE, entry.id) as unknown as memory.EngramRecord | null;
-      if (status(stored) !== status(entry)) scope.invalidate(entry.id);
-    }
+    const wrong = engrams.filter(
+      (entry) =>
+        status(entry) !== status(this.#stored.get(contract.ENGRAM_TABLE, entry.id) as unknown as memory.EngramRecord | null),
+    );
+    for (const { id } of wrong) scope.invalidate(id);
     this.#dirty.add(scope);
     this.#unreported.push({ scope, engrams: [], gone: [], opened, closed: [], moved: false, whole: true });
+    return wrong.length > 0;
   }
 
   #store({ engrams, gone }: EntryChanges, out: Out): void {

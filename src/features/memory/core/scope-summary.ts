@@ -28,8 +28,8 @@ export interface ScopeSummary {
    * histories of a log.
    */
   readonly isEager: boolean;
-  /** Absent if an earlier release derived the scope's entries, without `fact-periods.ts`. */
-  readonly hasPeriods?: true;
+  /** Not true if an earlier release derived the scope's entries, without `fact-periods.ts`. */
+  readonly hasPeriods?: boolean;
 }
 
 export function emptySummary(scope: string): ScopeSummary {

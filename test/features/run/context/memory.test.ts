@@ -113,7 +113,8 @@ it('serves an MCP client only recall and propose, within bounds and without secr
   expect(filesWith(top, 'opensesame')).toBe('');
 });
 
-it('tells later tasks, once and without secrets, what a check rejected before a change landed', async () => {
+it('tells later tasks, once and without secrets, what a check rejected before a change landed', async ({ annotate }) => {
+  await annotate('a run with seven attempts');
   const lint = `for word in Date.now eval; do ! grep -qs $word *.js || { echo "error: $word is forbidden, password=hunter2hunter2"; exit 1; }; done`;
   const top = repository('memory-lessons', { 'lint.sh': lint });
   const agent = `case {prompt} in
