@@ -9,6 +9,7 @@ export { learnFacts, type LearnFactsOptions } from './features/llm/ai-sdk/facts.
 // # Models and chats
 export {
   type AnsweredTurn,
+  type ChatMemoryOptions,
   type ChatAgent,
   type ChatFile,
   type ChatFleet,

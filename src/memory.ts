@@ -22,6 +22,16 @@ export { forgetMemory, rekeyMemory } from './features/memory/open.ts';
 export type { Consistency, Erasure, KeptMemory, MergeFunction, MergeResult } from './features/memory/index.ts';
 export type { Agreement, ConsensusGroup, ConsensusOptions } from './features/memory/index.ts';
 export { connectMemory, type MemoryConnection, type MemoryConnectionOptions } from './features/memory/connection.ts';
+export type {
+  AddMemoryOptions,
+  ConversationMessage,
+  ListMemoryOptions,
+  MemoryChange,
+  MemoryItem,
+  SearchMemoryOptions,
+  UserMemory,
+} from './features/memory/index.ts';
+export type { Metadata, MetadataComparison, MetadataFilter } from './core/contracts/index.ts';
 export { MemoryImportError } from './features/memory/transfer/import.ts';
 export type {
   ExportOptions,

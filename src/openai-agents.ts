@@ -7,6 +7,7 @@ export { type AgentChatOptions, chatAgent } from './features/llm/openai-agents/c
 // # Models and chats
 export {
   type AnsweredTurn,
+  type ChatMemoryOptions,
   type ChatAgent,
   type ChatFile,
   type ChatFleet,

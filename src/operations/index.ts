@@ -55,3 +55,5 @@ export { WATCH_DEFAULTS, watchFleet, withinRateLimits } from './watch/watch-flee
 export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';
+export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/users.ts';
+export { selectWritableMemories } from './memory/targets.ts';

@@ -28,6 +28,7 @@ it('learns, recalls, syncs with a clone and resolves the conflict on both', asyn
 });
 
 it.each([
+  ['user.ts', /^\[ 'Loves the pizza at Roma' \]\n$/],
   ['remember.ts', /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/],
   ['worker.ts', /^the queue is drained at midnight\n$/],
   ['merge.ts', /^\[ 'the build needs node 24' \]\n$/],

@@ -10,6 +10,7 @@ const FEATURE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   fleet: ['flow', 'shards', 'memory', 'mesh'],
   run: ['memory', 'forges'],
   llm: ['flow'],
+  memory: ['llm'],
 };
 const FEATURE_PARTS = ['contracts', 'core', 'io', 'goals', 'config', 'trust'];
 /** Parts that other features and the operations may import. They import no feature themselves. */

@@ -9,6 +9,7 @@
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
+import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './field-schemas.ts';
@@ -61,6 +62,9 @@ const Document = Type.Optional(Bytes(131_072));
 const notificationTerms = { durability: 'ephemeral', journal: 'window' } as const;
 /** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
 const instance = Type.Optional(Key);
+/** The actor validates the content of both. */
+const metadata = Type.Optional(Type.Unsafe<Metadata>(Type.Record(Type.String(), Type.Unknown())));
+const filter = Type.Optional(Type.Unsafe<MetadataFilter>(Type.Record(Type.String(), Type.Unknown())));
 const optionalArray = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
 const nullable = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 
@@ -109,6 +113,8 @@ export interface EngramRecord {
   readonly expires: number | null;
   /** The collaboratively edited document with all edits merged, as a base64 Yjs update. */
   readonly document: string | null;
+  /** Absent if it is empty. */
+  readonly metadata?: Metadata;
   /**
    * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
    * file.
@@ -140,6 +146,7 @@ const content = {
   instance,
   text: Text,
   document: Document,
+  metadata,
   ...fact,
   ...assertion,
 };
@@ -175,7 +182,7 @@ const Attend = Type.Object(
   closed,
 );
 const Revise = Type.Object(
-  { id: EngramId, instance, text: Type.Optional(Text), document: Document, ...fact, ...assertion },
+  { id: EngramId, instance, text: Type.Optional(Text), document: Document, metadata, ...fact, ...assertion },
   closed,
 );
 /** The fields of a memory that a revision replaces. */
@@ -261,10 +268,10 @@ const Import = Type.Object(
 );
 export type ImportRequest = Static<typeof Import>;
 /** Imports one memory from an exported file, with its original time and state. Policies treat it as a `LearnIntent`. */
-export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import);
+export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import, { minor: 1 });
 export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
-export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);
+export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise, { minor: 1 });
 export const RetractIntent: Contract<Static<typeof MemoryRef>> = builtInContract('memory.intent.retract.v1', MemoryRef);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
 /**
@@ -287,6 +294,8 @@ const Recall = Type.Object(
     status: optionalArray(Status, 5),
     authors: optionalArray(Identity, 64),
     tags: optionalArray(Tag, 32),
+    /** Conditions on the metadata. */
+    filter,
     /** The minimum effective confidence. */
     confidenceMin: Type.Optional(Permille),
     since: Type.Optional(Time),
@@ -350,7 +359,7 @@ const Recalled = Type.Object(
 );
 export type Recalled = Static<typeof Recalled>;
 export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract('memory.intent.recall.v1', Recall, {
-  minor: 1,
+  minor: 2,
   durability: 'ephemeral',
   journal: 'window',
 });

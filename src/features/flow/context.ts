@@ -59,6 +59,8 @@ export interface StepOptions {
   readonly timeoutMs?: number;
   /** The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. */
   readonly reserve?: Spend;
+  /** @internal The step fails instead of waiting for a budget. */
+  readonly isOptional?: boolean;
   /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
   readonly ledger?: boolean;
 }

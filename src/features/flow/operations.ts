@@ -73,6 +73,7 @@ const STEP_RULES = {
   shouldRetry: is.function,
   timeoutMs: aTimeLimit,
   reserve: findInvalidReserve,
+  isOptional: is.boolean,
   ledger: is.boolean,
 };
 const NO_OPTIONS: StepOptions = {};

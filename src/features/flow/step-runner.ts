@@ -181,11 +181,11 @@ export class StepRunner {
    * Asks the actor whether the budgets allow the operation to start, and resolves with the answer. The actor refuses by pausing
    * or failing the operation in the step log. In a cluster, a reservation must also be confirmed against those of other nodes.
    */
-  async admit(operation: Operation, reserve?: Spend): Promise<boolean> {
+  async admit(operation: Operation, reserve?: Spend, isOptional = false): Promise<boolean> {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
-    await execution.send({ do: 'admit', ...operation, ...(reserve === undefined ? {} : { reserve }) });
+    await execution.send({ do: 'admit', ...operation, ...(reserve === undefined ? {} : { reserve }), ...(isOptional && { isOptional }) });
     if (execution.isAbandoned(operation.at)) return false;
     if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
     if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;
@@ -279,7 +279,7 @@ export class StepRunner {
     let hasWritten = false;
     if (result === undefined) {
       if (this.barrier !== null) await this.barrier;
-      if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve)) : execution.isOver) return;
+      if (flow?.hasBudget === true ? !(await this.admit(operation, plan.reserve, plan.isOptional)) : execution.isOver) return;
       let value: unknown;
       const attempt = (plan.earlierFailures ?? 0) + (logged?.failedAttempts ?? 0) + 1;
       const output: StepOutput = { at: operation.at, isOpen: true, hasWritten: false };

@@ -24,6 +24,7 @@ import {
   type FederationView,
   type Group,
   type MemoryConfig,
+  type MemoryQuestion,
   type Offer,
   offerKey,
   type PeerState,
@@ -61,6 +62,8 @@ import { type ExportOptions, type ExportResult, exportMemories, exportedEntries 
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
 import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearnRequest } from './pending-learns.ts';
+import { createUserMemory, type UserMemory } from './user-memory.ts';
+import type { UserCaller } from './user-store.ts';
 
 const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;
@@ -144,6 +147,28 @@ export class Memory {
     this.#requests = new MemoryRequests(opened.host, agent, opened.plan);
     const { host, stored: records, group, plan: options } = opened;
     this.#proposals = new Proposals({ host, records, identity, group, options, requests: this.#requests });
+  }
+
+  /**
+   * Returns the memories of one end user, with a small API of their own.
+   *
+   * @example
+   * const ann = memory.forUser('ann');
+   * await ann.add('Ann is vegetarian', { metadata: { topic: 'food' } });
+   * const { memories } = await ann.search('vegetarian');
+   */
+  forUser(id: string): UserMemory {
+    return createUserMemory(id, (method, args) => this.callForUser({ agent: this.agent, user: id }, method, args));
+  }
+
+  /** @internal Runs a method of `UserStore`. */
+  async callForUser(caller: UserCaller, method: string, args: readonly unknown[]): Promise<unknown> {
+    const { UserStore } = await import('./user-store.ts');
+    const ask = (question: MemoryQuestion): Promise<unknown> => this.#host.ask(memory.MEMORY_ROOM, question);
+    const store = new UserStore({ client: this, home: this.#home, ask }, caller);
+    const run: unknown = Object.hasOwn(UserStore.prototype, method) ? Reflect.get(store, method) : undefined;
+    if (typeof run !== 'function') throw new MemoryRefused('invalid', `the program that has this memory open cannot ${method}`);
+    return Reflect.apply(run, store, args) as unknown;
   }
 
   /** Sends any memory intent as this agent, and returns the raw answer instead of throwing on a rejection. */

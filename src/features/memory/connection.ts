@@ -28,6 +28,7 @@ import {
   memoryStorePath,
 } from './remote.ts';
 import { holderPid, isBusy, Wait } from './open-retry.ts';
+import { createUserMemory } from './user-memory.ts';
 import { checkCaller, type MemoryCaller, refuseUndefinedUser } from './requests.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
@@ -42,6 +43,8 @@ export type MemoryConnectionOptions = Pick<MemoryOptions, 'home' | 'host' | 'rea
 export interface MemoryConnection {
   /** The author of what is learned, and the owner of the scope `agent`. */
   readonly agent: string;
+  /** Returns the memories of one end user. */
+  forUser: Memory['forUser'];
   /** Stores a memory exactly once and returns its id. */
   learn(content: memory.LearnRequest, caller?: MemoryCaller): Promise<string>;
   /** Replaces the given fields of a memory. */
@@ -98,6 +101,7 @@ export async function connectMemory(given: MemoryConnectionOptions): Promise<Mem
   // A write without a caller uses `say`, which a holder of an earlier release supports too. Such a holder refuses the others.
   return {
     agent,
+    forUser: (user) => createUserMemory(user, (method, args) => access.callForUser({ agent, user }, method, args)),
     learn: async (content, caller) =>
       isCaller(caller) ? access.learn(content, asWriter('learn', caller)) : request(memory.LearnIntent, content),
     async revise(id, content, caller) {

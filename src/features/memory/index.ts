@@ -23,7 +23,7 @@ export { findHolder, type MemoryAccess } from './remote.ts';
 export { connectMemory, reachMemory } from './connection.ts';
 export type { MergeFunction, MergeResult } from './merge-functions.ts';
 export type { MemoryEntry } from './transfer/entries.ts';
-export { type ExportOptions, type ExportResult, exportMemories } from './transfer/export.ts';
+export { type ExportOptions, type ExportResult, exportedEntries, exportMemories } from './transfer/export.ts';
 export {
   type ImportOptions,
   type ImportResult,
@@ -37,3 +37,13 @@ export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/ci
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';
 export { type MemoryTarget, memoryTargets, searchedScopes, withMemory } from './targets.ts';
+export type {
+  AddMemoryOptions,
+  ConversationMessage,
+  ListMemoryOptions,
+  MemoryChange,
+  MemoryItem,
+  SearchMemoryOptions,
+  UserMemory,
+} from './user-memory.ts';
+export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';

@@ -50,6 +50,7 @@ export const METHODS = [
   'archivedBefore',
   'forget',
   'forgetUser',
+  'callForUser',
   'settled',
   'propose',
   'agreement',

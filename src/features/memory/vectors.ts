@@ -41,7 +41,7 @@ export class Vectors {
         'openMemory: "similar" replaces the search that "embeddings" configures: pass only one of them',
       );
     const embedder = similar === undefined ? embedderOptions(embeddings) : null;
-    const scopes = withAncestors(['global', ...haltScopes, ...(embeddingLimits?.haltScopes ?? [])]);
+    const scopes = [...haltScopes, ...(embeddingLimits?.haltScopes ?? [])];
     setMaxListeners(0, this.#closing.signal);
     this.follower = new VectorTracker(files, () => this.#semantic?.wake());
     this.#semantic =
@@ -89,10 +89,11 @@ export class Vectors {
   }
 }
 
-function describeHalt(home: string, scopes: readonly string[]): string | null {
+/** Describes the halt that covers one of these scopes, or returns null if there is none. */
+export function describeHalt(home: string, scopes: readonly string[]): string | null {
   const register = new HaltRegister({ path: join(home, 'halt.db'), readOnly: true });
   try {
-    const [halt] = register.read().inForce(scopes);
+    const [halt] = register.read().inForce(withAncestors(['global', ...scopes]));
     return halt === undefined ? null : `${halt.order.scope} is ${halt.level}`;
   } finally {
     register.close();

@@ -1,6 +1,8 @@
 /** `skein memory learn`: validates a statement from a person or a client, and stores it as a memory entry. */
+import { randomUUID } from 'node:crypto';
 import { memory } from '../../core/contracts/index.ts';
-import { type MemoryTarget, withMemory } from '../../features/memory/index.ts';
+import { userHash, userKey } from '../../core/protocol/index.ts';
+import { type MemoryTarget, personAgent, scopeOfUserHash, withMemory } from '../../features/memory/index.ts';
 import { failure } from '../../platform/problem.ts';
 import { type Destination, writeDestination, findScope, isFleetMemory, memoryFailure } from './targets.ts';
 
@@ -21,9 +23,19 @@ export interface Learned extends Destination {
   readonly text: string;
 }
 
-/** Stores the statement in the memory `target`. `named` is the scope that the user chose, if any. */
-export async function learnIn(target: MemoryTarget, statement: Statement, named: string | null = null): Promise<Learned> {
+/** Stores the statement in the memory `target`. `named` is the scope that the caller chose, and `user` its end user, if any. */
+export async function learnIn(
+  target: MemoryTarget,
+  statement: Statement,
+  named: string | null = null,
+  user: string | null = null,
+): Promise<Learned> {
   const request = learnRequest(statement);
+  if (user !== null) {
+    const caller = { agent: personAgent(target.options.realm), user, idempotencyKey: randomUUID() };
+    const id = await withMemory(target, (opened) => opened.learn(request, caller));
+    return { id, scope: scopeOfUserHash(userHash(userKey(user))), text: request.text, ...writeDestination(target, false) };
+  }
   // In a fleet, default to the shared scope `universal`, because its agents would not see the user's private scope.
   const wanted = named ?? (isFleetMemory(target) ? 'universal' : null);
   const answer = await withMemory(target, async (opened) => {
@@ -42,9 +54,9 @@ export async function learnIn(target: MemoryTarget, statement: Statement, named:
 }
 
 /** Validates a statement and converts it to a request without a scope. The request's confidence is in thousandths. */
-export function learnRequest({ fact, confidence, tags = [], ...statement }: Statement): memory.LearnRequest {
+export function learnRequest({ fact, confidence, tags = [], ...statement }: Statement, action: 'learn' | 'revise' = 'learn'): memory.LearnRequest {
   const text = statement.text.trim();
-  if (text === '') throw failure('usage', 'skein memory learn requires text', "skein memory learn 'the build needs node 24'");
+  if (text === '') throw failure('usage', `skein memory ${action} requires text`, `skein memory ${action === 'learn' ? action : 'revise ID'} 'the build needs node 24'`);
   if (text.length > memory.TEXT_CHARS_MAX) {
     const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
     throw failure('usage', what, 'store it in a file, and learn a summary with the path');

@@ -2,6 +2,7 @@
 import type { memory } from '../../core/contracts/index.ts';
 import { type MemoryTarget, searchedScopes, withMemory } from '../../features/memory/index.ts';
 import { findScope, memoryFailure } from './targets.ts';
+import { userScopes } from './users.ts';
 
 export type Recalled = Omit<memory.Recalled, 'found'> & {
   readonly found: readonly (memory.Recalled['found'][number] & { readonly host?: string })[];
@@ -17,9 +18,10 @@ export async function recallFrom(
   targets: readonly MemoryTarget[],
   asked: memory.RecallRequest,
   scope: string | null = null,
+  user: string | null = null,
 ): Promise<Recalled> {
   const request = { ...DEFAULTS, ...asked };
-  const results = await Promise.allSettled(targets.map((target) => recallOne(target, request, scope)));
+  const results = await Promise.allSettled(targets.map((target) => recallOne(target, request, scope, user)));
   const answers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   if (answers.length === 0) throw memoryFailure((results[0] as PromiseRejectedResult).reason);
   if (targets.length === 1) return answers[0]!;
@@ -36,12 +38,14 @@ export async function recallFrom(
   return { ...answers[0]!, found, gaps };
 }
 
-function recallOne(target: MemoryTarget, request: memory.RecallRequest, named: string | null): Promise<Recalled> {
+function recallOne(target: MemoryTarget, request: memory.RecallRequest, named: string | null, user: string | null): Promise<Recalled> {
   const { host } = target.options;
   return withMemory(target, async (opened) => {
     const all = await opened.scopes();
     const scope = await findScope(opened, named, all);
-    const recalled = await opened.recall({ ...request, scopes: scope === null ? searchedScopes(all) : [scope] });
+    const scopes = user !== null ? userScopes(all, user) : scope === null ? searchedScopes(all) : [scope];
+    if (user !== null && scopes.length === 0) return { found: [], gaps: ['this user has no memories'] };
+    const recalled = await opened.recall({ ...request, scopes });
     return { ...recalled, found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })) };
   });
 }

@@ -7,8 +7,10 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { hint } from '../../core/kernel/edit-distance.ts';
+import { recordPaths } from '../../features/fleet/cluster/node-record.ts';
 import {
   findHolder,
+  hasMemory,
   listMemories,
   type MemoryAccess,
   type MemoryTarget,
@@ -26,8 +28,11 @@ export interface Destination {
 }
 
 /** Returns the memory `named`, or all of them with the unnamed default first. A fleet's name selects that fleet's memory. */
-export function selectMemories(home: string, named: string | null): readonly MemoryTarget[] {
-  const all = memoryTargets(home);
+export function selectMemories(
+  home: string,
+  named: string | null,
+  all: readonly MemoryTarget[] = memoryTargets(home),
+): readonly MemoryTarget[] {
   if (named === null) return all;
   const names = all.flatMap(({ options }) => options.host ?? []);
   const host = [named, `fleet-${named}`].find((name) => names.includes(name));
@@ -38,6 +43,33 @@ export function selectMemories(home: string, named: string | null): readonly Mem
     `there is no memory with the host name "${named}" in ${home}${hint(named, names)}${namesHint}`,
     'skein status',
   );
+}
+
+/**
+ * Like `selectMemories`, for a command that would create a memory. A fleet creates its memory only on first use, so this includes
+ * those that do not exist yet. Otherwise the command would create a second memory, which no agent of the fleet reads.
+ */
+export async function selectWritableMemories(home: string, named: string | null): Promise<readonly MemoryTarget[]> {
+  const stored = memoryTargets(home);
+  const has = (host: string | undefined): boolean => stored.some(({ options }) => options.host === host);
+  if (named !== null && (has(named) || has(`fleet-${named}`))) return selectMemories(home, named, stored);
+  const { fleets, unreadable } = await findFleets(home);
+  const unused = fleets.map((fleet) => `fleet-${fleet}`).filter((host) => !has(host));
+  const all = [...stored, ...unused.map((host) => ({ options: { home, host }, stored: null }))];
+  if (unreadable.length > 0 && !has(undefined) && !all.some(isFleetMemory))
+    throw failure('missing', `cannot tell whether ${home} has a fleet whose memory to use: ${unreadable[0]}`, '');
+  return selectMemories(home, named, all);
+}
+
+/** The embedded fleets and those with a cluster node here, running or stopped. */
+async function findFleets(home: string): Promise<{ readonly fleets: string[]; readonly unreadable: readonly string[] }> {
+  const nodes = recordPaths(home).map((path) => basename(dirname(path)));
+  const { readFlows } = await import('../../features/flow/inspect.ts');
+  const { embeddedSource, readOutline } = await import('../../features/fleet/inspect/source.ts');
+  const { flows, unreadable } = readFlows(home);
+  const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));
+  const embedded = outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : []));
+  return { fleets: [...new Set([...embedded, ...nodes])], unreadable };
 }
 
 /**
@@ -83,6 +115,8 @@ export async function isServed({ options, stored }: MemoryTarget): Promise<boole
  */
 export async function learnFromRuns(home: string): Promise<void> {
   if (basename(home) !== '.skein' || !existsSync(join(home, 'runs'))) return;
+  // Beside a fleet, only a run creates the default memory, because that one then takes the writes that were meant for the fleet.
+  if (!hasMemory(home) && (await findFleets(home)).fleets.length > 0) return;
   const { learnLeftovers, rememberRuns } = await import('../../features/run/index.ts');
   await learnLeftovers(dirname(home));
   const stored = listMemories(home).find(({ host }) => host === null) ?? null;

@@ -8,7 +8,7 @@ import { haltScope, orderHalt } from '../../operations/halts.ts';
 import type { Deployment, Location, Target } from '../../operations/index.ts';
 import { learnIn } from '../../operations/memory/learn.ts';
 import { recallFrom } from '../../operations/memory/recall.ts';
-import { chooseMemory, learnFromRuns, selectMemories } from '../../operations/memory/targets.ts';
+import { chooseMemory, learnFromRuns, selectMemories, selectWritableMemories } from '../../operations/memory/targets.ts';
 import { namesMesh } from '../../operations/mesh-targets.ts';
 import { explainTarget, haltTarget, hostTarget, ledgerTarget } from '../../operations/targets.ts';
 import { explainSubject } from '../../operations/timelines.ts';
@@ -184,9 +184,9 @@ export const TOOLS: readonly Tool[] = [
       closed,
     ),
     async (statement, { location }) => {
-      const { home, targets } = await findMemories(location);
+      const { home } = await findMemories(location);
       // With `true`, `chooseMemory` skips the named stores that programs opened for their own use.
-      return learnedDocument(await learnIn(chooseMemory(home, targets, 'learn', true), statement));
+      return learnedDocument(await learnIn(chooseMemory(home, await selectWritableMemories(home, null), 'learn', true), statement));
     },
   ),
   tool(

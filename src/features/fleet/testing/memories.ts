@@ -2,7 +2,7 @@
  * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It survives simulated crashes, and ranks
  * by the number of shared words instead of using the real index.
  */
-import type { memory } from '../../../core/contracts/index.ts';
+import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
 
@@ -19,10 +19,10 @@ export class SimulatedMemories implements RecallStore {
     remove: async (key) => void this.#pending.delete(key),
   };
 
-  async search({ text = '', limit = LIMIT }: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
+  async search({ text = '', limit = LIMIT, filter = {} }: memory.RecallRequest, caller: Caller): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
-      .filter((record) => isVisible(record, caller))
+      .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
       .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
       .filter(({ shared }) => shared > 0 || wanted.length === 0)
       .toSorted((a, b) => b.shared - a.shared)
@@ -63,6 +63,7 @@ export class SimulatedMemories implements RecallStore {
       relation,
       object,
       tags,
+      ...(request.metadata && { metadata: request.metadata }),
       author: agent,
       confidence: request.confidence ?? 1000,
       at: since,

@@ -264,6 +264,10 @@ export class Runs {
         )
           return;
         this.#releaseReservation(item, report.at, out);
+        if (report.isOptional === true) {
+          const message = `"${report.name}" was skipped, because its budget has no room`;
+          return work.endOperation(item, report, { error: { kind: 'failed', reason: 'over-budget', message } }, out);
+        }
         work.event(item, 'paused', { detail: 'it waits for room in its budget', step: report.name }, out);
         return work.waits.awaitBudget(item, report, report.reserve, out);
       case 'pause': {

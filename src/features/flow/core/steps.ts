@@ -232,7 +232,7 @@ export type StepRequest =
       readonly reserve?: Spend;
     })
   /** Asks whether the budgets allow the operation. If not, it is paused. */
-  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
+  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend; readonly isOptional?: boolean })
   | (Operation & {
       readonly do: 'pause';
       readonly ms: number;

@@ -1,14 +1,15 @@
 /** A chat agent that runs the AI SDK's tool loop. */
-import type { ModelMessage, ToolLoopAgentSettings, ToolSet } from 'ai';
+import type { LanguageModel, ModelMessage, ToolLoopAgentSettings, ToolSet } from 'ai';
 import { checkArgument, InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import type { ChatOptions } from '../chat/answer-turn.ts';
 import type { ClientTools } from '../chat/client-tools.ts';
+import type { Extractor } from '../chat/memory.ts';
 import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
 import { HISTORY, toProviderMessage, userMessage } from './chat-history.ts';
-import { durableTurn, someSettings } from './durable.ts';
+import { durable, durableTurn, someSettings } from './durable.ts';
 import { sdk } from './sdk.ts';
 import { checkToolSteps, type DurableCallOptions } from './settings.ts';
 
@@ -26,7 +27,7 @@ export function chatAgent<Tools extends ToolSet = {}>(
   settings: PerTurn<ToolLoopAgentSettings<never, Tools>>,
   options: Omit<DurableCallOptions<NoInfer<Tools>>, 'pricePerImage' | 'requireAnswer'> &
     ChatLimits &
-    ChatOptions<ModelMessage> = {},
+    ChatOptions<ModelMessage, LanguageModel> = {},
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
   if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
@@ -51,7 +52,9 @@ export function chatAgent<Tools extends ToolSet = {}>(
       const { text, responseMessages: items, totalUsage } = await agent.generate({ messages });
       const { inputTokens, outputTokens, totalTokens } = totalUsage;
       const unanswered = findUnanswered(items);
-      if (unanswered === undefined) return { text, items, usage: { inputTokens, outputTokens, totalTokens } };
+      const extractor: Extractor = (model, stepOptions) =>
+        durable(ctx, { model: (model ?? given.model) as LanguageModel }, stepOptions);
+      if (unanswered === undefined) return { text, items, extractor, usage: { inputTokens, outputTokens, totalTokens } };
       const problem = `the call of the tool ${unanswered} has no result; a tool needs "execute" unless a page runs it, and the model needs enough output tokens`;
       throw asFinal(new InvalidOptionError(problem));
     },

@@ -34,9 +34,12 @@ export interface KnownFact {
   readonly subject?: string | null;
 }
 
+/** Calls a model of another SDK, and returns its answer as parsed JSON. */
+type Generate = (request: { readonly instructions: string; readonly prompt: string; readonly schema: object }) => Promise<unknown>;
+
 export interface ExtractFactsOptions {
-  /** The settings of the model call. The model must support structured output. */
-  readonly settings: { readonly model: LanguageModel; readonly abortSignal?: AbortSignal };
+  /** The settings of the AI SDK's model call, or a function that makes the call. The model must support structured output. */
+  readonly settings: { readonly model: LanguageModel; readonly abortSignal?: AbortSignal } | Generate;
   readonly conversation: string | readonly ModelMessage[];
   readonly known: readonly KnownFact[];
   /** The time of the conversation in ms, from which the model computes dates such as "yesterday". */
@@ -60,17 +63,17 @@ export async function extractFacts(options: ExtractFactsOptions): Promise<Extrac
   const { settings, known, now, instructions = INSTRUCTIONS } = options;
   const conversation = toTranscript(options.conversation);
   if (conversation.trim() === '') return { facts: [], rejected: [] };
-  const { output } = await sdk().generateText({
-    ...settings,
-    instructions,
-    prompt: JSON.stringify({
-      today: new Date(now).toISOString().slice(0, 10),
-      known: known.map(({ id, text, subject }) => ({ id, text, subject })),
-      conversation,
-    }),
-    output: sdk().Output.object({ schema: sdk().jsonSchema<{ readonly facts?: unknown }>(SCHEMA) }),
+  const prompt = JSON.stringify({
+    today: new Date(now).toISOString().slice(0, 10),
+    known: known.map(({ id, text, subject }) => ({ id, text, subject })),
+    conversation,
   });
-  const listed: unknown = output?.facts;
+  const output = await (typeof settings === 'function'
+    ? settings({ instructions, prompt, schema: SCHEMA })
+    : sdk()
+        .generateText({ ...settings, instructions, prompt, output: sdk().Output.object({ schema: sdk().jsonSchema(SCHEMA) }) })
+        .then((result): unknown => result.output));
+  const listed = (output as { readonly facts?: unknown } | null | undefined)?.facts;
   if (!Array.isArray(listed)) throw new NonRetryableError('the model did not return a valid list of facts');
   const checked = listed.map((fact: unknown) => toLearnRequest(fact, known));
   const facts: memory.LearnRequest[] = [];

@@ -7,6 +7,7 @@ import { toPieces } from './attachments.ts';
 import { ClientTools } from './client-tools.ts';
 import { Compaction, type CompactionOptions } from './compaction.ts';
 import type { HistoryFormat } from './compaction-rule.ts';
+import { type ChatMemoryOptions, type Extractor, TurnMemory } from './memory.ts';
 import type { ChatMessage } from './message.ts';
 import { publishRefusal, refusalNote, REFUSED_TEXT } from './refused-turn.ts';
 import { type TurnHooks, turnMessages } from './turn-hooks.ts';
@@ -24,8 +25,13 @@ export interface AnsweredTurn {
   readonly usage: Readonly<Record<'inputTokens' | 'outputTokens' | 'totalTokens', number | undefined>>;
 }
 
-/** The options of a chat agent that both SDKs share. `Item` is an entry of the SDK's history. */
-export interface ChatOptions<Item> extends CompactionOptions<Item> {
+/** The options of a chat agent that both SDKs share. `Item` is an entry of the SDK's history, and `Model` its type of model. */
+export interface ChatOptions<Item, Model = unknown> extends CompactionOptions<Item> {
+  /**
+   * Puts the user's memories into each prompt, and learns the lasting facts of each answered turn with one more model call.
+   * Default: false.
+   */
+  readonly memory?: boolean | ChatMemoryOptions<Model>;
   /** Returns the `metadata` of an answer for the page, as JSON. It runs as a step when the answer is complete. Default: none. */
   readonly messageMetadata?: (turn: AnsweredTurn) => unknown;
 }
@@ -48,7 +54,7 @@ export interface ChatSdk<Item, O> {
   readonly format: HistoryFormat<Item>;
   userItem(message: ChatMessage): Item;
   /** Runs the model on the history. `items` are appended to the history. */
-  answer(run: TurnRun<Item, O>): Promise<Omit<AnsweredTurn, 'message'> & { readonly items: Item[] }>;
+  answer(run: TurnRun<Item, O>): Promise<Omit<AnsweredTurn, 'message'> & { readonly items: Item[]; readonly extractor: Extractor }>;
 }
 
 export interface Turn<Item> extends Pick<ChatMessage, 'messageId'> {
@@ -69,25 +75,27 @@ export async function answerTurn<Item, O extends DurableOptions>(
   for (const piece of toPieces(message.files ?? [])) void ctx.write(piece);
   void ctx.write({ type: 'user', text: message.text, ...(message.metadata !== undefined && { metadata: message.metadata }) });
 
+  const memory = await TurnMemory.recall(ctx, chat.memory, message);
   const compaction = new Compaction(ctx, sdk.format, chat);
   const client = message.messageId === undefined || options.stream === false ? undefined : new ClientTools(ctx);
   const calledTools: string[] = [];
   const hooks: TurnHooks = {
     rewrite: (chunk) => [typeof chunk === 'string' ? chunk : (client?.rewrite(chunk) ?? chunk)],
     startTool: ({ name }) => void calledTools.push(name),
-    callModel: (prompt, send) => compaction.callModel(prompt as never, send as never),
+    callModel: (prompt, send) => compaction.callModel(prompt as never, (sent) => send((memory?.withBackground(sent, sdk.format) ?? sent) as never)),
   };
   const uncompacted = turns.map(({ items }) => items);
   let history = await compaction.forPrompt(uncompacted);
   const newest = turns.length - 1;
   let text = REFUSED_TEXT;
   try {
-    const { items, ...answer } = await sdk.answer({ history: history.flat(), message, ctx, options, hooks, client });
+    const { items, extractor, ...answer } = await sdk.answer({ history: history.flat(), message, ctx, options, hooks, client });
     // Convert the items to plain JSON, the form in which they are stored. The next turn's state then differs from the stored
     // state only by what that turn appends.
     history = history.with(newest, [...history[newest]!, ...(JSON.parse(JSON.stringify(items)) as Item[])]);
     ({ text } = answer);
     await writeMetadata(ctx, chat, { message, ...answer });
+    await memory?.learn(`user: ${message.text}\nassistant: ${text}`, extractor, options);
   } catch (error) {
     const refusal = findRefusal(error);
     if (refusal === undefined) throw error;

@@ -8,6 +8,7 @@ import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { answerTurn, type ChatOptions, type ChatSdk, type Turn } from './answer-turn.ts';
+import { aChatMemory } from './memory.ts';
 import { chatContract, type ChatMessage } from './message.ts';
 
 // High defaults, because a turn mostly waits for its model. `waitingMax` limits the queued and running turns together.
@@ -44,6 +45,7 @@ const CHAT_RULES: Readonly<Record<keyof ChatOptions<unknown>, OptionRule>> = {
   maxHistoryTokens: is.integer(1),
   compact: is.function,
   messageMetadata: is.function,
+  memory: aChatMemory,
 };
 
 /** Defines the agent, whose handler is `answerTurn`. */

@@ -1,8 +1,10 @@
 /** A chat agent that runs an agent of the OpenAI Agents SDK. */
-import type { AgentInputItem } from '@openai/agents';
+import type { AgentInputItem, JsonSchemaDefinition, Model } from '@openai/agents';
 import { checkArgument, is } from '../../../core/kernel/index.ts';
+import type { AgentContext } from '../../flow/context.ts';
 import type { ChatOptions } from '../chat/answer-turn.ts';
 import type { ClientTools } from '../chat/client-tools.ts';
+import type { Extractor } from '../chat/memory.ts';
 import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
 import { HISTORY, userItem } from './chat-history.ts';
@@ -12,7 +14,7 @@ import { sdk } from './sdk.ts';
 import { allowMissingTools } from './tool-names.ts';
 
 /** The options of `chatAgent`, besides its limits. */
-export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentInputItem> {
+export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentInputItem, string | Model> {
   /**
    * The names of the tools that run in the browser. The turn waits for the page's `addToolOutput`, and calls their `execute` only
    * for a message that does not come from a page. Default: none.
@@ -53,9 +55,22 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
       const output: unknown = result.finalOutput ?? '';
       const { inputTokens, outputTokens, totalTokens } = result.state.usage;
       const text = typeof output === 'string' ? output : JSON.stringify(output);
-      return { text, items: result.output, usage: { inputTokens, outputTokens, totalTokens } };
+      return { text, items: result.output, extractor: extractorOf(ctx, given, own), usage: { inputTokens, outputTokens, totalTokens } };
     },
   });
+}
+
+/** Extracts facts with an agent that has no tools, and of the chat's runner only what selects and reaches a model. */
+function extractorOf(ctx: AgentContext, chat: AnyAgent, { runner: config = {} }: DurableRunOptions): Extractor {
+  const { model: defaultModel, modelProvider } = config;
+  const runner = { ...(defaultModel && { model: defaultModel }), ...(modelProvider && { modelProvider }) };
+  return (given, options) =>
+    async ({ instructions, prompt, schema }) => {
+      const model = (given ?? chat.model) as string | Model;
+      const outputType = { type: 'json_schema', name: 'facts', strict: true, schema } as JsonSchemaDefinition;
+      const agent = new (sdk().Agent)({ name: 'memory', instructions, outputType, ...(model !== '' && { model }) });
+      return (await durableRun(ctx, agent, prompt, { ...options, runner, maxTurns: 1 })).finalOutput;
+    };
 }
 
 function withClientTools(hooks: TurnHooks, client: ClientTools): TurnHooks {

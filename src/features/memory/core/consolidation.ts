@@ -6,6 +6,7 @@
  * crash ends them.
  */
 import { memory } from '../../../core/contracts/index.ts';
+import { canonicalJson } from '../../../core/kernel/index.ts';
 import { mayActOn, mayWrite, resolveScopeName } from './access.ts';
 import { LargeMap } from '../../../core/structures/index.ts';
 import { contentKey, tagsKey } from './entry-derivation.ts';
@@ -80,7 +81,7 @@ export class Consolidation implements MemoryPart {
     const idsByContent = new LargeMap<string, string[]>();
     const groups: string[][] = [];
     const addToGroup = (entry: memory.EngramRecord): void => {
-      const groupKey = contentKey(entry) + tagsKey(entry); // tags may distinguish people or projects
+      const groupKey = contentKey(entry) + tagsKey(entry) + canonicalJson(entry.metadata ?? {}); // these may distinguish people or projects
       let ids = idsByContent.get(groupKey);
       if (ids === undefined || ids.length === SOURCES_MAX) idsByContent.set(groupKey, (ids = []));
       ids.push(entry.id);
@@ -118,11 +119,11 @@ export class Consolidation implements MemoryPart {
 
   /** Writes the consolidated memory and returns its id, or null if the write is rejected. */
   #writeMerged(name: string, duplicates: readonly memory.EngramRecord[], incoming: MessageTurn): string | null {
-    const { text, subject, relation, object, validFrom, validTo } = duplicates[0]!;
+    const { text, subject, relation, object, validFrom, validTo, metadata } = duplicates[0]!;
     const tags = [...duplicates[0]!.tags];
     const confidence = Math.max(...duplicates.map((each) => each.confidence));
     const sources = duplicates.map(({ id }) => id);
-    const fact = { text, subject, relation, object, validFrom, validTo };
+    const fact = { text, subject, relation, object, validFrom, validTo, ...(metadata && { metadata }) };
     // 64 is the most links that one write may have; the other links stay on the archived duplicates.
     const links = duplicates.flatMap((each) => each.links).slice(0, 64);
     const draft = { type: 'semantic', ...fact, tags, links, confidence, sources, origin: name + CONSOLIDATED } as const;

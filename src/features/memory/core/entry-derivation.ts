@@ -10,7 +10,7 @@
  * in thousandths. A memory of the `universal` scope is `proposed` until a quorum of hosts has signed a hash of it (its
  * "statement").
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
 import { baseScopeName } from './access.ts';
 import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
@@ -72,9 +72,11 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   { name: 'document', kind: { custom: YJS } },
   /** `[key, at, author]` of an imported entry: its identifying key, and its time and author according to the imported file. */
   { name: 'imported', kind: 'lww' },
+  /** JSON text. A replica that does not know a field stores and forwards it. */
+  { name: 'metadata', kind: 'lww' },
 ];
 
-function fieldMask(...names: readonly string[]): number {
+export function fieldMask(...names: readonly string[]): number {
   return ENTRY_FIELDS.reduce((mask, { name }, field) => (names.includes(name) ? mask | (1 << field) : mask), 0);
 }
 
@@ -100,6 +102,7 @@ export interface EntryDraft {
   readonly sources?: readonly string[];
   readonly events?: readonly memory.EpisodeEvent[];
   readonly document?: Uint8Array;
+  readonly metadata?: memoryMetadata.Metadata;
   readonly imported?: readonly [key: string, at: number | null, author: string | null];
 }
 
@@ -117,6 +120,7 @@ export function draftToChanges(draft: EntryDraft, creates = false): readonly (re
     const value = draft[field];
     if (value !== undefined && !(creates && value === null)) changes.push({ field, set: value });
   }
+  if (draft.metadata !== undefined) changes.push({ field: 'metadata', set: JSON.stringify(draft.metadata) });
   for (const tag of draft.tags ?? []) changes.push({ field: 'tags', add: tag });
   for (const { kind, to } of draft.links ?? []) changes.push({ field: 'links', add: [kind, to] });
   for (const source of draft.sources ?? []) changes.push({ field: 'sources', add: source });
@@ -272,6 +276,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
   }
   const document = readDocument(view);
   const imported = readImportInfo(view);
+  const metadata = parseMetadata(fieldValue(view, 'metadata'));
   const entry: memory.EngramRecord = {
     id: formatEntryId(scope, record),
     scope: scope.terms.name,
@@ -306,6 +311,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
     failed: clampInteger(fieldValue(view, 'failed'), Number.MAX_SAFE_INTEGER),
     expires: timeOrNull(fieldValue(view, 'expires')),
     document,
+    ...(metadata === null ? {} : { metadata }),
     ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
   };
   // A consensus group signs a hash of the whole entry, so `proposed` can only be computed once the entry exists.
@@ -336,6 +342,17 @@ export function customText({ custom }: Extract<ConflictChoice, object>, answers:
   }
 }
 
+/** Returns null if the metadata is missing or empty, or if a peer has written something invalid. */
+export function parseMetadata(value: Value): memoryMetadata.Metadata | null {
+  if (typeof value !== 'string' || value === '{}' || value.length > memoryMetadata.JSON_CHARS_MAX) return null;
+  try {
+    const parsed: unknown = JSON.parse(value);
+    return memoryMetadata.metadataProblem(parsed) === null ? (parsed as memoryMetadata.Metadata) : null;
+  } catch {
+    return null;
+  }
+}
+
 function readImportInfo(
   view: RecordView,
 ): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
@@ -351,8 +368,9 @@ export function fitToRecord(entry: memory.EngramRecord): memory.EngramRecord {
   if (fitsInRecord(entry)) return entry;
   const values = entry.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
   const reduced = { ...entry, values };
-  const { scope, author, text } = reduced;
-  return fitsInRecord(reduced) ? reduced : { ...truncateDeep(reduced, 64), scope, author, text, events: [], document: null };
+  const { scope, author, text, metadata } = reduced;
+  const kept = { scope, author, text, ...(metadata && { metadata }) };
+  return fitsInRecord(reduced) ? reduced : { ...truncateDeep(reduced, 64), ...kept, events: [], document: null };
 }
 
 function fitsInRecord(entry: memory.EngramRecord): boolean {
@@ -363,7 +381,7 @@ function fitsInRecord(entry: memory.EngramRecord): boolean {
 function estimateChars(value: unknown): number {
   if (typeof value === 'string') return value.length;
   if (typeof value !== 'object' || value === null) return 4;
-  return Object.values(value).reduce<number>((sum, each) => sum + 4 + estimateChars(each), 0);
+  return Object.entries(value).reduce<number>((sum, [name, each]) => sum + 4 + name.length + estimateChars(each), 0);
 }
 
 /** Recursively truncates every string and array to `limit` elements. */

@@ -10,7 +10,7 @@
  * (the cap on its confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope
  * belongs to one conversation or process of an agent, or to one end user.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { cappedAuthority } from '../trust/index.ts';
@@ -212,6 +212,8 @@ export class EntryRequests implements MemoryPart {
     if (input.status === 'verified') {
       return errorAnswer('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
     }
+    const problem = input.metadata === undefined ? null : memoryMetadata.metadataProblem(input.metadata);
+    if (problem !== null) return errorAnswer('invalid', problem);
     const authorities: number[] = [];
     for (const id of input.sources ?? []) {
       const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;

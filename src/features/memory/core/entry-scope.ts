@@ -40,6 +40,7 @@ import {
   fieldElements,
   ENTRY_FIELDS,
   type EntryDraft,
+  fieldMask,
   fitToRecord,
   formatEntryId,
   isGoverned,
@@ -296,6 +297,14 @@ export class EntryScope {
   /** Queues all entries to be derived again, for example after a decryption key arrived or the known authors changed. */
   invalidateAll(): void {
     this.#backlog.enqueueAll(this.scope.fold.records());
+  }
+
+  /** Queues the entries that have metadata to be derived again, and returns whether there are any. */
+  invalidateWithMetadata(): boolean {
+    const mask = fieldMask('metadata');
+    const records = [...this.scope.fold.records()].filter((record) => this.scope.read(record, mask) !== null);
+    for (const record of records) this.#backlog.records.set(record, true);
+    return records.length > 0;
   }
 
   readRecord(record: LocalDot): memory.EngramRecord | null {

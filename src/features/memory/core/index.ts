@@ -49,3 +49,4 @@ export { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 export { LoadIntent } from './load-requests.ts';
 export { BadRow, type Outgoing, RelayIndex } from './relay-index.ts';
 export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.ts';
+export type { EntryVersion } from './entry-history.ts';

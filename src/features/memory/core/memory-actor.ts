@@ -20,7 +20,8 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isScopeOfUser, parseRequester } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isScopeOfUser, mayRead, parseRequester, resolveScopeName, userInstance } from './access.ts';
+import { entryPositions, type EntryVersion, entryVersions } from './entry-history.ts';
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { inMemoryRecordSource } from './cold-source.ts';
@@ -93,6 +94,11 @@ export type MemoryQuestion =
   | { readonly ask: 'federations' }
   /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
   | { readonly ask: 'unerased'; readonly user: string }
+  /** The scopes of an end user that an agent may read. `user` is their id in stored form. */
+  | { readonly ask: 'user-scopes'; readonly agent: string; readonly user: string }
+  /** See `entry-history.ts`. */
+  | { readonly ask: 'positions'; readonly scopes: readonly string[]; readonly before: string | null }
+  | { readonly ask: 'versions'; readonly id: string }
   /**
    * For a consensus group: `standing` returns a proposal's status, and `chain` the ids of the memories decided for one subject
    * and relation, oldest first.
@@ -119,6 +125,7 @@ export type MemoryReply =
   | null
   | readonly memory.Conflict[]
   | readonly string[]
+  | readonly EntryVersion[]
   | readonly PeerState[]
   | readonly Offer[]
   | readonly ReplicaProblem[]
@@ -311,6 +318,13 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       return [...this.#scopes.names()]
         .filter((name) => isScopeOfUser(name, question.user))
         .flatMap((name) => unerasedIds(this.#scopes.get(name)!));
+    if (question.ask === 'user-scopes') return this.#userScopes(question.agent, question.user);
+    if (question.ask === 'positions')
+      return question.scopes.flatMap((name) => this.#scopes.get(name) ?? []).flatMap((one) => entryPositions(one, question.before));
+    if (question.ask === 'versions') {
+      const scope = this.#scopes.findByEntryId(question.id);
+      return scope === null ? [] : entryVersions(scope, question.id);
+    }
     if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE_SIZE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE_SIZE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
@@ -326,6 +340,15 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'scopes') return pageAfter(this.#scopes.names(), after, (each) => each);
     if (question.ask === 'offers') return pageAfter(this.#shares.offers(), after, offerKey);
     return pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id);
+  }
+
+  #userScopes(agent: string, user: string): readonly string[] {
+    const requester = parseRequester(agent, userInstance(user), this.#operators);
+    const shared = resolveScopeName('instance', requester);
+    const scopes = [shared];
+    for (const name of this.#scopes.names())
+      if (name.startsWith(shared) && name !== shared && mayRead(requester, name, this.#scopes.settings(name))) scopes.push(name);
+    return scopes;
   }
 
   #checkpoint(name: string, expected: Uint8Array | undefined): MemoryReply {

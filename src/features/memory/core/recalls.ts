@@ -4,7 +4,7 @@
  * scopes that the sender may read. After the search, it checks access to each result. Pending requests are not durable, because
  * their callers do not survive a crash either.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import type { Millis } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import { mayRead, type Requester, resolveScopeName, resolveSearchedScopes } from './access.ts';
@@ -112,6 +112,8 @@ export class Recalls implements MemoryPart {
     const { ctx, out, now, speaker: requester } = incoming;
     if (this.#pending.size >= PENDING_MAX)
       return errorAnswer('unavailable', `${PENDING_MAX} searches are already in progress: retry shortly`);
+    const problem = request.filter === undefined ? null : memoryMetadata.filterProblem(request.filter);
+    if (problem !== null) return errorAnswer('invalid', problem);
     const scopes: string[] = [];
     const gaps: string[] = [];
     const known =
@@ -127,6 +129,11 @@ export class Recalls implements MemoryPart {
       else gaps.push(denied.message.slice(0, GAP_CHARS_MAX));
     }
     const pending = { heard: incoming, request, tokens, scopes, known, gaps: gaps.slice(0, GAPS_MAX) };
+    // A request for no types needs no search. A reader of the records uses it to check its access.
+    if (request.types?.length === 0) {
+      this.#reply(pending, { found: [], gaps: ['the request lists no types'] }, out);
+      return { ok: true };
+    }
     const key = `${this.name}/${ctx.nextId()}`;
     this.#pending.set(key, pending);
     const { after } = request;

@@ -15,7 +15,7 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { base64, fromBase64, hex, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
-import { isInstanceScope, mayHold, mayRead } from './access.ts';
+import { isUserScope, isInstanceScope, mayHold, mayRead } from './access.ts';
 import type { MemoryConfig } from './config.ts';
 import { Compaction } from './compaction.ts';
 import { parseEntryId } from './entry-derivation.ts';
@@ -338,9 +338,9 @@ export class Replicas implements MemoryPart {
     return { ok: true };
   }
 
-  // Whether the scope has enough uncompacted operations to try a compaction.
-
+  /** Whether the scope has enough uncompacted operations. An end user's scope keeps all, because they are its history. */
   #isWorthCompacting(name: string): boolean {
+    if (isUserScope(name)) return false;
     const scope = this.#scopes.get(name)?.scope;
     return scope !== undefined && scope.logs.reduce((sum, log) => sum + log.folded - log.base, 0) >= COMPACTION_MIN;
   }

@@ -184,7 +184,8 @@ export class ScopeRegistry {
     for (const name of this.#settings.keys()) {
       const [summary, mark] = [this.#summaries.get(name), marks.get(this.#keyForName(name))];
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
-      if (summary?.isEager !== false || mark !== undefined || !this.#options.isLazy(name, this.settings(name))) eager.push(name);
+      const isOutdated = summary?.showsMetadata !== true && this.settings(name).isRelayed === true;
+      if (isOutdated || summary?.isEager !== false || mark !== undefined || !this.#options.isLazy(name, this.settings(name))) eager.push(name);
     }
     for (const name of cold?.dormant ?? []) {
       this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
@@ -477,7 +478,8 @@ export class ScopeRegistry {
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
     if (lazy.mark !== undefined) this.#recovering.add(scope);
     else scope.refresh();
-    if (isUnfinished) this.#dirty.add(scope); // `flush` finishes the work
+    const isOutdated = lazy.summary.showsMetadata !== true && scope.invalidateWithMetadata();
+    if (isUnfinished || isOutdated) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
   }
 

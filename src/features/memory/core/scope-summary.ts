@@ -28,10 +28,12 @@ export interface ScopeSummary {
    * histories of a log.
    */
   readonly isEager: boolean;
+  /** Absent if the entries were derived by a release that stored the metadata of other replicas without showing it. */
+  readonly showsMetadata?: true;
 }
 
 export function emptySummary(scope: string): ScopeSummary {
-  return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false };
+  return { scope, operations: 0, bytes: 0, stamp: { ms: 0, count: 0 }, authors: [], isEager: false, showsMetadata: true };
 }
 
 /**

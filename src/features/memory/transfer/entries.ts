@@ -2,8 +2,8 @@
  * The entry format that `Memory.import` reads and `Memory.export` writes: its fields, their validation, and the conversion from a
  * stored memory.
  */
-import { memory } from '../../../core/contracts/index.ts';
-import { describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../core/kernel/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
+import { canonicalJson, describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../core/kernel/index.ts';
 
 /** One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO 8601, or milliseconds. */
 export interface MemoryEntry {
@@ -25,6 +25,8 @@ export interface MemoryEntry {
   readonly object?: string;
   /** Labels that `recall` can filter by. */
   readonly tags?: readonly string[];
+  /** The application's own data about the memory. */
+  readonly metadata?: memoryMetadata.Metadata;
   /** The original author. It is kept only as metadata, because the importer signs the memory. */
   readonly author?: string;
   /** How the author knows it, such as `observed` (the default) or `inferred`. */
@@ -103,6 +105,7 @@ const FIELDS: OptionRules<MemoryEntry> = {
   relation: aTag,
   object: text(200),
   tags: is.listOf(aTag, 0, 1000),
+  metadata: memoryMetadata.metadataProblem,
   author: text(memory.WHO_CHARS_MAX),
   status: is.oneOf('verified', 'observed', 'inferred', 'reported', 'assumed'),
   confidence: is.integer(0, 1000),
@@ -176,7 +179,7 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   ];
 }
 
-type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo'>>;
+type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'>>;
 
 /** Returns a hash that is equal for memories with the same content. */
 export function contentKey({
@@ -187,8 +190,10 @@ export function contentKey({
   object,
   validFrom,
   validTo,
+  metadata = {},
 }: Content): string {
-  return sha256Hex(JSON.stringify([type, entryText, subject, relation, object, validFrom, validTo])).slice(0, 32);
+  const more = Object.keys(metadata).length === 0 ? [] : [canonicalJson(metadata)];
+  return sha256Hex(JSON.stringify([type, entryText, subject, relation, object, validFrom, validTo, ...more])).slice(0, 32);
 }
 
 /**
@@ -223,6 +228,7 @@ export function toExportEntry(
     relation,
     object,
     tags,
+    metadata: record.metadata ?? null,
     author: imported?.author ?? record.author,
     status: status === 'observed' ? null : status,
     confidence: confidence === 1000 ? null : confidence,

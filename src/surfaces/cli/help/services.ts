@@ -76,10 +76,12 @@ const WEIGHT = custom<Pair<number>>('CLIENT=N with N from 0.01 to 100', 'senior=
   return client === undefined || weight === null ? null : [client, weight];
 });
 
+const PERCENTAGE = { ...number(0, 100), expected: 'a percentage from 0 to 100', example: '80' };
+
 export const MEMORY_AND_FLOWS: Commands = {
   memory: {
     usage:
-      '[learn | recall | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | embed | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve | group | vote | agreement] [words...]',
+      '[learn | revise | recall | list | import | export | sync | conflicts | resolve | share | accept | scopes | stats | gc | embed | forget | card | encrypt | seal | revoke | rekey | checkpoint | serve | group | vote | agreement] [words...]',
     argumentsMax: 1000,
     summary: 'Store, search and synchronize shared memory',
     description: [
@@ -90,7 +92,9 @@ export const MEMORY_AND_FLOWS: Commands = {
     subcommands: [
       ['stats', 'Show size, conflicts and replicas (default)'],
       ['learn <text>', 'Store a memory'],
+      ['revise <id> <text>', 'Replace the text of a memory'],
       ['recall <words>', 'Search the memories'],
+      ['list', 'List the memories, newest first'],
       ['import <path...>', 'Import JSON Lines, Markdown notes or folders of notes; `-` reads standard input'],
       ['export [file]', 'Write the memories as JSON Lines or Markdown, by default to standard output'],
       ['forget [id...]', 'Erase memories with their copies, the local copy of a `--scope`, or `--all`'],
@@ -117,13 +121,13 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['agreement <id>', 'Wait for the outcome of a proposal; exits with 1 if it lost, and 4 without a quorum'],
     ],
     flags: {
-      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn, import: add this tag; recall, export: filter by it' },
-      fact: { type: 'string', value: 'A = B', help: 'learn: a single-valued fact, so that another value causes a conflict' },
+      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn, revise, import: add this tag; recall, list, export: filter by it' },
+      fact: { type: 'string', value: 'A = B', help: 'learn, revise: a single-valued fact, so that another value causes a conflict' },
       confidence: {
         type: 'string',
         value: 'PERCENT',
-        acceptsIn: { learn: { ...number(0, 100), expected: 'a percentage from 0 to 100', example: '80' } },
-        help: 'learn: your confidence; recall: minimum confidence; accept: how far you trust the offer',
+        acceptsIn: { learn: PERCENTAGE, revise: PERCENTAGE },
+        help: 'learn, revise: your confidence; recall: minimum confidence; accept: how far you trust the offer',
       },
       scope: {
         type: 'string',
@@ -131,8 +135,8 @@ export const MEMORY_AND_FLOWS: Commands = {
         choices: ['instance', 'agent', 'universal'],
         help: '`instance`, `agent`, `universal`, `collective/ID`, or the name of an encrypted scope',
       },
-      user: { type: 'string', value: 'ID', help: 'forget: erase all memories of this end user' },
-      limit: { type: 'string', value: 'N', help: 'recall: maximum number of results, 1 to 100', default: '10' },
+      user: { type: 'string', value: 'ID', help: "learn, revise, recall, list, import, export: use this end user's memories; forget: erase them all" },
+      limit: { type: 'string', value: 'N', help: 'recall, list: maximum number of results, at most 100 for recall', default: '10 for recall, all for list' },
       hops: { type: 'string', value: 'N', help: 'recall: number of links to follow, 0 to 3', default: '1' },
       days: {
         type: 'string',
@@ -209,7 +213,7 @@ export const MEMORY_AND_FLOWS: Commands = {
         type: 'string',
         value: 'NAME',
         help: "The memory that a program opened with this `host` option, or a fleet's name",
-        default: 'all memories for recall and forget; otherwise the unnamed or only one',
+        default: 'all memories for recall, list, revise and forget; otherwise the unnamed or only one',
       },
       ...HOME,
     },

@@ -5,6 +5,7 @@ import { type Parsed, usage } from '../../shared/flags.ts';
 /** The maximum number of arguments of each subcommand. Those that are not listed take any number. */
 const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
   stats: 0,
+  list: 0,
   scopes: 0,
   conflicts: 0,
   gc: 0,
@@ -26,11 +27,11 @@ const ARGUMENTS_MAX: Readonly<Record<string, number>> = {
 
 /** The subcommands that accept each flag. Flags that are not listed apply to every subcommand. */
 const SUBCOMMANDS_BY_FLAG: Readonly<Record<string, readonly string[]>> = {
-  tag: ['learn', 'recall', 'import', 'export'],
-  fact: ['learn'],
-  confidence: ['learn', 'recall', 'accept'],
+  tag: ['learn', 'revise', 'recall', 'list', 'import', 'export'],
+  fact: ['learn', 'revise'],
+  confidence: ['learn', 'revise', 'recall', 'accept'],
   scope: ['learn', 'recall', 'conflicts', 'forget', 'sync', 'serve', 'share', 'revoke', 'checkpoint', 'import', 'export'],
-  limit: ['recall'],
+  limit: ['recall', 'list'],
   hops: ['recall'],
   days: ['recall', 'gc'],
   archived: ['recall'],
@@ -46,7 +47,7 @@ const SUBCOMMANDS_BY_FLAG: Readonly<Record<string, readonly string[]>> = {
   nats: ['learn', 'agreement', 'vote'],
   relay: ['encrypt'],
   all: ['forget'],
-  user: ['forget'],
+  user: ['learn', 'revise', 'recall', 'list', 'import', 'export', 'forget'],
   text: ['resolve'],
   format: ['import', 'export'],
   append: ['import'],
@@ -80,5 +81,8 @@ export function checkArguments(given: string, words: readonly string[], flags: P
   const subjects = [words.length > 0, flags.on('all'), flags.text('scope') !== null, flags.text('user') !== null];
   if (action === 'forget' && subjects.filter(Boolean).length > 1)
     return usage('skein memory forget takes ids, --user, --scope or --all, but only one of them', 'skein help memory');
+  if (flags.text('user') === '') return usage('--user is empty', "pass the end user's id");
+  if (flags.text('user') !== null && (flags.text('scope') !== null || flags.on('consensus')))
+    return usage("--user selects the user's own scope, so it excludes --scope and --consensus", 'skein help memory');
   return { ok: true, value: null };
 }

@@ -13,7 +13,9 @@ import {
   learnFromRuns,
   memoryFailure,
   selectMemories,
+  selectWritableMemories,
 } from '../../../operations/memory/targets.ts';
+import { storesOfUser } from '../../../operations/memory/users.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { ProblemError, unwrap } from '../../../platform/problem.ts';
 import { noMemoriesDocument } from '../../shared/documents.ts';
@@ -33,6 +35,8 @@ import { clean } from '../../shared/terminal.ts';
 import { done } from './outcomes.ts';
 import { runInAttempt } from './in-attempt.ts';
 import { learn } from './learn.ts';
+import { list } from './list.ts';
+import { revise } from './revise.ts';
 import { recall } from './recall.ts';
 import { conflicts, resolveConflict } from './conflicts.ts';
 import { forget, forgetScope, forgetUser } from './forget.ts';
@@ -65,7 +69,9 @@ const ACTIONS: Readonly<Record<string, Action>> = {
 /** The subcommands that have their own branch in the dispatcher below. */
 const OTHER_ACTIONS = [
   'learn',
+  'revise',
   'recall',
+  'list',
   'forget',
   'sync',
   'serve',
@@ -110,7 +116,7 @@ export async function memoryCommand(flags: Parsed, surface: Surface): Promise<Ex
 }
 
 /**
- * Runs a subcommand. Those that can span several stores (`group`, `forget`, `recall`) come first. The rest work on one chosen
+ * Runs a subcommand. Those that can span several stores (`group`, `forget`, `recall`, `list`, `revise`) come first. The rest work on one chosen
  * store.
  */
 async function dispatch(
@@ -126,11 +132,13 @@ async function dispatch(
   // The repository's default store also holds what was learned from its runs. Add the lessons of recent runs before using it.
   const includesRuns = hostName === null && flags.text('home') === null;
   if (includesRuns && action !== 'forget') await learnFromRuns(home);
-  const targets = selectMemories(home, hostName);
+  const usesConsensus = action === 'vote' || action === 'agreement' || flags.on('consensus');
+  const creates = !usesConsensus && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
+  const targets = creates ? await selectWritableMemories(home, hostName) : selectMemories(home, hostName);
   const scope = flags.text('scope');
   const forgetsWithoutIds = action === 'forget' && words.length === 0;
   const user = flags.text('user');
-  if (user !== null) return forgetUser(targets, user, print);
+  if (action === 'forget' && user !== null) return forgetUser(targets, user, print);
   if (forgetsWithoutIds && scope === null) {
     if (flags.on('all')) return done(await forgetAll(home, targets, includesRuns, print));
     return usage('skein memory forget requires a memory id or --all', 'skein memory recall WORDS');
@@ -138,10 +146,20 @@ async function dispatch(
   if (targets.length > 0 && action === 'recall') return recall(targets, words, flags, print);
   if (targets.length > 0 && forgetsWithoutIds) return forgetScope(targets, scope!, print);
   if (action === 'forget' && !forgetsWithoutIds) return forget(home, targets, words, print);
-  const usesConsensus = action === 'vote' || action === 'agreement' || flags.on('consensus');
-  const creates = !usesConsensus && [...CREATING_ACTIONS, 'sync', 'serve'].includes(action);
+  if (action === 'list') return list(targets, flags, print);
+  if (action === 'revise') return revise(targets, words, flags, print);
+  const candidates = user === null ? targets : await storesOfUser(targets, user);
+  if (targets.length === 0 && ['learn', 'import'].includes(action) && (surface.env['SKEIN_STORE'] ?? '') !== '')
+    return usage(
+      `SKEIN_STORE names a cluster, but ${home} has none of its nodes, so its agents would never recall this`,
+      "pass --home with a node's state directory, or unset SKEIN_STORE to create a separate memory",
+    );
   // If the last argument is true, the named stores that programs opened for their own use are not candidates.
-  const target = chooseMemory(home, targets, action, creates && hostName === null);
+  const target = chooseMemory(home, candidates, action, creates && hostName === null);
+  if (action === 'export' && user !== null && candidates.length > 1) {
+    const others = candidates.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
+    surface.stderr.write(`${clean(`left out the memories ${others.join(', ')}; export from each with --host`)}\n`);
+  }
   const { options } = target;
   // These commands connect to the other members of the store's consensus group: the replicas that vote on each memory in the
   // scope `universal`.
@@ -163,7 +181,7 @@ async function dispatch(
   if (action === 'checkpoint') return done(await checkpoint(options, words, flags, print));
   const otherHosts = targets.flatMap((one) => (one === target ? [] : (one.options.host ?? [])));
   // Whether a write goes to the scope `universal`. Without `--scope`, that is the default in a fleet's store, except for `share`.
-  const isUniversal = scope === null ? action !== 'share' && isFleetMemory(target) : scope === 'universal';
+  const isUniversal = scope === null ? action !== 'share' && user === null && isFleetMemory(target) : scope === 'universal';
   // In a consensus group, a write to the scope `universal` is only a proposal until the group agrees. `printWithHost` adds a note
   // about that to the result. It also names the other stores, which were not chosen.
   const destination = writeDestination(target, isUniversal && ['learn', 'import', 'share'].includes(action));

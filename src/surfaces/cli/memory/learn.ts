@@ -3,14 +3,15 @@ import { learnIn, type Statement } from '../../../operations/memory/learn.ts';
 import { learnedDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import { symbol } from '../../shared/terminal.ts';
+import { clean, symbol } from '../../shared/terminal.ts';
 import type { PrintResult } from './output.ts';
 import type { Target } from './targets.ts';
 
 export async function learn(target: Target, words: readonly string[], flags: Parsed, print: PrintResult): Promise<ExitCode> {
-  const learned = await learnIn(target, readStatement(words, flags), flags.text('scope'));
+  const user = flags.text('user');
+  const learned = await learnIn(target, readStatement(words, flags), flags.text('scope'), user);
   return print(learnedDocument(learned), (style) => [
-    `${symbol(style, 'landed')} remembered in ${learned.scope}  ${style.paint('dim', learned.id)}`,
+    `${symbol(style, 'landed')} remembered ${user === null ? `in ${learned.scope}` : `for ${clean(user)}`}  ${style.paint('dim', learned.id)}`,
   ]);
 }
 

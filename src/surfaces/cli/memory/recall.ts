@@ -50,7 +50,7 @@ export async function recall(
     ...(days === undefined ? {} : { since: Date.now() - days * DAY_MS }),
     ...(confidence === undefined ? {} : { confidenceMin: confidence * 10 }),
   };
-  const recalled = await recallFrom(targets, request, flags.text('scope'));
+  const recalled = await recallFrom(targets, request, flags.text('scope'), flags.text('user'));
   const { found, gaps } = recalled;
   return done(
     print(recalledDocument(recalled), (style) => [

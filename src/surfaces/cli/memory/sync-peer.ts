@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { hasMemory, hostNames, type MemoryOptions } from '../../../features/memory/index.ts';
 import { shellWord } from '../../../core/kernel/index.ts';
-import { isFleetMemory, selectMemories } from '../../../operations/memory/targets.ts';
+import { isFleetMemory, selectWritableMemories } from '../../../operations/memory/targets.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
 import type { Target } from './targets.ts';
@@ -13,15 +13,15 @@ import type { Target } from './targets.ts';
  * `isNew` means that the sync will create the peer's store, which is allowed only in a git clone, a `.skein` or an empty
  * directory.
  */
-export function findSyncPeer(
+export async function findSyncPeer(
   directory: string,
   own: MemoryOptions,
-): Outcome<{ readonly options: MemoryOptions; readonly isNew: boolean }> {
+): Promise<Outcome<{ readonly options: MemoryOptions; readonly isNew: boolean }>> {
   const nested = join(directory, '.skein');
   const hasMemories = (home: string): boolean => hasMemory(home) || hostNames(home).length > 0;
   const isProject = existsSync(nested) || existsSync(join(directory, '.git'));
   const home = hasMemories(nested) || (isProject && !hasMemories(directory)) ? nested : directory;
-  const targets = selectMemories(home, null);
+  const targets = await selectWritableMemories(home, null);
   if (targets.length === 0) {
     if (basename(home) === '.skein' || readdirSync(home).length === 0)
       return { ok: true, value: { options: { home }, isNew: true } };

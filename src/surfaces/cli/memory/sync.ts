@@ -41,7 +41,7 @@ export async function sync(
   if (!isDirectory && !peerArgument.includes(' ')) {
     throw failure('usage', `${peerArgument} is neither a directory nor a command`, 'skein memory sync ../other-clone');
   }
-  const localPeer = isDirectory ? findSyncPeer(directory, options) : null;
+  const localPeer = isDirectory ? await findSyncPeer(directory, options) : null;
   if (localPeer?.ok === false) throw new ProblemError(localPeer.problem);
   const created = localPeer?.value.isNew === true ? localPeer.value.options.home : null;
   const scope = flags.text('scope');

@@ -3,6 +3,7 @@ import { relative, resolve } from 'node:path';
 import { exportMemories, importMemories, type MemoryAccess, MemoryImportError } from '../../../features/memory/index.ts';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { expandScopeName } from '../../../operations/memory/targets.ts';
+import { sharedUserScope, userScopes } from '../../../operations/memory/users.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode, Surface } from '../../shared/surface.ts';
@@ -42,7 +43,8 @@ async function importFiles(opened: MemoryAccess, context: Transfer, format: Form
   const { words, flags, surface, say: print, agent, defaultScope } = context;
   if (words.length === 0 || (words.length > 1 && words.includes('-')))
     return usage('skein memory import requires files or folders, or - alone for standard input', 'skein memory import CLAUDE.md');
-  const scope = flags.text('scope');
+  const user = flags.text('user');
+  const scope = user === null ? flags.text('scope') : sharedUserScope(user);
   const source = words[0] === '-' ? process.stdin : words.map((word) => resolveUserPath(surface, word));
   const options = { ...format, defaultScope, tags: flags.all('tag'), append: flags.on('append') };
   const result = await importMemories(opened, agent, source, {
@@ -61,12 +63,13 @@ async function importFiles(opened: MemoryAccess, context: Transfer, format: Form
 async function exportFile(opened: MemoryAccess, context: Transfer, format: Format): Promise<Outcome<ExitCode>> {
   const { words, flags, surface, say: print, agent } = context;
   const [file = '-'] = words;
-  const scope = flags.text('scope');
+  const [scope, user] = [flags.text('scope'), flags.text('user')];
   const options = {
     ...format,
     tags: flags.all('tag'),
     overwrite: flags.on('force'),
     ...(scope === null ? {} : { scopes: [scope] }),
+    ...(user === null ? {} : { scopes: userScopes(await opened.scopes(), user) }),
   };
   // On a terminal, remove control characters, because a memory's text can contain escape sequences.
   const writeOutput = (text: string): void =>

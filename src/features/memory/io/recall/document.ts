@@ -61,11 +61,12 @@ export function conversationKey({ text, type, tags }: MemoryRecord): string | nu
 
 /** Returns a checksum that changes whenever the memory has to be indexed again. */
 export function indexFingerprint(record: MemoryRecord): number {
-  return crc32([searchableText(record), record.author, record.changed, ...filterMarks(record)].join('\n')) | 0;
+  const metadata = record.metadata === undefined ? [] : [JSON.stringify(record.metadata)];
+  return crc32([searchableText(record), record.author, record.changed, ...filterMarks(record), ...metadata].join('\n')) | 0;
 }
 
 /** Returns a hash that is equal for duplicates: memories that differ at most in case, spacing, tags, author and time. */
-export function duplicateHash({ text, subject, relation, object, events, values }: MemoryRecord): number {
+export function duplicateHash({ text, subject, relation, object, events, values, metadata }: MemoryRecord): number {
   const wording = text.toLowerCase().replaceAll(/\s+/g, ' ').trim();
   const parts = [
     wording,
@@ -74,6 +75,7 @@ export function duplicateHash({ text, subject, relation, object, events, values 
     object,
     ...events.map((each) => each.text),
     ...values.filter((each) => each !== text),
+    ...(metadata === undefined ? [] : [JSON.stringify(metadata)]),
   ];
   return hash('sha256', parts.join('\n').normalize('NFC'), 'buffer').readIntBE(0, 6);
 }

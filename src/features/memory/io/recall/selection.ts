@@ -2,7 +2,7 @@
  * Decides which matching memories (`engram`) become recall results: applies the request's filters, merges duplicates, and
  * computes their confidence from the caller's trust in their authors.
  */
-import type { memory } from '../../../../core/contracts/index.ts';
+import { type memory, memoryMetadata } from '../../../../core/contracts/index.ts';
 import { effectiveConfidence, type Assertion } from '../../trust/index.ts';
 
 type MemoryRecord = memory.EngramRecord;
@@ -77,6 +77,7 @@ export class Selection {
     if (request.types?.includes(record.type) === false) return 'of another type';
     if (request.status?.includes(record.status) === false) return `not ${request.status.join(' or ')}`;
     if (request.authors?.includes(record.author) === false) return 'by another author';
+    if (request.filter !== undefined && !memoryMetadata.matches(request.filter, record.metadata)) return 'excluded by the filter';
     if (record.at < since || record.at > until) return 'outside the time range';
     return (record.validFrom ?? 0) > validAt || (record.validTo ?? Infinity) < validAt ? 'not valid at that time' : null;
   }

@@ -1,0 +1,193 @@
+/**
+ * The small memory API for one end user, which `forUser` returns. This part runs in the caller's process, validates its input and
+ * calls its model. `user-store.ts` runs in the process that has the memory open.
+ */
+import { randomUUID } from 'node:crypto';
+import { memory, memoryMetadata } from '../../core/contracts/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
+import type { UserStore } from './user-store.ts';
+
+const KNOWN_MAX = 20;
+const QUERY_CHARS_MAX = 4000;
+
+/** One memory of a user. Times are ISO 8601. */
+export interface MemoryItem {
+  readonly id: string;
+  readonly text: string;
+  readonly metadata: memoryMetadata.Metadata;
+  readonly createdAt: string;
+  readonly updatedAt: string;
+  /** When the fact stopped or stops being true, for example because a later one has replaced it. */
+  readonly validTo?: string;
+  /** Present if it is hidden from searches. */
+  readonly archived?: true;
+}
+
+/** An entry of a memory's history, with the text and metadata that the memory had afterwards. */
+export interface MemoryChange extends Pick<MemoryItem, 'text' | 'metadata'> {
+  /** `ended`: the fact stopped being true. */
+  readonly event: 'added' | 'updated' | 'ended';
+  /** ISO 8601. */
+  readonly at: string;
+}
+
+/** A message in the format of the AI SDK or of OpenAI's Chat Completions. Only the text of `user` and `assistant` is used. */
+export interface ConversationMessage {
+  readonly role: string;
+  readonly content?: string | readonly { readonly type: string; readonly text?: string }[] | null;
+}
+
+export interface AddMemoryOptions {
+  /** Stored with each memory that the call adds. */
+  readonly metadata?: memoryMetadata.Metadata;
+  /** A language model of the AI SDK that supports structured output. It extracts the lasting facts, and only those are stored. */
+  readonly model?: string | { readonly modelId: string };
+  /** Replaces the description of what to extract, and must explain the fields `text`, `subject`, `value` and `since`. */
+  readonly instructions?: string;
+  /** Aborts the model call. */
+  readonly signal?: AbortSignal;
+}
+
+export interface SearchMemoryOptions {
+  /** Applies before the limit. */
+  readonly filter?: memoryMetadata.MetadataFilter;
+  /** 1 to 100. Default: 20. */
+  readonly limit?: number;
+}
+
+export interface ListMemoryOptions {
+  /** Applies before the limit. */
+  readonly filter?: memoryMetadata.MetadataFilter;
+  /** The size of the page. Default: 100. */
+  readonly limit?: number;
+  /** The `next` of the previous page. Default: the first page. */
+  readonly cursor?: string | null | undefined;
+  /** Also lists archived memories, and facts that have ended. Default: false. */
+  readonly all?: boolean;
+}
+
+/**
+ * The memories of one end user. The id of any other memory is not found: `get` returns null, and the other methods throw
+ * `MemoryRefused` with the reason `not-found`. Invalid arguments throw `InvalidOptionError`.
+ */
+export interface UserMemory {
+  /**
+   * Stores a text, or each message of a conversation, and returns the new memories. With a `model`, it stores the facts that the
+   * model finds instead, and a fact that has changed ends the earlier one.
+   *
+   * @throws MemoryRefused if a `model` is given during a halt, or for a fleet's memory, whose budget would not cover the call.
+   */
+  add(input: string | readonly ConversationMessage[], options?: AddMemoryOptions): Promise<MemoryItem[]>;
+  /** Returns the best matches, best first. `gaps` explains why the result may be incomplete. */
+  search(query: string, options?: SearchMemoryOptions): Promise<{ memories: MemoryItem[]; gaps: string[] }>;
+  get(id: string): Promise<MemoryItem | null>;
+  /** Returns a page, the most recently added first. `next` is null on the last. Writes between pages repeat or skip nothing. */
+  list(options?: ListMemoryOptions): Promise<{ memories: MemoryItem[]; next: string | null }>;
+  /** Replaces the text, the whole metadata, or both. A string is the new text. */
+  update(id: string, change: string | Partial<Pick<MemoryItem, 'text' | 'metadata'>>): Promise<MemoryItem>;
+  /** Erases a memory and its history from the files. */
+  delete(id: string): Promise<void>;
+  /** Erases all of the user's memories. */
+  deleteAll(): Promise<{ deleted: number }>;
+  /** Returns a memory's changes, oldest first. */
+  history(id: string): Promise<MemoryChange[]>;
+}
+
+/** Calls a method of the user's `UserStore`, in whichever process has the memory open. */
+export type UserCall = (method: keyof UserStore, args: readonly unknown[]) => Promise<unknown>;
+
+const aText: OptionRule = (value, name) => {
+  if (typeof value !== 'string' || value.trim() === '') return `"${name}" must be a text that is not blank`;
+  if (value.length > memory.TEXT_CHARS_MAX)
+    return `"${name}" has ${value.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
+  return value.isWellFormed() ? null : `"${name}" contains half of a surrogate pair`;
+};
+const aModel = is.rule(
+  'a language model of the AI SDK',
+  (value) => (typeof value === 'string' && value !== '') || typeof Reflect.get(Object(value), 'doGenerate') === 'function',
+);
+const aMessage = is.rule('a message with a "role", and a "content" that is a text or a list of parts', (value) => {
+  const { role, content } = Object(value) as ConversationMessage;
+  return typeof role === 'string' && (typeof content === 'string' || Array.isArray(content) || content == null);
+});
+const aCursor = is.matching(/^[0-9a-z]{22} [0-9a-f]{16}\.[0-9a-z]{1,7}$/, 'the "next" of an earlier page');
+const { metadataProblem, filterProblem } = memoryMetadata;
+
+export function createUserMemory(user: string, send: UserCall): UserMemory {
+  checkArgument('forUser', 'id', user, is.text);
+  // The copy keeps later changes by the caller out of a call that is under way.
+  const call = <M extends keyof UserStore>(method: M, ...args: Parameters<UserStore[M]>): ReturnType<UserStore[M]> =>
+    send(method, structuredClone(args)) as ReturnType<UserStore[M]>;
+
+  const extract = async (conversation: string, options: AddMemoryOptions): Promise<readonly memory.LearnRequest[]> => {
+    const known = await call('prepareExtraction', conversation.slice(-QUERY_CHARS_MAX).toWellFormed(), KNOWN_MAX);
+    const { extractFacts } = await import('../llm/ai-sdk/extract-facts.ts');
+    const { model, instructions, signal } = options;
+    const settings = { model: model as never, ...(signal && { abortSignal: signal }) };
+    const { facts, rejected } = await extractFacts({ settings, conversation, known, now: Date.now(), instructions });
+    for (const { reason } of rejected) process.emitWarning(`add left out a fact: ${reason}`, 'SkeinWarning');
+    return facts;
+  };
+
+  return {
+    async add(input, options = {}) {
+      checkArgument('add', 'input', input, typeof input === 'string' ? is.text : is.listOf(aMessage));
+      const signal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
+      checkOptions<AddMemoryOptions>('add', options, { metadata: metadataProblem, model: aModel, instructions: is.text, signal });
+      if (options.model === undefined && options.instructions !== undefined)
+        throw new InvalidOptionError('add: "instructions" needs a "model"');
+      const metadata = structuredClone(options.metadata);
+      const texts = typeof input === 'string' ? [input] : input.flatMap(messageLine);
+      if (texts.length === 0 && input.length > 0)
+        throw new InvalidOptionError('add: the conversation has no text with the role "user" or "assistant"');
+      if (options.model === undefined) for (const text of texts) checkArgument('add', 'text', text, aText);
+      const requests = options.model === undefined ? texts.map((text) => ({ text })) : await extract(texts.join('\n'), options);
+      return call(
+        'add',
+        requests.map((request) => (metadata === undefined ? request : { ...request, metadata })),
+        randomUUID(),
+      );
+    },
+    async search(query, options = {}) {
+      checkArgument('search', 'query', query, is.string);
+      checkOptions<SearchMemoryOptions>('search', options, { filter: filterProblem, limit: is.integer(1, 100) });
+      return call('search', query.toWellFormed(), options);
+    },
+    async get(id) {
+      checkArgument('get', 'id', id, is.string);
+      return call('get', id);
+    },
+    async list(options = {}) {
+      const rules = { filter: filterProblem, limit: is.integer(1), cursor: is.nullable(aCursor), all: is.boolean };
+      checkOptions<ListMemoryOptions>('list', options, rules);
+      return call('list', options);
+    },
+    async update(id, given) {
+      checkArgument('update', 'id', id, is.string);
+      const change = typeof given === 'string' ? { text: given } : given;
+      checkOptions('update', change, { text: aText, metadata: metadataProblem });
+      const { text, metadata } = change as Partial<MemoryItem>;
+      if (text === undefined && metadata === undefined) throw new InvalidOptionError('update: pass "text", "metadata" or both');
+      return call('update', id, { ...(text !== undefined && { text }), ...(metadata && { metadata }) }, randomUUID());
+    },
+    async delete(id) {
+      checkArgument('delete', 'id', id, is.string);
+      await call('delete', id);
+    },
+    async deleteAll(...args: unknown[]) {
+      if (args.length > 0) throw new InvalidOptionError("deleteAll: it takes no filter, and erases all of the user's memories");
+      return call('deleteAll');
+    },
+    async history(id) {
+      checkArgument('history', 'id', id, is.string);
+      return call('history', id);
+    },
+  };
+}
+
+/** Returns the message as `role: text`, or nothing if it has no text from the user or the assistant. */
+function messageLine({ role, content }: ConversationMessage): string[] {
+  const parts = typeof content === 'string' ? [content] : (content ?? []).map((part) => (part?.type === 'text' ? part.text : ''));
+  const text = parts.filter(Boolean).join('\n');
+  return (role === 'user' || role === 'assistant') && text.trim() !== '' ? [`${role}: ${text}`] : [];
+}

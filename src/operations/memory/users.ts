@@ -1,0 +1,54 @@
+/** Selects the memories of one end user for an operator's command, and revises a memory in whichever store has it. */
+import { randomUUID } from 'node:crypto';
+import { memory } from '../../core/contracts/index.ts';
+import { userHash, userKey } from '../../core/protocol/index.ts';
+import { isScopeOfUser, type MemoryAccess, MemoryRefused, type MemoryTarget, scopeOfUserHash, withMemory } from '../../features/memory/index.ts';
+import { failure } from '../../platform/problem.ts';
+import { learnRequest, type Statement } from './learn.ts';
+import { isFleetMemory, memoryFailure } from './targets.ts';
+
+/** The scope that all agents share for the user. */
+export function sharedUserScope(user: string): string {
+  return scopeOfUserHash(userHash(userKey(user)));
+}
+
+/** The scopes among `all` that belong to the user. */
+export function userScopes(all: readonly string[], user: string): string[] {
+  const hash = userHash(userKey(user));
+  return all.filter((scope) => isScopeOfUser(scope, hash));
+}
+
+/**
+ * Narrows the stores to those that have a scope of the user. A new user belongs to a fleet if there is one, even beside the
+ * default memory, which a run may have created.
+ */
+export async function storesOfUser(targets: readonly MemoryTarget[], user: string): Promise<readonly MemoryTarget[]> {
+  if (targets.length < 2) return targets;
+  const hasUser = async (opened: MemoryAccess): Promise<boolean> => userScopes(await opened.scopes(), user).length > 0;
+  const found = await Promise.all(targets.map(async (one) => one.stored !== null && withMemory(one, hasUser)));
+  return [targets.filter((_, i) => found[i]), targets.filter(isFleetMemory)].find(({ length }) => length > 0) ?? targets;
+}
+
+/** Replaces a memory's text in every store that has it. With `user`, only their memories are found. Returns the stores' names. */
+export async function reviseIn(
+  targets: readonly MemoryTarget[],
+  id: string,
+  statement: Statement,
+  user: string | null,
+): Promise<(string | null)[]> {
+  const revision = learnRequest(statement, 'revise');
+  const revise = async (opened: MemoryAccess): Promise<void> => {
+    if (user !== null) return void (await opened.callForUser({ agent: opened.agent, user }, 'update', [id, revision, randomUUID()]));
+    const answer = await opened.say(memory.ReviseIntent, { ...revision, id });
+    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
+  };
+  const results = await Promise.allSettled(targets.map((target) => withMemory(target, revise)));
+  const revised = targets.flatMap(({ options }, i) => (results[i]!.status === 'fulfilled' ? [options.host ?? null] : []));
+  for (const result of results) {
+    if (result.status === 'fulfilled' || (result.reason instanceof MemoryRefused && result.reason.reason === 'not-found')) continue;
+    const { kind, what, next } = memoryFailure(result.reason).problem;
+    throw failure(kind, what, next, revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`]);
+  }
+  if (revised.length > 0) return revised;
+  throw failure('usage', `there is no memory ${id}${user === null ? '' : ' of this user'} here`, 'skein memory list');
+}

@@ -1,0 +1,61 @@
+import * as openai from '@openai/agents';
+import { fleet } from 'skein/fleet';
+import { chatAgent } from 'skein/openai-agents';
+import { describe, expect, it } from 'vitest';
+import { opened } from '../fleet/running-fleets.ts';
+import { modelServer, shop } from './model-server.ts';
+import { openaiRunner, SDKS } from './sdks.ts';
+
+const isExtraction = (body) => JSON.stringify(body.messages[0]).includes('lasting facts');
+const FACTS = { text: JSON.stringify({ facts: [{ text: 'Is vegetarian', subject: null, value: null, since: null }] }) };
+
+async function setUp(define, extraction = FACTS) {
+  const { url, requests } = await modelServer((body) => (isExtraction(body) ? extraction : shop(body)));
+  const support = define(url);
+  const app = await opened(fleet({ name: 'shop', agents: [support] }));
+  const say = async (message) => {
+    const { id } = await app.send(support.contract, message);
+    const text = await app.result(id);
+    await app.settled();
+    return { id, text };
+  };
+  const stored = async () => (await app.memory()).engrams().map(({ text }) => text);
+  return { app, requests, say, stored, lastPrompt: () => JSON.stringify(requests.findLast((one) => !isExtraction(one)).messages) };
+}
+
+describe.each(SDKS)('$name', (sdk) => {
+  it("learns from a turn, and shows it once in that user's later prompts", async () => {
+    const { app, say, stored, lastPrompt, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }));
+    const { id, text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+    expect([text, await stored()]).toEqual(['You said: no meat for me', ['Is vegetarian']]);
+    expect((await app.status()).budget.total.tokens).toBe(240);
+    expect(JSON.stringify(await Array.fromAsync(app.stream(id)))).not.toContain('vegetarian');
+    for (const message of ['what to cook?', 'and tomorrow?']) await say({ chat: 'b', user: 'ann', text: message });
+    expect([lastPrompt().match(/vegetarian/g), await stored()]).toEqual([['vegetarian'], ['Is vegetarian']]);
+    await say({ chat: 'c', user: 'bob', text: 'vegan or not?' });
+    expect(lastPrompt()).not.toContain('vegetarian');
+    const before = requests.length;
+    await say({ chat: 'd', text: 'no meat for me' });
+    expect(requests.length - before).toBe(1);
+  });
+
+  it.each([
+    ['is rejected', { status: 400 }, {}],
+    ['returns no JSON', { text: 'Sorry.' }, {}],
+    ['has no budget left', FACTS, { budget: { tokens: 100 } }],
+    ["has none of the chat's budget left", FACTS, { perKey: { budget: { tokens: 100 } } }],
+  ])('the answer stands if the extraction %s', async (_, extraction, options) => {
+    const { app, say, stored } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true, ...options }), extraction);
+    const { id, text } = await say({ chat: 'a', user: 'ann', text: 'hello' });
+    expect([text, await stored()]).toEqual(['You said: hello', []]);
+    expect(await app.describe(id)).toMatchObject({ state: 'completed', attributes: { memory: 'not-learned' } });
+  });
+});
+
+it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches nothing', async (kind) => {
+  const guardrail = { name: 'never', execute: async () => ({ tripwireTriggered: true, outputInfo: null }) };
+  const agent = new openai.Agent({ name: 'support', model: 'small', [kind]: [guardrail] });
+  const { say, stored, requests } = await setUp((url) => chatAgent('support', agent, { runner: openaiRunner(url), memory: true }));
+  const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+  expect([text, await stored(), requests.filter(isExtraction)]).toEqual(['This request was refused.', [], []]);
+});

@@ -1,0 +1,179 @@
+import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { connectMemory, openMemory } from 'skein/memory';
+import { expect, it, onTestFinished } from 'vitest';
+import { skein } from '../../surfaces/cli/fake.ts';
+import { modelServer } from '../llm/model-server.ts';
+import { aiModel } from '../llm/sdks.ts';
+import { command } from './commands.ts';
+
+const texts = ({ memories }) => memories.map(({ text }) => text);
+const NOT_FOUND = { name: 'MemoryRefused', reason: 'not-found' };
+
+function newHome() {
+  const directory = mkdtempSync(join(tmpdir(), 'for-user-'));
+  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  return join(directory, '.skein');
+}
+
+async function closing(opening) {
+  const opened = await opening;
+  onTestFinished(() => opened.close());
+  return opened;
+}
+
+const filesWith = (home, text) =>
+  readdirSync(home, { recursive: true, withFileTypes: true })
+    .filter((one) => one.isFile() && readFileSync(join(one.parentPath, one.name)).includes(text))
+    .map(({ name }) => name);
+
+it.each(['openMemory', 'connectMemory'])('%s: a user changes only their memories, and a deletion erases', async (how) => {
+  const home = newHome();
+  const holder = await closing(openMemory({ home }));
+  const memory = how === 'openMemory' ? holder : await closing(connectMemory({ home, agent: 'agent:memory/app' }));
+  const [ann, bob] = [memory.forUser('ann'), memory.forUser('bob')];
+  const [added] = await ann.add('likes tea', { metadata: { order: 'ZX81', price: 1.5 } });
+  const { id, createdAt } = added;
+  expect(added).toEqual({ id, text: 'likes tea', metadata: { order: 'ZX81', price: 1.5 }, createdAt, updatedAt: createdAt });
+  expect(new Date(createdAt).toISOString()).toBe(createdAt);
+  const common = await holder.learn({ text: 'tea is free', scope: 'universal' });
+  await bob.add([
+    { role: 'system', content: 'Be brief.' },
+    { role: 'user', content: [{ type: 'text', text: 'tea please' }] },
+  ]);
+  for (const other of [id, common, 'nonsense']) {
+    expect(await bob.get(other)).toBeNull();
+    for (const call of [() => bob.update(other, 'x'), () => bob.delete(other), () => bob.history(other)])
+      await expect(call()).rejects.toMatchObject(NOT_FOUND);
+  }
+  expect([texts(await bob.search('tea')), texts(await bob.list())]).toEqual([['user: tea please'], ['user: tea please']]);
+
+  expect(await ann.update(id, 'likes coffee')).toMatchObject({ text: 'likes coffee', metadata: { order: 'ZX81' } });
+  expect((await ann.update(id, { metadata: {} })).metadata).toEqual({});
+  expect((await ann.history(id)).map(({ event, text, metadata }) => [event, text, metadata.order])).toEqual([
+    ['added', 'likes tea', 'ZX81'],
+    ['updated', 'likes coffee', 'ZX81'],
+    ['updated', 'likes coffee', undefined],
+  ]);
+  expect(filesWith(home, 'ZX81')).not.toEqual([]);
+  await ann.delete(id);
+  expect([await ann.get(id), filesWith(home, 'ZX81')]).toEqual([null, []]);
+  await holder.learn({ text: 'an agent knows this' }, { user: 'bob' });
+  expect([await bob.deleteAll(), texts(await bob.list()), holder.get(common).text]).toEqual([{ deleted: 2 }, [], 'tea is free']);
+});
+
+it('filters apply before the limit, and pages are stable under writes', async () => {
+  const ann = (await closing(openMemory({ home: newHome() }))).forUser('ann');
+  const all = [];
+  for (let n = 0; n < 40; n++)
+    all.push(...(await ann.add('the same note', { metadata: { n, kind: n % 2 ? 'odd' : 'even', at: { tags: [`t${n}`, 'x'] } } })));
+  for (const [filter, expected] of [
+    [{ n: 3 }, [3]],
+    [{ n: '3' }, []],
+    [{ n: { $in: [1, 39] } }, [1, 39]],
+    [{ n: { $gt: 4, $lte: 8 }, kind: { $ne: 'odd' } }, [6, 8]],
+    [{ $or: [{ n: { $lt: 1 } }, { 'at.tags': 't7' }] }, [0, 7]],
+    [{ $and: [{ n: { $gte: 38 } }, { $not: { kind: 'odd' } }], missing: { $nin: [1] } }, [38]],
+    [{ constructor: { $gte: '' } }, []],
+  ])
+    for (const { memories } of [await ann.search('note', { filter, limit: 2 }), await ann.list({ filter, limit: 2 })])
+      expect(memories.map(({ metadata }) => metadata.n).toSorted((a, b) => a - b)).toEqual(expected);
+
+  const seen = [];
+  for (let cursor; cursor !== null; ) {
+    const { memories, next } = await ann.list({ limit: 15, cursor });
+    seen.push(...memories.map(({ id }) => id));
+    await Promise.all([ann.add('newer'), ann.update(all[0].id, `edit ${seen.length}`), ann.delete(seen.at(-2))]);
+    if (next !== null) await ann.delete(seen.at(-1));
+    cursor = next;
+  }
+  expect(seen).toEqual(all.map(({ id }) => id).toReversed());
+});
+
+it('invalid input is named, and stores nothing', async () => {
+  const memory = await closing(openMemory({ home: newHome() }));
+  const ann = memory.forUser('ann');
+  expect(() => memory.forUser(undefined)).toThrow('"id"');
+  for (const [call, message] of [
+    [() => ann.list({ filter: { topic: undefined } }), 'filter.topic'],
+    [() => ann.search('x', { filter: { n: { gte: 1 } } }), '$gte'],
+    [() => ann.list({ cursor: 'page 2' }), 'cursor'],
+    [() => ann.add('x', { metadata: { at: new Date() } }), 'metadata.at'],
+    [() => ann.add('x', { metadata: { big: 'x'.repeat(20_000) } }), '16384'],
+    [() => ann.add(['fine', 'x'.repeat(20_000)].map((content) => ({ role: 'user', content }))), '16384'],
+    [() => ann.deleteAll({ filter: { n: 1 } }), 'no filter'],
+    [() => memory.recall({ filter: { $or: 1 } }), 'list of filters'],
+  ])
+    await expect(call()).rejects.toThrow(message);
+  expect(memory.engrams()).toEqual([]);
+});
+
+it('metadata is encrypted, exported and synced', async () => {
+  const [home, copy, peer] = [newHome(), newHome(), newHome()];
+  const memory = await closing(openMemory({ home, passphrase: 'a long passphrase' }));
+  await memory.forUser('ann').add('likes tea', { metadata: { order: 'ZX81' } });
+  expect(filesWith(home, 'ZX81')).toEqual([]);
+  const other = await closing(openMemory({ home: copy }));
+  await other.import(memory.entries({ scopes: await memory.scopes() }));
+  expect(texts(await other.forUser('ann').list({ filter: { order: 'ZX81' } }))).toEqual(['likes tea']);
+  await other.import([1, 2].map((n) => ({ text: 'twice', scope: 'universal', metadata: { n } })));
+  await other.close();
+  await command(peer, 'card');
+  await command(copy, 'sync', peer);
+  expect((await command(peer, 'list')).memories.map(({ metadata }) => metadata.n).toSorted()).toEqual([1, 2]);
+});
+
+it('a model extracts facts, which end earlier ones, unless there is a halt', async () => {
+  const home = newHome();
+  const city = (value, since) => ({ facts: [{ text: `Lives in ${value}`, subject: 'city', value, since }] });
+  const answers = [city('Lyon', '2020-01-01'), city('Ghent', '2024-01-01')];
+  const { url, requests } = await modelServer((_, number) => ({ text: JSON.stringify(answers[number - 1]) }));
+  const ann = (await closing(openMemory({ home }))).forUser('ann');
+  const options = { model: aiModel(url), metadata: { chat: 7 } };
+  const [lyon] = await ann.add([{ role: 'user', content: 'I live in Lyon' }], options);
+  const [ghent] = await ann.add('I moved', options);
+  expect(JSON.stringify(requests[1])).toContain('Lives in Lyon');
+  expect(await ann.list()).toMatchObject({ memories: [{ text: 'Lives in Ghent', metadata: { chat: 7 } }] });
+  expect(texts(await ann.list({ all: true }))).toEqual(['Lives in Ghent', 'Lives in Lyon']);
+  expect((await ann.history(lyon.id)).map(({ event }) => event)).toEqual(['added', 'ended']);
+  await ann.update(ghent.id, 'Lives in Bruges');
+  expect(texts(await ann.search('Ghent'))).toEqual([]);
+  await skein(['halt', '--home', home, '--reason', 'test', '--yes'], { tty: 'none' }).done;
+  await expect(ann.add('I moved again', options)).rejects.toThrow('the model was not called');
+  expect(requests).toHaveLength(2);
+});
+
+it.each(['running', 'stopped'])('the commands use the unused memory of a %s fleet, and select its users', async (state) => {
+  const home = newHome();
+  const Ask = defineContract('ask', Type.Object({ who: Type.String() }), { user: 'who' });
+  const helper = agent('helper', { offers: [Ask] }, async (_, ctx) => (await ctx.recall('parcels')).map(({ text }) => text));
+  const open = () => closing(fleet({ name: 'desk', agents: [helper] }).open({ home }));
+  let app = await open();
+  if (state === 'stopped') await app.close();
+  expect(await command(home, 'learn', 'parcels leave on Mondays')).toMatchObject({ host: 'fleet-desk', scope: 'universal' });
+  const { id } = await command(home, 'learn', 'parcels go next door', '--user', 'ann');
+  if (state === 'stopped') app = await open();
+  expect(await app.call(Ask, { who: 'bob' })).toEqual(['parcels leave on Mondays']);
+  expect((await command(home, 'revise', id, 'parcels are mine', '--user', 'bob')).code).toBe(2);
+  expect((await command(home, 'revise', id, 'parcels go upstairs', '--user', 'ann')).code).toBe(0);
+  expect(await app.call(Ask, { who: 'ann' })).toContain('parcels go upstairs');
+  expect((await command(home, 'recall', 'parcels', '--user', 'ann')).found).toMatchObject([{ id }]);
+  expect(texts(await command(home, 'list', '--user', 'ann'))).toEqual(['parcels go upstairs']);
+  expect(JSON.parse((await command(home, 'export', '--user', 'ann')).out)).toMatchObject({ id });
+  for (const words of [['recall', 'parcels'], ['list'], ['export']]) {
+    const { code, out } = await command(home, ...words, '--user', 'bob');
+    expect([code, out.includes('parcels ')]).toEqual([0, false]);
+  }
+  const ann = (await app.memory()).forUser('ann');
+  await expect(ann.add('I moved', { model: { modelId: 'x', doGenerate() {} } })).rejects.toThrow('escape the budget');
+  expect(texts(await ann.list())).toEqual(['parcels go upstairs']);
+  expect(readdirSync(join(home, 'memory'))).not.toContain('host');
+});
+
+it('learn creates no memory beside a cluster that has no node here', async () => {
+  const env = { SKEIN_STORE: 'postgres://unused.invalid/skein' };
+  const { code, out, err } = await skein(['memory', 'learn', 'x', '--home', newHome()], { tty: 'none', env }).done;
+  expect([code, out + err]).toEqual([2, expect.stringContaining('none of its nodes')]);
+});
