@@ -19,7 +19,15 @@ export {
   readCard,
 } from './features/memory/card.ts';
 export { forgetMemory, rekeyMemory } from './features/memory/open.ts';
-export type { Consistency, Erasure, KeptMemory, MergeFunction, MergeResult } from './features/memory/index.ts';
+export type {
+  Consistency,
+  Erasure,
+  ForgetUserOptions,
+  KeptMemory,
+  MergeFunction,
+  MergeResult,
+  UserMemoryErasure,
+} from './features/memory/index.ts';
 export type { Agreement, ConsensusGroup, ConsensusOptions } from './features/memory/index.ts';
 export { connectMemory, type MemoryConnection, type MemoryConnectionOptions } from './features/memory/connection.ts';
 export { MemoryImportError } from './features/memory/transfer/import.ts';

@@ -13,6 +13,7 @@ import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, Short
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './field-schemas.ts';
 export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
+export const USER_CHARS_MAX = 512; // a longer id of an end user is shortened
 const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
 export const ENGRAM_TABLE = 'engram';
 /**
@@ -114,6 +115,8 @@ export interface EngramRecord {
    * file.
    */
   readonly imported?: { readonly key: string; readonly author: string | null };
+  /** The id of the end user whose memory it is. A common memory never has one, and neither has one that 0.3.0 stored. */
+  readonly user?: string;
 }
 
 const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
@@ -316,6 +319,8 @@ const Remembered = Type.Object(
     author: Identity,
     /** The original author, if this memory is a copy of another agent's memory. */
     from: Type.Optional(Identity),
+    /** The id of the end user whose memory it is, if that is known. */
+    user: Type.Optional(Type.String({ maxLength: USER_CHARS_MAX })),
     status: Status,
     /** The effective confidence: the asserted value, capped by authority and weighted by trust. */
     confidence: Permille,
@@ -342,6 +347,7 @@ export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract('me
   journal: 'window',
 });
 export const RecalledEvent: Contract<Recalled> = builtInContract('memory.event.recalled.v1', Recalled, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });

@@ -45,7 +45,7 @@ import { type Card, formatCard } from './card.ts';
 import { type Consistency, consistentRecall } from './consistency.ts';
 import type { MemoryHost, StoreLink } from './shared/link.ts';
 import type { CheckedOptions } from './options.ts';
-import { MemoryRefused } from './errors.ts';
+import { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 import type { EmbeddingStatus } from './io/index.ts';
 import { withShortText } from './io/recall/long-query.ts';
 import { type Erasure, erasureReport, forgetMemories, textMatcher } from './forget.ts';
@@ -53,7 +53,7 @@ import { type Erasure, erasureReport, forgetMemories, textMatcher } from './forg
 import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
 import { waitForMembership, outboxEmptied, SETTLE_POLL_MS, buildAddReplicaRequest } from './replication.ts';
-import { ANSWER_MS, checkCaller, type MemoryCaller, MemoryRequests, refuseUndefinedUser } from './requests.ts';
+import { ANSWER_MS, checkCaller, type MemoryCaller, MemoryRequests } from './requests.ts';
 import type { SyncPeer } from './sharing.ts';
 import { type MemoryStats, readStats } from './stats.ts';
 import type { MemoryEntry } from './transfer/entries.ts';
@@ -61,6 +61,7 @@ import { type ExportOptions, type ExportResult, exportMemories, exportedEntries 
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
 import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearnRequest } from './pending-learns.ts';
+import { type ForgetUserOptions, UserMemories, type UserMemoryErasure } from './user-memories.ts';
 
 const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;
@@ -82,6 +83,8 @@ export type Placing = memory.Placing & { readonly region?: string };
 export class Memory {
   readonly identity: MemoryIdentity;
   readonly agent: string;
+  /** @internal */
+  readonly users: UserMemories = new UserMemories(this, (question) => this.#host.ask(memory.MEMORY_ROOM, question));
   readonly #host: MemoryHost;
   /** The connection to the shared store, or null if there is none. */
   readonly #sharedStore: Pick<StoreLink, 'sync' | 'flush'> | null;
@@ -333,35 +336,30 @@ export class Memory {
   }
 
   /**
-   * Erases all memories of an end user, as `forget` does. Their messages are not erased. The result's `sameText` lists remaining
-   * memories that have the erased text, except those of other users.
+   * Erases all memories of an end user, as `forget` does. Their messages are not erased. In the result, `common` lists the common
+   * memories that were written for them, unless `options.common` has erased those too. `sameText` lists other remaining memories
+   * that have the erased text, except those of other users.
    */
-  async forgetUser(user: string, reason?: string): Promise<Erasure> {
+  async forgetUser(user: string, reason?: string, options: ForgetUserOptions = {}): Promise<UserMemoryErasure> {
     checkArgument('forgetUser', 'user', user, is.text);
-    const erasure = await this.forgetUserHash(userHash(userKey(user)), reason);
-    if (erasure.erased.length === 0 && looksShortened(user)) throw new MemoryRefused('invalid', SHORTENED_ID);
+    checkArgument('forgetUser', 'reason', reason, is.optional(is.nullable(is.string)));
+    checkOptions<ForgetUserOptions>('forgetUser', options, { common: is.boolean });
+    const erasure = await this.users.forget(userHash(userKey(user)), reason ?? undefined, options);
+    if (erasure.erased.length + erasure.common.length === 0 && looksShortened(user))
+      throw new MemoryRefused('invalid', SHORTENED_ID);
     return erasure;
   }
 
-  /** @internal Like `forgetUser`, given the hash of the user's id. */
-  async forgetUserHash(hash: string, reason?: string): Promise<Erasure> {
-    const erasure = await this.forget(await this.unerasedOfUser(hash), reason);
-    await this.flushStore();
-    const sameText = erasure.sameText.filter((id) => !isUserScope(this.get(id)?.scope ?? ''));
-    return { ...erasure, missing: [], sameText };
-  }
-
-  /** @internal Returns the ids of a user's unerased memories, including retracted ones, after syncing with the shared store. */
-  async unerasedOfUser(hash: string): Promise<readonly string[]> {
-    checkArgument('forgetUser', 'hash', hash, is.text);
-    await this.syncStore();
-    await this.settled();
-    return (await this.#host.ask(memory.MEMORY_ROOM, { ask: 'unerased', user: hash })) as readonly string[];
-  }
-
   /** Resolves an open conflict on every replica. `person` names who decided, and is recorded in the ledger beside `agent`. */
-  async resolve(conflict: string, verdict: memory.Verdict, person?: string): Promise<void> {
+  async resolve(
+    conflict: string,
+    verdict: memory.Verdict,
+    person?: string,
+    caller: Pick<MemoryCaller, 'user'> = {},
+  ): Promise<void> {
     checkArgument('resolve', 'person', person, is.optional(is.string));
+    if (checkCaller('resolve', caller) !== null && !(await this.conflicts(caller)).some(({ id }) => id === conflict))
+      throw new MemoryRefused('not-found', `this user has no open conflict ${conflict}`);
     await this.#requests.request(memory.ResolveIntent, { conflict, verdict }, undefined, person);
   }
 
@@ -572,9 +570,11 @@ export class Memory {
     return ids;
   }
 
-  /** The open conflicts. */
-  conflicts(): Promise<readonly memory.Conflict[]> {
-    return this.#requests.allPages('conflicts', ({ id }) => id);
+  /** The open conflicts, or those among the memories of one end user. */
+  async conflicts(caller: Pick<MemoryCaller, 'user'> = {}): Promise<readonly memory.Conflict[]> {
+    const user = checkCaller('conflicts', caller);
+    const all = await this.#requests.allPages('conflicts', ({ id }) => id);
+    return user === null ? all : all.filter(({ scope }) => isScopeOfUser(scope, user));
   }
 
   /** The names of the scopes on this host. */

@@ -13,7 +13,7 @@ import { warn } from '../../platform/callbacks.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
-import { MemoryRefused } from './errors.ts';
+import { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 import { operatingAgent, personAgent } from './names.ts';
 import { openMemory } from './open.ts';
 import { checkedMemoryOptions, type MemoryOptions } from './options.ts';
@@ -28,7 +28,7 @@ import {
   memoryStorePath,
 } from './remote.ts';
 import { holderPid, isBusy, Wait } from './open-retry.ts';
-import { checkCaller, type MemoryCaller, refuseUndefinedUser } from './requests.ts';
+import { checkCaller, type MemoryCaller } from './requests.ts';
 
 const ATTEMPTS_MAX = 100; // each retry means that a holder closed the memory or exited
 const HANDOVER_MS = 250; // how long a holder waits after a handover, so that the process that asked can open the memory

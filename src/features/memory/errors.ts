@@ -1,6 +1,6 @@
 /** The error that memory operations reject with. */
 import type { memory } from '../../core/contracts/index.ts';
-import { SkeinError } from '../../core/kernel/errors.ts';
+import { InvalidOptionError, SkeinError } from '../../core/kernel/errors.ts';
 import type { Agreement } from './consensus-options.ts';
 
 /** A memory operation was rejected. `reason` is a stable code for the kind of rejection; `message` gives the cause. */
@@ -15,4 +15,16 @@ export class MemoryRefused extends SkeinError {
     this.reason = reason;
     if (agreement !== undefined) this.agreement = agreement;
   }
+}
+
+/**
+ * Throws if an argument has a `user` that is undefined, as from a session without an id. The call would otherwise act for
+ * everyone. A remote client must check before it sends, because JSON drops the field.
+ */
+export function refuseUndefinedUser(method: string, ...args: readonly unknown[]): void {
+  for (const one of args)
+    if (typeof one === 'object' && one !== null && 'user' in one && one.user === undefined)
+      throw new InvalidOptionError(
+        `${method}: "user" is undefined: pass the user's id, or leave the field out to act for no user`,
+      );
 }

@@ -3,6 +3,7 @@ import { memory } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import { isKey } from '../../core/ports/cold-records.ts';
 import { eachRecord, type KeyedValue, type RecordSource, type StoredWrite, type StoreQuery } from '../../core/ports/index.ts';
+import { isLinkScope } from './core/access.ts';
 
 /** The value of a stored record, or null if it cannot be read. */
 type Decode = (stored: StoredWrite) => Json | null;
@@ -48,6 +49,9 @@ export class MemoryRecords implements RecordSource {
 
   /** Yields every memory in id order, with one page in RAM at a time. */
   *engrams(): Generator<memory.EngramRecord, void> {
-    for (const { value } of eachRecord(this, memory.ENGRAM_TABLE)) yield value as unknown as memory.EngramRecord;
+    for (const { value } of eachRecord(this, memory.ENGRAM_TABLE)) {
+      const record = value as unknown as memory.EngramRecord;
+      if (!isLinkScope(record.scope)) yield record;
+    }
   }
 }

@@ -57,7 +57,7 @@ export const METHODS = [
 
 /** Marks a call that names an end user, so that a holder of an earlier release refuses it instead of ignoring the user. */
 const FOR_USER = ':user';
-const IGNORED_USER: ReadonlySet<string> = new Set(['erase', 'forget', 'recallRecords']);
+const IGNORED_USER: ReadonlySet<string> = new Set(['erase', 'forget', 'recallRecords', 'conflicts', 'resolve', 'accept']);
 
 /** The write requests that can be sent to the memory actor remotely, through the method `say`. */
 const INTENTS: readonly Contract[] = [

@@ -5,25 +5,20 @@
  */
 import { randomBytes } from 'node:crypto';
 import { memory, memorySync } from '../../core/contracts/index.ts';
-import {
-  checkArgument,
-  getField,
-  type Id,
-  InvalidOptionError,
-  is,
-  sha256Hex,
-  TimeoutError,
-  TIMER_MS_MAX,
-} from '../../core/kernel/index.ts';
+import { checkArgument, getField, type Id, is, sha256Hex, TimeoutError, TIMER_MS_MAX } from '../../core/kernel/index.ts';
 import { guarded } from '../../platform/callbacks.ts';
 import { type Contract, type Envelope, userHash, userKey } from '../../core/protocol/index.ts';
 import { awaitWrite, type Consistency } from './consistency.ts';
 import { isUserInstance, type MemoryQuestion, type Offer, type PeerState, userInstance } from './core/index.ts';
-import { MemoryRefused } from './errors.ts';
+import { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 import type { MemoryOptions } from './options.ts';
 import type { MemoryHost } from './shared/link.ts';
 
 export const ANSWER_MS = 30_000;
+
+const CREATING: ReadonlySet<string> = new Set(
+  [memory.LearnIntent, memory.ExperienceIntent, memory.AttendIntent, memory.RefineIntent].map(({ type }) => type),
+);
 
 const aCaller = is.shape<MemoryCaller>({
   agent: is.text,
@@ -86,7 +81,8 @@ export class MemoryRequests {
   /** Like `say`, for a caller. */
   async sayFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<memory.MemoryAnswer> {
     const request = forCaller(contract, data, caller);
-    return (await this.#host.say(contract, request, this.#callerHeaders(caller))) as unknown as memory.MemoryAnswer;
+    const headers = { ...this.#callerHeaders(caller), ...ownerHeader(contract, data, caller) };
+    return (await this.#host.say(contract, request, headers)) as unknown as memory.MemoryAnswer;
   }
 
   /**
@@ -212,18 +208,6 @@ export class MemoryRequests {
   }
 }
 
-/**
- * Throws if an argument has a `user` that is undefined, as from a session without an id. The call would otherwise act for
- * everyone. A remote client must check before it sends, because JSON drops the field.
- */
-export function refuseUndefinedUser(method: string, ...args: readonly unknown[]): void {
-  for (const one of args)
-    if (typeof one === 'object' && one !== null && 'user' in one && one.user === undefined)
-      throw new InvalidOptionError(
-        `${method}: "user" is undefined: pass the user's id, or leave the field out to act for no user`,
-      );
-}
-
 /** Validates a caller, and returns the hash of its end user, or null if it has none. */
 export function checkCaller(method: string, caller: MemoryCaller): string | null {
   checkArgument(method, 'caller', caller, aCaller);
@@ -234,6 +218,16 @@ export function checkCaller(method: string, caller: MemoryCaller): string | null
 
 function userKeyOf(caller: MemoryCaller): string | undefined {
   return caller.user === undefined ? caller.userKey : userKey(caller.user);
+}
+
+/**
+ * The header that carries the user's id to a new memory of theirs, for listings. Other requests have only its hash, so that the
+ * id is stored nowhere but beside text that the user's erasure removes.
+ */
+function ownerHeader({ type }: Pick<Contract, 'type'>, data: unknown, caller: MemoryCaller): { session?: string } {
+  const [user, scope = 'instance'] = [userKeyOf(caller), getField(data, 'scope')];
+  const isOwn = CREATING.has(type) && typeof scope === 'string' && /^(?:instance|agent)/.test(scope);
+  return user !== undefined && isOwn ? { session: JSON.stringify(user) } : {};
 }
 
 /** Gives each end user their own idempotency keys. A fleet's keys (with `userKey`) are already unique to a message. */

@@ -10,7 +10,13 @@ export interface MemoryStats {
   /** The number of open conflicts. */
   readonly contested: number;
   readonly archived: number;
-  readonly scopes: readonly { readonly name: string; readonly engrams: number; readonly conflicts: number }[];
+  /** `user` is the id of the end user who owns a scope, if that is known. */
+  readonly scopes: readonly {
+    readonly name: string;
+    readonly user?: string;
+    readonly engrams: number;
+    readonly conflicts: number;
+  }[];
   readonly authors: number;
   /** The size of the stored operations. */
   readonly bytes: number;
@@ -31,10 +37,12 @@ interface StatsSource {
 
 export async function readStats(source: StatsSource, records: MemoryRecords, syncEveryMs: number): Promise<MemoryStats> {
   const counts = new Map<string, number>();
+  const users = new Map<string, string>();
   const authors = new Set<string>();
   let [engrams, archived] = [0, 0];
   for (const record of records.engrams()) {
     counts.set(record.scope, (counts.get(record.scope) ?? 0) + 1);
+    if (record.user !== undefined) users.set(record.scope, record.user);
     authors.add(record.author);
     engrams += 1;
     if (record.archived) archived += 1;
@@ -42,6 +50,7 @@ export async function readStats(source: StatsSource, records: MemoryRecords, syn
   const [names, conflicts, peers] = [await source.scopes(), await source.conflicts(), await source.peers()];
   const scopes = names.map((name) => ({
     name,
+    ...(users.has(name) ? { user: users.get(name)! } : {}),
     engrams: counts.get(name) ?? 0,
     conflicts: conflicts.filter(({ scope }) => scope === name).length,
   }));

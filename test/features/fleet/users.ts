@@ -1,6 +1,8 @@
 // End users, for any place of a fleet.
 import { expect, it } from 'vitest';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { userHash } from '../../../src/core/protocol/index.ts';
+import { linkScope } from '../../../src/features/memory/core/index.ts';
 
 const loose = Type.Object(
   { who: Type.Optional(Type.Unknown()), text: Type.Optional(Type.String()) },
@@ -58,6 +60,50 @@ export function userTests(newPlace) {
     }
     expect(memory.engrams({ user: 'auth0|123' })).toMatchObject([{ text: 'secret 3' }]);
     await expect(app.call(Ask, { who: 'ann', text: 'secret', how: { instance: 'a' } })).rejects.toThrow('end user');
+  });
+
+  it("an agent's own memory of a user is theirs", async () => {
+    const keeper = agent('keeper', { offers: [Say, Plain] }, async ({ text, scope = 'agent', scopes }, ctx) => {
+      if (text !== undefined) return ctx.learn({ text, scope });
+      return (await ctx.recall({ text: 'locker', scopes })).map((one) => one.text).toSorted();
+    });
+    const other = agent('other', { offers: [Ask] }, async (_, ctx) => ctx.recall('locker'));
+    const app = await (await newPlace()).open(fleet({ name: 'desk', agents: [keeper, other] }));
+    await app.call(Plain, { text: 'locker rules' });
+    await app.call(Say, { who: 'ann', text: 'locker 1' });
+    await app.call(Say, { who: 'ann', text: 'locker 2', scope: 'agent/keeper' });
+    await app.call(Say, { who: 'bob', text: 'locker 3' });
+    await app.settled();
+    for (const how of [{}, { scopes: ['agent'] }]) {
+      expect(await app.call(Say, { who: 'ann', ...how })).toEqual(['locker 1', 'locker 2', 'locker rules']);
+      expect(await app.call(Say, { who: 'bob', ...how })).toEqual(['locker 3', 'locker rules']);
+      expect(await app.call(Plain, how)).toEqual(['locker rules']);
+    }
+    expect(await app.call(Ask, { who: 'ann' })).toEqual([]);
+    expect((await app.exportUser('bob')).memories).toMatchObject([{ text: 'locker 3', user: 'bob' }]);
+    expect(await app.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
+    expect((await app.memory()).engrams()).toHaveLength(2);
+  });
+
+  it.each(['linked', 'only in the history'])("a user's common memory is named, and erased on request: %s", async (kind) => {
+    const app = await (await newPlace()).open(desk());
+    for (const who of ['ann', 'bob']) await app.call(Say, { who, text: `tip of ${who}`, how: { scope: 'universal' } });
+    await app.settled();
+    const memory = await app.memory();
+    const { id } = memory.engrams().find(({ text }) => text === 'tip of ann');
+    expect(JSON.stringify([memory.engrams(), await memory.scopes()])).not.toMatch(/user/);
+    if (kind !== 'linked') {
+      // Leave the memory as 0.3.0 stored it.
+      const { found } = await memory.recall({ scopes: [linkScope(userHash('ann'))] });
+      expect((await memory.forget(found.map((link) => link.id))).erased).toHaveLength(1);
+    }
+    expect((await app.exportUser('ann')).memories).toMatchObject([{ id, scope: 'universal' }]);
+    // The first erasure removes the history, and the second still knows the memory.
+    for (let i = 0; i < 2; i++)
+      expect(await app.forgetUser('ann')).toMatchObject({ commonMemories: [id], unreached: [expect.stringContaining(id)] });
+    expect(await app.forgetUser('ann', { common: true })).toMatchObject({ memories: 1, commonMemories: [], unreached: [] });
+    expect(await app.call(Ask, { who: 'cy', text: 'tip' })).toEqual(['tip of bob']);
+    await expect(app.forgetUser('bob', { common: 'yes' })).rejects.toThrow('common');
   });
 
   it('the user follows calls, emits, gated emits and detached children, unless their contract names another', async () => {

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { openMemory } from '../../../src/memory.ts';
+import { connectMemory, openMemory } from '../../../src/memory.ts';
 import { newHome } from '../fleet/running-fleets.ts';
 
 async function open(options = {}) {
@@ -46,6 +46,87 @@ it('no link, conflict, context or export crosses users', async () => {
   await expect(memory.recall({ scopes: [scope] }, { agent: 'agent:memory/other', user: 'bob' })).rejects.toThrow('may not read');
   await expect(memory.recall({ instance: `\u0001${scope.slice('instance/~'.length)}` })).rejects.toThrow('reserved');
   expect(() => memory.engrams({ user: undefined })).toThrow('user');
+});
+
+it("with a user, an id finds only that user's memories", async () => {
+  const { memory, texts } = await open();
+  const [ann, bob] = [{ user: 'ann' }, { user: 'bob' }];
+  const skill = { text: 'brew tea', type: 'procedural' };
+  const events = [{ id: 'e', at: 1, text: 'brew coffee' }];
+  const own = await memory.learn({ ...skill, scope: 'agent' }, ann);
+  const others = [
+    own,
+    await memory.learn(skill, ann),
+    await memory.learn(skill),
+    await memory.learn({ ...skill, scope: 'universal' }),
+  ];
+  const before = memory.engrams();
+  for (const id of others) {
+    const attempts = [
+      () => memory.revise(id, { text: 'x' }, bob),
+      () => memory.erase(id, bob),
+      () => memory.erase(id, 'asked', bob),
+      () => memory.retract(id, bob),
+      () => memory.archive(id, true, bob),
+      () => memory.tried(id, true, bob),
+      () => memory.refine(id, { text: 'x' }, bob),
+      () => memory.verify(id, true, 'x', { ...bob, agent: 'agent:memory/other' }),
+      () => memory.promote(id, 'universal', undefined, bob),
+      () => memory.share([id], memory.agent, {}, bob),
+      () => memory.experience({ episode: id, events }, bob),
+    ];
+    for (const attempt of attempts) await expect(attempt()).rejects.toMatchObject({ reason: 'not-found' });
+    expect([memory.get(id, bob), (await memory.forget([id], bob)).missing]).toEqual([null, [id]]);
+  }
+  await expect(memory.recall({ scopes: [memory.get(own).scope] }, bob)).rejects.toThrow('may not read');
+  await expect(memory.learn({ text: 'x', sources: [own] }, bob)).rejects.toThrow('does not exist');
+  expect(memory.engrams()).toEqual(before);
+
+  await memory.revise(own, { text: 'brew mate' }, ann);
+  await memory.experience({ events, scope: 'agent' }, ann);
+  await memory.attend({ text: 'brew now' }, ann);
+  await memory.promote(others[1], 'agent', undefined, ann);
+  expect(new Set(await texts({ text: 'brew' }, bob))).toEqual(new Set(['brew tea']));
+  expect((await memory.forgetUser('ann')).kept).toEqual([]);
+  expect(new Set(memory.engrams().map(({ id }) => id))).toEqual(new Set(others.slice(2)));
+});
+
+it.each([openMemory, connectMemory])('users have their own keys, and an undefined user is refused: %#', async (connect) => {
+  const { home, memory: holder } = await open();
+  const memory = connect === openMemory ? holder : await connect({ home });
+  onTestFinished(() => memory.close());
+  const learn = (user) => memory.learn({ text: `note of ${user}` }, { user, idempotencyKey: 'k' });
+  const [id, again, ofBob] = [await learn('ann'), await learn('ann'), await learn('bob')];
+  expect([again, holder.get(ofBob).user]).toEqual([id, 'bob']);
+  await expect(memory.erase(id, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
+  await expect(memory.revise(id, { text: 'x' }, { user: 'bob' })).rejects.toMatchObject({ reason: 'not-found' });
+  const nobody = { user: undefined };
+  for (const attempt of [
+    () => memory.learn({ text: 'x' }, nobody),
+    () => memory.learn({ text: 'x', ...nobody }),
+    () => memory.revise(id, { text: 'x' }, nobody),
+    () => memory.erase(id, nobody),
+    () => memory.recall({}, nobody),
+    () => memory.buildContext({ tokens: 100 }, nobody),
+    () => holder.import([{ text: 'x' }], nobody),
+    () => holder.export(join(home, 'all.jsonl'), nobody),
+    () => holder.forget([id], nobody),
+  ])
+    await expect(attempt()).rejects.toThrow('"user" is undefined');
+  expect(await memory.erase(id, undefined, { user: 'ann' })).toEqual([]);
+  expect(holder.engrams()).toMatchObject([{ text: 'note of bob' }]);
+});
+
+it('a withdrawn common memory of a user is still named, and a link is not embedded', async () => {
+  const embedded = [];
+  const doEmbed = async ({ values }) => (embedded.push(...values), { embeddings: values.map(() => [1, 0]) });
+  const { memory } = await open({ embeddings: { provider: 'mock', modelId: 'one', doEmbed } });
+  const id = await memory.learn({ text: 'a tip', scope: 'universal' }, { user: 'ann' });
+  await memory.embed();
+  expect([embedded.includes('a tip'), embedded.includes(id)]).toEqual([true, false]);
+  await memory.retract(id);
+  expect(await memory.forgetUser('ann')).toMatchObject({ erased: [], common: [id] });
+  expect(await memory.forgetUser('ann', undefined, { common: true })).toMatchObject({ erased: [id], common: [] });
 });
 
 it('a filter by tags also applies to linked memories, and consolidation keeps different tags apart', async () => {

@@ -119,7 +119,9 @@ export class CommandServer {
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':
-        return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
+        return this.#jobs.answer(request, () =>
+          flow.forgetUser(request.user, { person: request.person, common: request.common === true }),
+        );
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
       // This case and the next two serve a named subscription to the fleet's outputs.

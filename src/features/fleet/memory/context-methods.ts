@@ -14,6 +14,7 @@ import { agent, NonRetryableError } from '../../flow/open.ts';
 import { asStorageFailure } from '../../flow/failures.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
+import { refuseUndefinedUser } from '../../memory/errors.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
 export interface Caller {
@@ -197,5 +198,6 @@ function rethrowMarkingStorage(error: unknown): never {
 }
 
 function parseArgument<T>(contract: Contract<T>, value: unknown, what: string): T {
+  refuseUndefinedUser(what, value);
   return acceptPayload(typeof value === 'string' ? { text: value } : value, what, contract) as T;
 }

@@ -13,6 +13,7 @@ import { type Id, type Json, errorMessage } from '../../../core/kernel/index.ts'
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
+import { learnedIds, type LedgerEntries } from './learned.ts';
 import type { NodeErased } from './node-data.ts';
 import type { Erased, Stopped } from './partition-eraser.ts';
 import type { PartitionExport } from './partition-export.ts';
@@ -59,6 +60,11 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
   const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
   const { subject, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
+  // The memory must know what the history shows before that history is erased.
+  const learned = learnedIds(
+    await requests.all<LedgerEntries, PartitionTask>(partitions, { do: 'export', subject, only: 'learned' }),
+  );
+  if (learned.length > 0) await requests.all(nodes, { do: 'note', erasure, learned });
   const [erased, nodeResults] = await Promise.all([
     requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
     requests.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject }),
@@ -76,6 +82,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
+    commonMemories: [...new Set(nodeResults.flatMap(({ common = [] }) => common))],
     unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
   };
@@ -85,7 +92,11 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   const [requests, user] = [new HolderRequests(), userHash(userKey(id))];
   const subject = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
   const parts = await requests.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
-  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
+  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, {
+    do: 'export',
+    user,
+    learned: learnedIds(parts),
+  });
   const queued = [...(await findBackloggedMessages(holders, user)).values()].flat();
   const records: Record<string, ExportedRecord[]> = {};
   for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))

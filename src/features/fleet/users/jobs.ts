@@ -18,6 +18,7 @@ export type UserRequest = JobRequest & {
   readonly op: 'forget-user' | 'export-user';
   readonly user: string;
   readonly person?: string | undefined;
+  readonly common?: boolean;
 };
 
 interface Slice {

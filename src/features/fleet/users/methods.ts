@@ -4,28 +4,43 @@
  */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
+import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
 import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
-/** The methods as a server offers them. `by` names the person who asked, for the ledger. */
-export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
+/** The methods as a server offers them. `person` names the person who asked, for the ledger. */
+export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
+  forgetUser(user: string, options?: ForgetUserOptions & OnBehalf): Promise<UserErasure>;
+};
+
+type ForgetOptions = ForgetUserOptions & OnBehalf;
+
+const COMMON_UNSUPPORTED = 'the fleet runs an earlier release, which cannot erase common memories: upgrade it and repeat this';
+
+/** `ids.map(app.forgetUser)` passes an index in place of the options. */
+function checkedOptions(options: ForgetOptions | number = {}): ForgetOptions {
+  if (typeof options === 'number') return {};
+  checkOptions('forgetUser', options, { common: is.boolean, person: is.string });
+  return options;
+}
 
 export function userMethods(holders: () => Promise<Holders>, isRunning = true): ServedUsers {
   return {
-    async forgetUser(id, by) {
+    async forgetUser(id, options) {
       checkArgument('forgetUser', 'user', id, is.text);
+      const { person = 'the application', common } = checkedOptions(options);
       const { eraseUser } = await import('./erase.ts');
-      const note = { user: userHash(userKey(id)), at: Date.now() };
-      const erasure = await eraseUser(await holders(), note, { by: by?.person ?? 'the application', isRunning });
+      const note = { user: userHash(userKey(id)), at: Date.now(), ...(common === true && { common }) };
+      const erasure = await eraseUser(await holders(), note, { by: person, isRunning });
       // Long user ids are displayed shortened. If such a form was passed and nothing was found, add a note about that.
-      return erasure.messages + erasure.memories === 0 && looksShortened(id)
+      return erasure.messages + erasure.memories + erasure.commonMemories.length === 0 && looksShortened(id)
         ? { ...erasure, unreached: [...erasure.unreached, SHORTENED_ID] }
         : erasure;
     },
@@ -37,12 +52,23 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
 }
 
 export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
-  const ask = async <T>(op: UserRequest['op'], owner: string, user: string, person?: string): Promise<T> => {
+  const ask = async <T>(op: UserRequest['op'], owner: string, user: string, options: ForgetOptions = {}): Promise<T> => {
     checkArgument(owner, 'user', user, is.text);
-    return (await import('./jobs.ts')).runJob((job) => request({ op, user, person, ...job }));
+    return (await import('./jobs.ts')).runJob((job) => request({ op, user, ...options, ...job }));
   };
   return {
-    forgetUser: (user, by) => ask<UserErasure>('forget-user', 'forgetUser', user, by?.person),
+    async forgetUser(user, given) {
+      const options = checkedOptions(given);
+      const erasure = await ask<Omit<UserErasure, 'commonMemories'> & Partial<UserErasure>>(
+        'forget-user',
+        'forgetUser',
+        user,
+        options,
+      );
+      // A fleet of an earlier release ignores `common`, and its result lacks `commonMemories`.
+      const isIgnored = options.common === true && erasure.commonMemories === undefined;
+      return { commonMemories: [], ...erasure, unreached: [...erasure.unreached, ...(isIgnored ? [COMMON_UNSUPPORTED] : [])] };
+    },
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
   };
 }

@@ -7,7 +7,6 @@
  */
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { memory } from '../../../core/contracts/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
@@ -39,28 +38,37 @@ export interface NodeData extends ShardPlace {
 
 export interface NodeErased {
   readonly memories: readonly string[];
+  /** The common memories that remain. A node of an earlier release leaves it out. */
+  readonly common?: readonly string[];
   readonly unreached: readonly string[];
 }
 
 export async function performNodeTask(node: NodeData, task: NodeTask): Promise<unknown> {
-  if (task.do === 'note') return noteErasures(node.directory, [task.erasure]);
   if (task.do === 'erase') return erase(node, task.subject);
-  const found: memory.EngramRecord[] = [];
-  for (const opened of await Promise.all(node.memories.map((one) => one.settled())))
-    for (const id of (await opened?.unerasedOfUser(task.user)) ?? [])
-      found.push(...[opened!.get(id)].filter((one) => one !== null)); // oxlint-disable-line no-await-in-loop -- at most two
-  return found;
+  const { learned = [] } = task;
+  if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));
+  noteErasures(node.directory, [task.erasure]);
+  if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(task.erasure.user, learned)]);
+  return undefined;
+}
+
+async function inEachMemory<T>(node: NodeData, use: (users: Memory['users']) => Promise<T[]>): Promise<T[]> {
+  const opened = await Promise.all(node.memories.map((one) => one.settled()));
+  return (await Promise.all(opened.flatMap((one) => (one === null ? [] : [use(one.users)])))).flat();
 }
 
 /** Reads the list. A line that a crash has truncated is skipped, since its erasure had not begun. */
 export function readErasures(directory: string): ErasureNote[] {
   const path = join(directory, ERASURES_FILE);
   const lines = existsSync(path) ? readFileSync(path, 'utf8').split('\n') : [];
-  return lines.filter((line) => /^\{"user":"[0-9a-f]{40}","at":\d+\}$/.test(line)).map((line) => JSON.parse(line) as ErasureNote);
+  return lines
+    .filter((line) => /^\{"user":"[0-9a-f]{40}","at":\d+(?:,"common":true)?\}$/.test(line))
+    .map((line) => JSON.parse(line) as ErasureNote);
 }
 
 export function noteErasures(directory: string, erasures: readonly ErasureNote[]): void {
-  const formatNote = ({ user, at }: ErasureNote): string => `\n${JSON.stringify({ user, at })}`;
+  const formatNote = ({ user, at, common }: ErasureNote): string =>
+    `\n${JSON.stringify({ user, at, ...(common === true && { common }) })}`;
   const known = new Set(readErasures(directory).map(formatNote));
   const added = erasures.map(formatNote).filter((line) => !known.has(line));
   if (added.length === 0) return;
@@ -75,20 +83,26 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   const erasures = await Promise.all(
     memories.map(async (one) => {
       await one.discardPending(subject.user);
-      return (await (await one.settled())?.forgetUserHash(subject.user, 'its user was erased')) ?? [];
+      const options = { common: subject.common === true };
+      return (await (await one.settled())?.users.forget(subject.user, 'its user was erased', options)) ?? [];
     }),
   );
   return {
     memories: erasures.flat().flatMap(({ erased }) => erased),
+    common: erasures.flat().flatMap(({ common }) => common),
     // Notes on the data that remains:
     // - `kept` lists entries that were not erased. The reason `pending` means that an unfinished `ctx.learn` has the same text.
     // It is not reported: this user's requests were deleted above, so that one is another user's.
     // - `sameText` lists shared entries that repeat an erased text.
     unreached: erasures
       .flat()
-      .flatMap(({ kept, sameText }) => [
+      .flatMap(({ kept, sameText, common }) => [
         ...kept.flatMap(({ id, reason, message }) =>
           reason === 'pending' ? [] : [`the memory ${id} was not erased: ${message}`],
+        ),
+        ...common.map(
+          (id) =>
+            `their messages wrote the common memory ${id}: erase it with skein memory forget ${id}, or all of them with --common`,
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])

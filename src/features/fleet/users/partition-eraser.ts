@@ -31,6 +31,7 @@ import {
 } from '../../flow/core/index.ts';
 import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../../flow/core/steps.ts';
+import { learnEntries } from './learned.ts';
 import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
@@ -81,7 +82,7 @@ export async function performTask(store: ErasableStore, writer: PartitionWriter,
       user: key.slice(key.indexOf('-') + 1),
     }));
   const data = new UserData(store, task.subject, (await storedOutline(store))?.users ?? {});
-  if (task.do === 'export') return exportPartition(store, data);
+  if (task.do === 'export') return task.only === 'learned' ? learnEntries(data) : exportPartition(store, data);
   const eraser = new PartitionEraser(store, writer, task.subject, data);
   return task.do === 'finish' ? eraser.finish(task) : eraser[task.do]();
 }

@@ -5,6 +5,7 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { LinkKind } from '../../flow/core/user-index.ts';
+import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
@@ -19,6 +20,8 @@ export interface UserErasure {
   readonly entries: number;
   /** The number of their memories. */
   readonly memories: number;
+  /** The ids of the common memories that their messages wrote, and that remain. `unreached` names them too. */
+  readonly commonMemories: readonly string[];
   /** What may still hold their data, and what to do about it. */
   readonly unreached: readonly string[];
   /** What no erasure reaches, such as earlier backups. */
@@ -47,7 +50,7 @@ export interface UserExport {
   readonly inputs: readonly Json[];
   /** The ledger entries about their messages, with what was spent and approved. */
   readonly entries: readonly Json[];
-  /** Their memories. */
+  /** Their memories, and the common memories that their messages wrote. `scope` tells them apart. */
   readonly memories: readonly memory.EngramRecord[];
   /** Their messages that were sent while the fleet was down, and that it has not accepted yet. */
   readonly queued: readonly Json[];
@@ -60,11 +63,12 @@ export interface UserMethods {
   /**
    * Erases an end user: cancels their open messages, and removes their memories, messages, steps, state, streams, outputs and dead
    * letters, also from the history. The ledger still verifies. It can be repeated, and a crash does not lose it.
+   * Common memories that their messages wrote are named in `unreached`, or erased with `{ common: true }`.
    *
    * @example
    * const { unreached } = await app.forgetUser('auth0|123');
    */
-  forgetUser(user: string): Promise<UserErasure>;
+  forgetUser(user: string, options?: ForgetUserOptions): Promise<UserErasure>;
   /** Everything that the fleet holds about an end user. */
   exportUser(user: string): Promise<UserExport>;
 }
@@ -81,13 +85,17 @@ export interface Subject extends Links {
   readonly user: string;
   /** When the erasure began. */
   readonly at: number;
+  /** Whether the common memories that their messages wrote are erased too. */
+  readonly common?: boolean;
 }
 
 export type PartitionTask =
   | { readonly do: 'links'; readonly user: string }
   /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
-  | { readonly do: 'stop' | 'erase' | 'export'; readonly subject: Subject }
+  | { readonly do: 'stop' | 'erase'; readonly subject: Subject }
+  /** With `only`, the result has only ledger entries. An earlier release ignores it, and returns everything. */
+  | { readonly do: 'export'; readonly subject: Subject; readonly only?: 'learned' }
   | {
       readonly do: 'finish';
       readonly subject: Subject;
@@ -100,13 +108,14 @@ export type PartitionTask =
       readonly by: string;
     };
 
+/** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
 export type NodeTask =
-  | { readonly do: 'note'; readonly erasure: ErasureNote }
+  | { readonly do: 'note'; readonly erasure: ErasureNote; readonly learned?: readonly string[] }
   | { readonly do: 'erase'; readonly subject: Subject }
-  | { readonly do: 'export'; readonly user: string };
+  | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
 /** An erasure as it is recorded in a state directory. */
-export type ErasureNote = Pick<Subject, 'user' | 'at'>;
+export type ErasureNote = Pick<Subject, 'user' | 'at' | 'common'>;
 
 /** A partition or a node that stores some of a fleet's data. */
 export interface Holder<Task> {

@@ -5,6 +5,7 @@
  *   instance/<agent>/<instance>   one conversation or process; never replicated to peers
  *   instance/~user/<hash>         one end user, for every agent that acts for them; never replicated to peers
  *     …/agent/<agent>             one agent's memory of that user, which is what `agent` means in a request for a user
+ *     …/common                    links to the common memories that were written for that user
  *   agent/<agent>                 all instances of one agent, on every host that replicates the scope
  *   collective/<id>               a federation (a group of agents); observers only read, relays only store and forward
  *   control/<id>                  that federation's membership, written by its leader
@@ -132,6 +133,15 @@ export function isUserScope(scope: string): boolean {
 export function isScopeOfUser(scope: string, hash: string): boolean {
   const shared = scopeOfUserHash(hash);
   return scope === shared || scope.startsWith(`${shared}/agent/`);
+}
+
+export function linkScope(hash: string): string {
+  return `${scopeOfUserHash(hash)}/common`;
+}
+
+/** Whether the scope's entries are links (see `common-links.ts`). They are no memories, and are neither listed nor embedded. */
+export function isLinkScope(scope: string): boolean {
+  return isUserScope(scope) && scope.slice(scope.indexOf('/', USER_SCOPE_PREFIX.length)) === '/common';
 }
 
 /** The hash of the end user for whom a request is made, or null. */

@@ -72,6 +72,8 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   { name: 'document', kind: { custom: YJS } },
   /** `[key, at, author]` of an imported entry: its identifying key, and its time and author according to the imported file. */
   { name: 'imported', kind: 'lww' },
+  /** The id of the end user who owns the memory, as JSON text, which can hold any string. It is erased with the memory. */
+  { name: 'user', kind: 'lww' },
 ];
 
 function fieldMask(...names: readonly string[]): number {
@@ -101,10 +103,21 @@ export interface EntryDraft {
   readonly events?: readonly memory.EpisodeEvent[];
   readonly document?: Uint8Array;
   readonly imported?: readonly [key: string, at: number | null, author: string | null];
+  readonly user?: string;
 }
 
 const MAIN_FIELDS = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
-const EXTRA_FIELDS = ['validFrom', 'validTo', 'origin', 'expires', 'refines', 'permission', 'document', 'imported'] as const;
+const EXTRA_FIELDS = [
+  'validFrom',
+  'validTo',
+  'origin',
+  'expires',
+  'refines',
+  'permission',
+  'document',
+  'imported',
+  'user',
+] as const;
 export const CHANGES_PER_WRITE = 28; // an operation can hold at most 32 changes; further changes go into further operations
 
 /**
@@ -307,6 +320,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
     expires: timeOrNull(fieldValue(view, 'expires')),
     document,
     ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
+    ...readUser(view),
   };
   // A consensus group signs a hash of the whole entry, so `proposed` can only be computed once the entry exists.
   if (!isGoverned(scope, rules)) return { view, answers, engram: entry };
@@ -510,4 +524,14 @@ function clampInteger(value: Value, limit: number): number {
 
 function timeOrNull(value: Value): number | null {
   return typeof value === 'number' && value >= 0 ? Math.trunc(value) : null;
+}
+
+function readUser(view: RecordView): Pick<memory.EngramRecord, 'user'> {
+  const stored = stringOrNull(fieldValue(view, 'user'));
+  try {
+    const user: unknown = JSON.parse(stored ?? 'null');
+    return typeof user === 'string' && user.length <= memory.USER_CHARS_MAX ? { user } : {};
+  } catch {
+    return {}; // other replicas can write any value
+  }
 }

@@ -26,6 +26,7 @@ import {
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
+import { writeLink } from './common-links.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';
 import { type EntryDraft, contentHash, YJS } from './entry-derivation.ts';
@@ -177,7 +178,16 @@ export class EntryRequests implements MemoryPart {
     // If the scope is split into sub-scopes (partitions), choose one. Otherwise this is the scope itself.
     const part = choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
     const scope = this.#scopes.getForCreate(part, draft, out);
-    return toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft }, now));
+    const user = requestingUser(requester);
+    const { session } = incoming.envelope;
+    const owner = user !== null && isUserScope(name) && session !== '' ? { user: session } : {};
+    const answer = toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft, ...owner }, now));
+    if (!answer.ok || user === null || isUserScope(name)) return answer;
+    const link = writeLink(this.#scopes, user, answer.id!, requester.name, incoming);
+    if (link.ok) return answer;
+    // Without its link, the user's erasure would miss the memory.
+    this.#scopes.getForWrite(part, out).erase(answer.id!, now);
+    return toWriteAnswer(scope, link);
   }
 
   /**

@@ -6,18 +6,22 @@ export { type MemoryOptions, type MemoryQuestion, MemoryActor } from './memory-a
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
+  isLinkScope,
   isScopeOfUser,
   isUserInstance,
   isUserScope,
+  linkScope,
   mayRead,
   userInstance,
   userScope,
+  userScopeFor,
   scopeOfUserHash,
   type ScopeSettings,
   parseRequester,
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
+export type { CommonLink } from './common-links.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { openScope, Scope, type ScopeOptions } from './scope.ts';
 export { type Change, openWriter, ScopeWriter } from './writer.ts';

@@ -20,10 +20,11 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isScopeOfUser, parseRequester } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isLinkScope, isScopeOfUser, isUserScope, parseRequester } from './access.ts';
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { inMemoryRecordSource } from './cold-source.ts';
+import { type CommonLink, readLinks, storageState } from './common-links.ts';
 import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
@@ -93,6 +94,10 @@ export type MemoryQuestion =
   | { readonly ask: 'federations' }
   /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
   | { readonly ask: 'unerased'; readonly user: string }
+  /** The links to the common memories that were written for an end user. */
+  | { readonly ask: 'common-links'; readonly user: string }
+  /** Those of the ids that belong to no end user's scope, and whose text is still stored. */
+  | { readonly ask: 'stored-common'; readonly ids: readonly string[] }
   /**
    * For a consensus group: `standing` returns a proposal's status, and `chain` the ids of the memories decided for one subject
    * and relation, oldest first.
@@ -119,6 +124,7 @@ export type MemoryReply =
   | null
   | readonly memory.Conflict[]
   | readonly string[]
+  | readonly CommonLink[]
   | readonly PeerState[]
   | readonly Offer[]
   | readonly ReplicaProblem[]
@@ -311,6 +317,11 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       return [...this.#scopes.names()]
         .filter((name) => isScopeOfUser(name, question.user))
         .flatMap((name) => unerasedIds(this.#scopes.get(name)!));
+    if (question.ask === 'common-links') return readLinks(this.#scopes, question.user);
+    if (question.ask === 'stored-common')
+      return question.ids.filter(
+        (id) => storageState(this.#scopes, id) === 'stored' && !isUserScope(this.#scopes.findByEntryId(id)!.name),
+      );
     if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE_SIZE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE_SIZE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
@@ -323,7 +334,12 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE_SIZE);
     const { after = '' } = question;
     if (question.ask === 'peers') return this.#syncs.peers(after, PAGE_SIZE);
-    if (question.ask === 'scopes') return pageAfter(this.#scopes.names(), after, (each) => each);
+    if (question.ask === 'scopes')
+      return pageAfter(
+        [...this.#scopes.names()].filter((name) => !isLinkScope(name)),
+        after,
+        (each) => each,
+      );
     if (question.ask === 'offers') return pageAfter(this.#shares.offers(), after, offerKey);
     return pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id);
   }

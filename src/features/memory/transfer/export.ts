@@ -2,7 +2,7 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import { writeAtomic } from '../../../runtime/embedded/atomic-file.ts';
-import { refuseUndefinedUser } from '../requests.ts';
+import { refuseUndefinedUser } from '../errors.ts';
 import type { MemoryEntry } from './entries.ts';
 import { exportedItem, formatFromExtension, type TransferFormat } from './formats.ts';
 import type { TransferAccess } from './store.ts';

@@ -11,7 +11,7 @@
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import { refuseUndefinedUser } from '../requests.ts';
+import { refuseUndefinedUser } from '../errors.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
 import { noteKey, sourceHash, sourcesIn } from './note-keys.ts';

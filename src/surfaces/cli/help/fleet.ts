@@ -284,7 +284,10 @@ export const FLEET: Commands = {
     description: [
       'Cancels their open messages, and erases their memories, messages, steps, state, streams, outputs and dead letters, also from the history. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
     ],
-    flags: userFlags('forget'),
+    flags: {
+      ...userFlags('forget'),
+      common: { type: 'boolean', help: 'Also erase the common memories that their messages wrote' },
+    },
     examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
     guide: 'guides/users.md#erase-a-user',
     load: async () => (await import('../fleet/commands/forget.ts')).forgetCommand,

@@ -9,7 +9,7 @@
  * - `recipients` are the agents that were given a copy.
  * - `sameText` lists separate memories with the same text, which remain.
  */
-import { dropScope, type Erasure, type KeptMemory } from '../../../features/memory/index.ts';
+import { dropScope, type Erasure, type KeptMemory, type UserMemoryErasure } from '../../../features/memory/index.ts';
 import { runsThatUsed } from '../../../features/run/agents/context/pending-memories.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { usage } from '../../shared/flags.ts';
@@ -78,7 +78,8 @@ export async function forget(
 export async function forgetUser(targets: readonly Target[], user: string, print: PrintResult): Promise<Outcome<ExitCode>> {
   const outcomes = await Promise.all(
     targets.map((target) =>
-      tryWithMemory<Erasure>(target, async (opened) => ({
+      // A program of an earlier release that has the memory open reports no `common`.
+      tryWithMemory<Erasure & Partial<UserMemoryErasure>>(target, async (opened) => ({
         ok: true,
         value: await opened.forgetUser(user, 'forgotten by a person'),
       })),
@@ -89,12 +90,14 @@ export async function forgetUser(targets: readonly Target[], user: string, print
   const results = outcomes.flatMap((outcome) => (outcome.ok ? [outcome.value] : []));
   const [erased, sameText] = [results.flatMap((each) => each.erased), results.flatMap((each) => each.sameText)];
   const kept = results.flatMap((each) => each.kept);
-  print({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText }, () => [
+  const common = results.flatMap((each) => each.common ?? []);
+  print({ schema: 'skein.memory-user-forgotten.v1', erased, kept, sameText, common }, () => [
     `forgot ${plural(erased.length, 'memory', 'memories')} of this user; skein forget --user also erases their messages, state and outputs`,
     ...sameText.map((id) => `${id} is a common memory with the same text: skein memory forget ${id}`),
+    ...common.map((id) => `not erased: ${id} is a common memory that was written for this user: skein memory forget ${id}`),
     ...kept.map(notErasedLine),
   ]);
-  return done(kept.length === 0 ? 0 : 1);
+  return done(kept.length + common.length === 0 ? 0 : 1);
 }
 
 export function quotingRunWarning(run: string): string {

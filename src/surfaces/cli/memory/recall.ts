@@ -64,7 +64,7 @@ export async function recall(
           ...wrap(style, clean(origin), 2).map((line) => style.paint('dim', line)),
           style.paint(
             'dim',
-            `  ${each.id} in ${each.scope}${each.host === undefined ? '' : ` of ${clean(each.host)}`}, ${Math.round(each.confidence / 10)} % confidence`,
+            `  ${each.id} ${each.user === undefined ? `in ${each.scope}` : `of the user ${clean(each.user)}`}${each.host === undefined ? '' : ` of ${clean(each.host)}`}, ${Math.round(each.confidence / 10)} % confidence`,
           ),
         ];
       }),

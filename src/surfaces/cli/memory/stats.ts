@@ -99,8 +99,8 @@ export async function scopes(
     print({ schema: 'skein.memory-scopes.v1', scopes: rows }, (style) => [
       ...table(
         style,
-        rows.map(({ name, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [
-          { text: name },
+        rows.map(({ name, user, engrams, conflicts: open, holders, sealed: isSealed, readable }): Cell[] => [
+          { text: user === undefined ? name : `${name} (user ${clean(user)})` },
           { text: readable ? plural(engrams, 'memory', 'memories') : 'relay only', tone: 'dim' },
           { text: isSealed ? 'encrypted' : '', tone: 'dim' },
           { text: open === 0 ? '' : plural(open, 'conflict'), tone: 'conflict' },

@@ -20,6 +20,7 @@ const Hit = Type.Object(
     id: Type.String(),
     text: Type.String(),
     scope: Type.String(),
+    user: Type.Optional(Type.String({ description: 'The end user whose memory it is' })),
     type: Type.String(),
     author: Type.String(),
     from: Type.Optional(Type.String({ description: 'Whose statement the author adopted' })),

@@ -5,6 +5,15 @@ import { FleetParams } from '../fleet-requests.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 
 const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
+const ForgetBody = Type.Object(
+  {
+    ...UserBody.properties,
+    common: Type.Optional(
+      Type.Boolean({ description: 'Also erase the common memories that their messages wrote. Default: false' }),
+    ),
+  },
+  { additionalProperties: false },
+);
 const unreached = Type.Array(Type.String(), { description: 'What was not reached, and why. Empty if the result is complete' });
 const List = Type.Array(Type.Unknown());
 
@@ -16,7 +25,7 @@ export const USER_ROUTES: readonly Route[] = [
     summary: 'Erase an end user',
     role: 'operator',
     params: FleetParams,
-    body: UserBody,
+    body: ForgetBody,
     response: Type.Object({
       // How many messages, stored records, journal items (`journaled`), ledger entries and memories were erased.
       messages: Type.Integer(),
@@ -24,10 +33,17 @@ export const USER_ROUTES: readonly Route[] = [
       journaled: Type.Integer(),
       entries: Type.Integer(),
       memories: Type.Integer(),
+      commonMemories: Type.Array(Type.String(), {
+        description: 'The ids of the common memories that their messages wrote, and that remain',
+      }),
       unreached,
       outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
     }),
-    handle: async (request) => (await connectUsers(request)).forgetUser(request.body.user, { person: request.person.name }),
+    handle: async (request) =>
+      (await connectUsers(request)).forgetUser(request.body.user, {
+        person: request.person.name,
+        common: request.body.common === true,
+      }),
   }),
   route({
     id: 'exportUser',

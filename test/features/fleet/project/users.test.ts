@@ -24,6 +24,24 @@ describe('the end users of an embedded fleet', () => {
       expect([await ask('ann'), await ask('bob')]).toEqual([['a secret'], []]);
     }));
 
+  it('have their common memories named and erased by the CLI, after the history is pruned', async () => {
+    const app = await embeddedPlace().open(desk());
+    const who = 'Zyxwell';
+    await app.call(Say, { who, text: 'a tip by Quixobar', how: { scope: 'universal' } });
+    await app.call(Say, { who, text: 'a private note', how: { scope: 'agent' } });
+    await app.settled();
+    await app.close();
+    const cli = (...args) => runCli([...args, '--home', app.home]);
+    expect(JSON.parse((await cli('memory', 'recall', 'private')).out).found).toMatchObject([{ user: who }]);
+    const pruned = () => cli('prune', '--older-than', '1s').then(() => cli('export', '--user', who));
+    await expect.poll(async () => JSON.parse((await pruned()).out).fleets[0].entries, { interval: 500 }).toEqual([]);
+    expect(await cli('forget', '--user', who)).toMatchObject({ code: 1, out: expect.stringContaining('common memory') });
+    expect(await cli('forget', '--user', who, '--common')).toMatchObject({ code: 0 });
+    const files = readdirSync(app.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
+    const holds = ({ parentPath, name }) => /Quixobar|Zyxwell/i.test(readFileSync(join(parentPath, name), 'latin1'));
+    expect(files.filter(holds)).toEqual([]);
+  });
+
   it('need a field that exists and is not encrypted', () => {
     const schema = Type.Object({ who: Type.String() });
     expect(() => defineContract('a', schema, { user: 'whom' })).toThrow('whom is not a field');

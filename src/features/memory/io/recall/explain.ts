@@ -33,6 +33,7 @@ export function formatResult({ engram: record, copies, confidence, authors, why 
     text: truncateText(displayText(record), memory.TEXT_CHARS_MAX), // other replicas can write any length
     author,
     ...(from === undefined || from.length > memory.WHO_CHARS_MAX ? {} : { from }),
+    ...(record.user === undefined ? {} : { user: record.user }),
     status,
     confidence,
     at,

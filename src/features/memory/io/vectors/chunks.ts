@@ -1,6 +1,7 @@
 /** Selects the text of a memory to embed, and splits it into chunks that fit a model's input. */
 import { hash } from 'node:crypto';
 import type { memory } from '../../../../core/contracts/index.ts';
+import { isLinkScope } from '../../core/access.ts';
 
 /** About 190 tokens of English or 250 Chinese characters. Small models read 256 tokens, and some servers drop the rest silently. */
 const CHUNK_BYTES = 750;
@@ -12,9 +13,9 @@ export interface Chunked {
   readonly chunks: ReadonlyMap<string, string>;
 }
 
-/** Returns a memory's chunks, or null for a deleted memory or a federation's membership record (in a `control/` scope). */
+/** Returns a memory's chunks, or null for a deleted memory, a link, or a federation's membership record (in a `control/` scope). */
 export function embeddingChunks(record: memory.EngramRecord | null): Chunked | null {
-  if (record === null || record.scope.startsWith('control/')) return null;
+  if (record === null || record.scope.startsWith('control/') || isLinkScope(record.scope)) return null;
   const { scope, text, subject, relation, object, values, events } = record;
   const fact = [subject, relation, object].filter(Boolean).join(' ');
   const parts = new Set([text, fact, ...values, ...events.map((event) => event.text)]);

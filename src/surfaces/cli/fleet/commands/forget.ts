@@ -5,8 +5,8 @@ import { clean, plural } from '../../../shared/terminal.ts';
 import { inEachFleet } from '../user-command.ts';
 
 export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const by = { person: 'skein forget' };
-  const { fleets, unreached } = await inEachFleet('forget', flags, surface, (users, user) => users.forgetUser(user, by));
+  const options = { person: 'skein forget', common: flags.on('common') };
+  const { fleets, unreached } = await inEachFleet('forget', flags, surface, (users, user) => users.forgetUser(user, options));
   return {
     document: { schema: 'skein.user-erasure.v1', fleets, unreached },
     text: (style) => [

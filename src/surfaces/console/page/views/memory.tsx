@@ -70,7 +70,7 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
       cell: ({ text }: Hit) => escapeInvisible(text.length > 200 ? `${text.slice(0, 200)}…` : text),
     },
     { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => escapeInvisible(author) },
-    { title: 'Scope', kind: 'optional', cell: ({ scope }: Hit) => scope },
+    { title: 'Scope', kind: 'optional', cell: ({ scope, user }: Hit) => (user === undefined ? scope : `user ${user}`) },
     { title: 'Confidence', kind: 'number', cell: confidence },
     { title: 'Learned', kind: 'optional', cell: ({ at }: Hit) => <Time at={at} /> },
   ];
@@ -133,6 +133,7 @@ function Provenance({ hit }: { readonly hit: Hit }): View {
     Author: escapeInvisible(hit.author),
     'Adopted from': escapeInvisible(hit.from ?? ''),
     'Author before import': escapeInvisible(hit.importedAuthor ?? ''),
+    ...(hit.user === undefined ? {} : { User: hit.user }),
     Scope: hit.scope,
     Kind: `${hit.type}, ${hit.status}`,
     Confidence: confidence(hit),
