@@ -20,11 +20,12 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isScopeOfUser, mayRead, parseRequester, resolveScopeName, userInstance } from './access.ts';
+import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isLinkScope, isScopeOfUser, isUserScope, mayRead, parseRequester, resolveScopeName, userInstance } from './access.ts';
 import { entryPositions, type EntryVersion, entryVersions } from './entry-history.ts';
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { inMemoryRecordSource } from './cold-source.ts';
+import { type CommonLink, readLinks, storageState } from './common-links.ts';
 import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
@@ -94,6 +95,10 @@ export type MemoryQuestion =
   | { readonly ask: 'federations' }
   /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
   | { readonly ask: 'unerased'; readonly user: string }
+  /** The links to the common memories that were written for an end user. */
+  | { readonly ask: 'common-links'; readonly user: string }
+  /** Those of the ids that belong to no end user's scope, and whose text is still stored. */
+  | { readonly ask: 'stored-common'; readonly ids: readonly string[] }
   /** The scopes of an end user that an agent may read. `user` is their id in stored form. */
   | { readonly ask: 'user-scopes'; readonly agent: string; readonly user: string }
   /** See `entry-history.ts`. */
@@ -125,6 +130,7 @@ export type MemoryReply =
   | null
   | readonly memory.Conflict[]
   | readonly string[]
+  | readonly CommonLink[]
   | readonly EntryVersion[]
   | readonly PeerState[]
   | readonly Offer[]
@@ -318,6 +324,11 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       return [...this.#scopes.names()]
         .filter((name) => isScopeOfUser(name, question.user))
         .flatMap((name) => unerasedIds(this.#scopes.get(name)!));
+    if (question.ask === 'common-links') return readLinks(this.#scopes, question.user);
+    if (question.ask === 'stored-common')
+      return question.ids.filter(
+        (id) => storageState(this.#scopes, id) === 'stored' && !isUserScope(this.#scopes.findByEntryId(id)!.name),
+      );
     if (question.ask === 'user-scopes') return this.#userScopes(question.agent, question.user);
     if (question.ask === 'positions')
       return question.scopes.flatMap((name) => this.#scopes.get(name) ?? []).flatMap((one) => entryPositions(one, question.before));
@@ -337,7 +348,12 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE_SIZE);
     const { after = '' } = question;
     if (question.ask === 'peers') return this.#syncs.peers(after, PAGE_SIZE);
-    if (question.ask === 'scopes') return pageAfter(this.#scopes.names(), after, (each) => each);
+    if (question.ask === 'scopes')
+      return pageAfter(
+        [...this.#scopes.names()].filter((name) => !isLinkScope(name)),
+        after,
+        (each) => each,
+      );
     if (question.ask === 'offers') return pageAfter(this.#shares.offers(), after, offerKey);
     return pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id);
   }
