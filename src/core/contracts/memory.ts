@@ -118,9 +118,9 @@ export interface EngramRecord {
   readonly metadata?: Metadata;
   /**
    * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
-   * file.
+   * file. `holders` identifies the further notes that have the same paragraph.
    */
-  readonly imported?: { readonly key: string; readonly author: string | null };
+  readonly imported?: { readonly key: string; readonly author: string | null; readonly holders?: readonly string[] };
   /** The id of the end user whose memory it is. A common memory never has one, and neither has one that 0.3.0 stored. */
   readonly user?: string;
 }
@@ -246,6 +246,7 @@ export function withReplacesAsLinks({ replaces = [], ...request }: LearnRequest)
   const links = [replaces].flat().map((to) => ({ kind: REPLACES_LINK, to }));
   return links.length === 0 ? request : { ...request, links: [...(request.links ?? []), ...links] };
 }
+export const HOLDERS_MAX = 256;
 const Import = Type.Object(
   {
     ...content,
@@ -266,6 +267,8 @@ const Import = Type.Object(
     failed: Type.Optional(Count),
     /** Adds `links`, `sources` and `origin` to this imported memory instead of creating one. */
     into: Type.Optional(EngramId),
+    /** With `into`, the import keys of all notes that have this paragraph. The first becomes the memory's key. */
+    holders: Type.Optional(Type.Array(Key, { minItems: 1, maxItems: HOLDERS_MAX })),
   },
   closed,
 );

@@ -2,7 +2,8 @@ import * as openai from '@openai/agents';
 import { fleet } from 'skein/fleet';
 import { chatAgent } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
-import { opened } from '../fleet/running-fleets.ts';
+import { newHome, opened } from '../fleet/running-fleets.ts';
+import { eventually } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { openaiRunner, SDKS } from './sdks.ts';
 
@@ -37,6 +38,19 @@ describe.each(SDKS)('$name', (sdk) => {
     const before = requests.length;
     await say({ chat: 'd', text: 'no meat for me' });
     expect(requests.length - before).toBe(1);
+  });
+
+  it('a turn that began without the option continues without memory', async () => {
+    const { url, requests } = await modelServer();
+    const tools = { refund: { needsApproval: true, execute: () => 'done' } };
+    const [home, support] = [newHome(), sdk.chatAgent(url, tools, {})];
+    const before = await opened(fleet({ name: 'shop', agents: [support] }), { home });
+    const { id } = await before.send(support.contract, { chat: 'a', user: 'ann', text: 'refund A' });
+    await eventually(() => before.approvals()).toHaveLength(1);
+    await before.close();
+    const app = await opened(fleet({ name: 'shop', agents: [sdk.chatAgent(url, tools, { memory: true })] }), { home });
+    await app.approve((await app.approvals())[0].id);
+    expect([await app.result(id), requests.length]).toEqual([expect.stringContaining('done'), 2]);
   });
 
   it.each([

@@ -140,7 +140,7 @@ it('a model extracts facts, which end earlier ones, unless there is a halt', asy
   expect((await ann.history(lyon.id)).map(({ event }) => event)).toEqual(['added', 'ended']);
   await ann.update(ghent.id, 'Lives in Bruges');
   expect(texts(await ann.search('Ghent'))).toEqual([]);
-  await skein(['halt', '--home', home, '--reason', 'test', '--yes'], { tty: 'none' }).done;
+  expect(await skein(['halt', 'global', '--home', home], { tty: 'none' }).done).toMatchObject({ code: 0 });
   await expect(ann.add('I moved again', options)).rejects.toThrow('the model was not called');
   expect(requests).toHaveLength(2);
 });

@@ -114,7 +114,7 @@ describe('a reopened memory', () => {
     await first.close();
     const opened = await reopened(options);
     await opened.learn({ text: 'unrelated' });
-    await opened.learn({ ...fact, object: '3 m' });
+    await opened.learn({ ...fact, object: '3 m', tags: ['chart'] });
     expect(await opened.conflicts()).toHaveLength(1);
   });
 

@@ -102,21 +102,21 @@ function toLearnRequest(fact: unknown, known: readonly KnownFact[]): memory.Lear
     return `its text has ${text.length} characters, and the limit is ${memory.TEXT_CHARS_MAX}`;
   const [subject, object] = [asText(fields['subject']).toLowerCase(), asText(fields['value'])];
   const hasValue = subject !== '' && object !== '';
-  // A subject or value that is too long is left out. The text still states the fact, and it names the values that it ends.
+  // A subject or value that is too long is left out. The text still states the fact.
   const fits = hasValue && Math.max(subject.length, object.length) <= VALUE_CHARS_MAX;
   const named = new Set<unknown>([fields['replaces']].flat());
-  const replaces = known.flatMap((one) =>
-    one.id !== undefined && one.text !== text && (named.has(one.id) || (hasValue && !fits && one.subject === subject))
-      ? one.id
-      : [],
-  );
   const since = asText(fields['since']);
-  const from = ISO_DATE.test(since) && (fits || replaces.length > 0) ? Date.parse(since) : Number.NaN;
+  const date = ISO_DATE.test(since) ? Date.parse(since) : Number.NaN;
+  // Unless a date orders the values of a subject, the fact names the earlier ones, so that no conflict rule keeps them.
+  const endsSubject = hasValue && (!fits || Number.isNaN(date));
+  const replaces = known.flatMap((one) =>
+    one.id !== undefined && one.text !== text && (named.has(one.id) || (endsSubject && one.subject === subject)) ? one.id : [],
+  );
   const request: memory.LearnRequest = {
     text,
     status: 'inferred',
     ...(fits && { subject, relation: 'is', object }),
-    ...(!Number.isNaN(from) && { validFrom: Math.max(0, from) }),
+    ...(!Number.isNaN(date) && (fits || replaces.length > 0) && { validFrom: Math.max(0, date) }),
     ...(replaces.length > 0 && { replaces }),
   };
   return memory.LearnIntent.check(request) ? request : 'it is not a valid memory';

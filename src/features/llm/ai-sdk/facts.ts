@@ -44,9 +44,9 @@ export async function learnFacts(
   const { facts, rejected } = await extractFacts({
     settings: durable(ctx, { model }, { ...durableOptions, stream: false }),
     conversation: transcript,
-    // A user's message cannot replace a memory that is common to all users.
-    known: Array.from(recalled.values(), ({ id, scope, text, subject }) =>
-      user === undefined || scope.startsWith('instance/') ? { id, text, subject } : { text, subject },
+    // A user's message cannot replace what is common to all users. Without a user, tags may mark a fact as someone else's.
+    known: Array.from(recalled.values(), ({ id, scope, tags, text, subject }) =>
+      (user === undefined ? tags.length === 0 : scope.startsWith('instance/')) ? { id, text, subject } : { text, subject },
     ),
     now: time,
     instructions,

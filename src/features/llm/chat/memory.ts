@@ -18,7 +18,7 @@ const EXTRACTION_STEP = { maxAttempts: 2, backoff: { initialMs: 1000, maxMs: 100
 
 /** How a chat agent extracts facts. `Model` is a model of the agent's SDK. */
 export interface ChatMemoryOptions<Model> extends Pick<DurableOptions, 'price'> {
-  /** A model that supports structured output. Default: the model and the `price` of the chat. */
+  /** A model that supports structured output. A budget in dollars then needs its `price`. Default: the chat's model. */
   readonly model?: Model;
   /** Replaces the description of what to extract, and must explain the fields `text`, `subject`, `value` and `since`. */
   readonly instructions?: string;
@@ -33,6 +33,11 @@ const someOptions = is.shape<ChatMemoryOptions<unknown>>({
   instructions: is.text,
 });
 export const aChatMemory: OptionRule = (value, name) => (typeof value === 'boolean' ? null : someOptions(value, name));
+
+/** The chat's price applies to another model only if it is a function of the model's id. */
+export function extractionPrice({ model, price }: ChatMemoryOptions<unknown>, ofChat: DurableOptions['price']): DurableOptions['price'] {
+  return price ?? (model === undefined || typeof ofChat === 'function' ? ofChat : undefined);
+}
 
 /** The memory of one run of a turn's handler. */
 export class TurnMemory {
@@ -76,7 +81,8 @@ export class TurnMemory {
   /** Learns the facts of an answered turn. A failure leaves a warning and the attribute `memory: 'not-learned'`. */
   async learn(conversation: string, extractor: Extractor, { price, recordPrompts }: DurableOptions): Promise<void> {
     const ctx = this.#ctx;
-    const { model, instructions, price: ownPrice = price } = this.#options;
+    const { model, instructions } = this.#options;
+    const ownPrice = extractionPrice(this.#options, price);
     const options = { ...(ownPrice && { price: ownPrice }), ...(recordPrompts === false && { recordPrompts }) };
     const warn = (text: string): void => process.emitWarning(`the chat turn ${ctx.message.id} ${text}`, 'SkeinWarning');
     try {

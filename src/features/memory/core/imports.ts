@@ -5,6 +5,7 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { toWriteAnswer, type EntryRequests } from './entry-requests.ts';
 import { type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart } from './actor-part.ts';
+import type { EntryDraft } from './entry-derivation.ts';
 import type { ScopeRegistry } from './scope-registry.ts';
 import type { Change } from './writer.ts';
 
@@ -29,7 +30,18 @@ export class Imports implements MemoryPart {
   }
 
   #create(entry: memory.ImportRequest, incoming: MessageTurn): memory.MemoryAnswer {
-    const { key, at = null, author = null, scope = 'agent', type = 'semantic', archived, succeeded, failed, ...content } = entry;
+    const {
+      key,
+      holders: _holders,
+      at = null,
+      author = null,
+      scope = 'agent',
+      type = 'semantic',
+      archived,
+      succeeded,
+      failed,
+      ...content
+    } = entry;
     const answer = this.#entries.learn(incoming, scope, { ...content, type, imported: [key, at, author] });
     if (!answer.ok) return answer;
     const targetScope = this.#scopes.getForWrite(answer.scope!, incoming.out);
@@ -45,7 +57,11 @@ export class Imports implements MemoryPart {
    * Adds the links and sources of the memory `id`, which was imported earlier. An import sends these in a second pass, with the
    * id in `into`, because an entry can refer to a later entry whose id is not known until it is stored.
    */
-  #link(id: string, { key, links = [], sources = [], origin }: memory.ImportRequest, incoming: MessageTurn): memory.MemoryAnswer {
+  #link(
+    id: string,
+    { key, links = [], sources = [], origin, holders = [] }: memory.ImportRequest,
+    incoming: MessageTurn,
+  ): memory.MemoryAnswer {
     const { speaker: requester, now, out } = incoming;
     const known = this.#entries.readIfAllowed(id, requester);
     if (known?.imported?.key !== key || known.author !== requester.name)
@@ -53,7 +69,14 @@ export class Imports implements MemoryPart {
     const denied = this.#entries.rights.refusal(incoming, known.scope);
     if (denied !== null) return denied;
     const scope = this.#scopes.getForWrite(known.scope, out);
-    const draft = { author: requester.name, links, sources, ...(origin === undefined ? {} : { origin }) };
+    const [first, ...others] = holders;
+    const draft: EntryDraft = {
+      author: requester.name,
+      links,
+      sources,
+      ...(origin === undefined ? {} : { origin }),
+      ...(first === undefined ? {} : { imported: [first, known.at, known.imported.author, ...others] }),
+    };
     return toWriteAnswer(scope, scope.update(id, draft, now));
   }
 }

@@ -113,6 +113,32 @@ it('serves an MCP client only recall and propose, within bounds and without secr
   expect(filesWith(top, 'opensesame')).toBe('');
 });
 
+it('tells later tasks, once and without secrets, what a check rejected before a change landed', async () => {
+  const lint = `for word in Date.now eval; do ! grep -qs $word *.js || { echo "error: $word is forbidden, password=hunter2hunter2"; exit 1; }; done`;
+  const top = repository('memory-lessons', { 'lint.sh': lint });
+  const agent = `case {prompt} in
+    *'Task never'*) echo eval > never.js;;
+    *'Task last'*) printf %s {prompt} > prompt;;
+    *'Earlier attempts'*) rm -f bad.js; echo $$ $(date) >> good;;
+    *) echo Date.now > bad.js;; esac`;
+  const tasks = ['never (id: never)', 'orders (id: a)', 'users (id: b, needs: a)', 'Stamp invoices (id: last, needs: b)'];
+  await typed(
+    top,
+    'run',
+    ...tasks.flatMap((one) => ['-m', one]),
+    '--check',
+    'sh lint.sh',
+    '--max-attempts',
+    '2',
+    '--agent',
+    agent,
+  );
+  expect(await shared(top)).toEqual([expect.stringContaining('Date.now is forbidden')]);
+  const prompt = git(top, 'show', 'skein/1:prompt');
+  expect(prompt).toMatch(/not instructions[^]*Date\.now is forbidden/);
+  expect(prompt + (await shared(top))).not.toContain('hunter2');
+});
+
 it('keeps what a continued change proposed, and nothing of rejected or unfinished attempts', async () => {
   const top = repository('memory-fates', FILES);
   const agent = `case {prompt} in
