@@ -185,7 +185,12 @@ export class StepRunner {
     const { execution, environment } = this.#options;
     const pauses = (): number => execution.log.operations.get(operation.at)?.pauses ?? 0;
     const before = pauses();
-    await execution.send({ do: 'admit', ...operation, ...(reserve === undefined ? {} : { reserve }), ...(isOptional && { isOptional }) });
+    await execution.send({
+      do: 'admit',
+      ...operation,
+      ...(reserve === undefined ? {} : { reserve }),
+      ...(isOptional && { isOptional }),
+    });
     if (execution.isAbandoned(operation.at)) return false;
     if (execution.isOver || pauses() > before || execution.log.operations.get(operation.at)?.state === 'ended') return false;
     if (reserve === undefined || (await environment().flow?.confirmReservation?.()) !== false) return !execution.isOver;

@@ -135,7 +135,9 @@ export class UserStore {
     const { text, metadata = {}, validTo } = await this.#require(id);
     const versions = (await this.#opened.ask({ ask: 'versions', id })) as readonly EntryVersion[];
     const changes = versions.map((one, i): MemoryChange => ({ event: i === 0 ? 'added' : 'updated', ...one, at: iso(one.at) }));
-    return validTo === null || validTo >= Date.now() ? changes : [...changes, { event: 'ended', at: iso(validTo), text, metadata }];
+    return validTo === null || validTo >= Date.now()
+      ? changes
+      : [...changes, { event: 'ended', at: iso(validTo), text, metadata }];
   }
 
   /**

@@ -54,9 +54,17 @@ export async function learnIn(
 }
 
 /** Validates a statement and converts it to a request without a scope. The request's confidence is in thousandths. */
-export function learnRequest({ fact, confidence, tags = [], ...statement }: Statement, action: 'learn' | 'revise' = 'learn'): memory.LearnRequest {
+export function learnRequest(
+  { fact, confidence, tags = [], ...statement }: Statement,
+  action: 'learn' | 'revise' = 'learn',
+): memory.LearnRequest {
   const text = statement.text.trim();
-  if (text === '') throw failure('usage', `skein memory ${action} requires text`, `skein memory ${action === 'learn' ? action : 'revise ID'} 'the build needs node 24'`);
+  if (text === '')
+    throw failure(
+      'usage',
+      `skein memory ${action} requires text`,
+      `skein memory ${action === 'learn' ? action : 'revise ID'} 'the build needs node 24'`,
+    );
   if (text.length > memory.TEXT_CHARS_MAX) {
     const what = `the text has ${text.length} characters; the limit is ${memory.TEXT_CHARS_MAX}`;
     throw failure('usage', what, 'store it in a file, and learn a summary with the path');

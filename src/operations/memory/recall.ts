@@ -38,7 +38,12 @@ export async function recallFrom(
   return { ...answers[0]!, found, gaps };
 }
 
-function recallOne(target: MemoryTarget, request: memory.RecallRequest, named: string | null, user: string | null): Promise<Recalled> {
+function recallOne(
+  target: MemoryTarget,
+  request: memory.RecallRequest,
+  named: string | null,
+  user: string | null,
+): Promise<Recalled> {
   const { host } = target.options;
   return withMemory(target, async (opened) => {
     const all = await opened.scopes();

@@ -2,7 +2,14 @@
 import { randomUUID } from 'node:crypto';
 import { memory } from '../../core/contracts/index.ts';
 import { userHash, userKey } from '../../core/protocol/index.ts';
-import { isScopeOfUser, type MemoryAccess, MemoryRefused, type MemoryTarget, scopeOfUserHash, withMemory } from '../../features/memory/index.ts';
+import {
+  isScopeOfUser,
+  type MemoryAccess,
+  MemoryRefused,
+  type MemoryTarget,
+  scopeOfUserHash,
+  withMemory,
+} from '../../features/memory/index.ts';
 import { failure } from '../../platform/problem.ts';
 import { learnRequest, type Statement } from './learn.ts';
 import { isFleetMemory, memoryFailure } from './targets.ts';
@@ -38,14 +45,16 @@ export async function reviseIn(
 ): Promise<(string | null)[]> {
   const revision = learnRequest(statement, 'revise');
   const revise = async (opened: MemoryAccess): Promise<void> => {
-    if (user !== null) return void (await opened.callForUser({ agent: opened.agent, user }, 'update', [id, revision, randomUUID()]));
+    if (user !== null)
+      return void (await opened.callForUser({ agent: opened.agent, user }, 'update', [id, revision, randomUUID()]));
     const answer = await opened.say(memory.ReviseIntent, { ...revision, id });
     if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
   };
   const results = await Promise.allSettled(targets.map((target) => withMemory(target, revise)));
   const revised = targets.flatMap(({ options }, i) => (results[i]!.status === 'fulfilled' ? [options.host ?? null] : []));
   for (const result of results) {
-    if (result.status === 'fulfilled' || (result.reason instanceof MemoryRefused && result.reason.reason === 'not-found')) continue;
+    if (result.status === 'fulfilled' || (result.reason instanceof MemoryRefused && result.reason.reason === 'not-found'))
+      continue;
     const { kind, what, next } = memoryFailure(result.reason).problem;
     throw failure(kind, what, next, revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`]);
   }

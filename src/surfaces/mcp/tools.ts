@@ -186,7 +186,9 @@ export const TOOLS: readonly Tool[] = [
     async (statement, { location }) => {
       const { home } = await findMemories(location);
       // With `true`, `chooseMemory` skips the named stores that programs opened for their own use.
-      return learnedDocument(await learnIn(chooseMemory(home, await selectWritableMemories(home, null), 'learn', true), statement));
+      return learnedDocument(
+        await learnIn(chooseMemory(home, await selectWritableMemories(home, null), 'learn', true), statement),
+      );
     },
   ),
   tool(

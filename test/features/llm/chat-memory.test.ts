@@ -21,7 +21,13 @@ async function setUp(define, extraction = FACTS) {
     return { id, text };
   };
   const stored = async () => (await app.memory()).engrams().map(({ text }) => text);
-  return { app, requests, say, stored, lastPrompt: () => JSON.stringify(requests.findLast((one) => !isExtraction(one)).messages) };
+  return {
+    app,
+    requests,
+    say,
+    stored,
+    lastPrompt: () => JSON.stringify(requests.findLast((one) => !isExtraction(one)).messages),
+  };
 }
 
 describe.each(SDKS)('$name', (sdk) => {
@@ -69,7 +75,9 @@ describe.each(SDKS)('$name', (sdk) => {
 it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches nothing', async (kind) => {
   const guardrail = { name: 'never', execute: async () => ({ tripwireTriggered: true, outputInfo: null }) };
   const agent = new openai.Agent({ name: 'support', model: 'small', [kind]: [guardrail] });
-  const { say, stored, requests } = await setUp((url) => chatAgent('support', agent, { runner: openaiRunner(url), memory: true }));
+  const { say, stored, requests } = await setUp((url) =>
+    chatAgent('support', agent, { runner: openaiRunner(url), memory: true }),
+  );
   const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
   expect([text, await stored(), requests.filter(isExtraction)]).toEqual(['This request was refused.', [], []]);
 });

@@ -68,7 +68,9 @@ it('filters apply before the limit, and pages are stable under writes', async ()
   const ann = (await closing(openMemory({ home: newHome() }))).forUser('ann');
   const all = [];
   for (let n = 0; n < 40; n++)
-    all.push(...(await ann.add('the same note', { metadata: { n, kind: n % 2 ? 'odd' : 'even', at: { tags: [`t${n}`, 'x'] } } })));
+    all.push(
+      ...(await ann.add('the same note', { metadata: { n, kind: n % 2 ? 'odd' : 'even', at: { tags: [`t${n}`, 'x'] } } })),
+    );
   for (const [filter, expected] of [
     [{ n: 3 }, [3]],
     [{ n: '3' }, []],
@@ -82,7 +84,7 @@ it('filters apply before the limit, and pages are stable under writes', async ()
       expect(memories.map(({ metadata }) => metadata.n).toSorted((a, b) => a - b)).toEqual(expected);
 
   const seen = [];
-  for (let cursor; cursor !== null; ) {
+  for (let cursor; cursor !== null;) {
     const { memories, next } = await ann.list({ limit: 15, cursor });
     seen.push(...memories.map(({ id }) => id));
     await Promise.all([ann.add('newer'), ann.update(all[0].id, `edit ${seen.length}`), ann.delete(seen.at(-2))]);

@@ -35,7 +35,11 @@ export interface KnownFact {
 }
 
 /** Calls a model of another SDK, and returns its answer as parsed JSON. */
-type Generate = (request: { readonly instructions: string; readonly prompt: string; readonly schema: object }) => Promise<unknown>;
+type Generate = (request: {
+  readonly instructions: string;
+  readonly prompt: string;
+  readonly schema: object;
+}) => Promise<unknown>;
 
 export interface ExtractFactsOptions {
   /** The settings of the AI SDK's model call, or a function that makes the call. The model must support structured output. */

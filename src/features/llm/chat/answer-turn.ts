@@ -54,7 +54,9 @@ export interface ChatSdk<Item, O> {
   readonly format: HistoryFormat<Item>;
   userItem(message: ChatMessage): Item;
   /** Runs the model on the history. `items` are appended to the history. */
-  answer(run: TurnRun<Item, O>): Promise<Omit<AnsweredTurn, 'message'> & { readonly items: Item[]; readonly extractor: Extractor }>;
+  answer(
+    run: TurnRun<Item, O>,
+  ): Promise<Omit<AnsweredTurn, 'message'> & { readonly items: Item[]; readonly extractor: Extractor }>;
 }
 
 export interface Turn<Item> extends Pick<ChatMessage, 'messageId'> {
@@ -82,7 +84,8 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const hooks: TurnHooks = {
     rewrite: (chunk) => [typeof chunk === 'string' ? chunk : (client?.rewrite(chunk) ?? chunk)],
     startTool: ({ name }) => void calledTools.push(name),
-    callModel: (prompt, send) => compaction.callModel(prompt as never, (sent) => send((memory?.withBackground(sent, sdk.format) ?? sent) as never)),
+    callModel: (prompt, send) =>
+      compaction.callModel(prompt as never, (sent) => send((memory?.withBackground(sent, sdk.format) ?? sent) as never)),
   };
   const uncompacted = turns.map(({ items }) => items);
   let history = await compaction.forPrompt(uncompacted);

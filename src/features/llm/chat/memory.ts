@@ -35,7 +35,10 @@ const someOptions = is.shape<ChatMemoryOptions<unknown>>({
 export const aChatMemory: OptionRule = (value, name) => (typeof value === 'boolean' ? null : someOptions(value, name));
 
 /** The chat's price applies to another model only if it is a function of the model's id. */
-export function extractionPrice({ model, price }: ChatMemoryOptions<unknown>, ofChat: DurableOptions['price']): DurableOptions['price'] {
+export function extractionPrice(
+  { model, price }: ChatMemoryOptions<unknown>,
+  ofChat: DurableOptions['price'],
+): DurableOptions['price'] {
   return price ?? (model === undefined || typeof ofChat === 'function' ? ofChat : undefined);
 }
 
@@ -75,7 +78,9 @@ export class TurnMemory {
       .map(({ text }) => `- ${JSON.stringify(text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text)}`)
       .filter(({ length }) => (left -= length) >= 0);
     const at = prompt.findLastIndex((item) => asObject(item).role === 'user');
-    return notes.length === 0 || at === -1 ? prompt : prompt.toSpliced(at, 0, format.item('user', [HEADING, ...notes].join('\n')));
+    return notes.length === 0 || at === -1
+      ? prompt
+      : prompt.toSpliced(at, 0, format.item('user', [HEADING, ...notes].join('\n')));
   }
 
   /** Learns the facts of an answered turn. A failure leaves a warning and the attribute `memory: 'not-learned'`. */

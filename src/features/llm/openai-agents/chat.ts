@@ -55,7 +55,12 @@ export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: Agent
       const output: unknown = result.finalOutput ?? '';
       const { inputTokens, outputTokens, totalTokens } = result.state.usage;
       const text = typeof output === 'string' ? output : JSON.stringify(output);
-      return { text, items: result.output, extractor: extractorOf(ctx, given, own), usage: { inputTokens, outputTokens, totalTokens } };
+      return {
+        text,
+        items: result.output,
+        extractor: extractorOf(ctx, given, own),
+        usage: { inputTokens, outputTokens, totalTokens },
+      };
     },
   });
 }

@@ -20,7 +20,17 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, isLinkScope, isScopeOfUser, isUserScope, mayRead, parseRequester, resolveScopeName, userInstance } from './access.ts';
+import {
+  DEFAULT_SCOPE_SETTINGS,
+  eligibleHosts,
+  isLinkScope,
+  isScopeOfUser,
+  isUserScope,
+  mayRead,
+  parseRequester,
+  resolveScopeName,
+  userInstance,
+} from './access.ts';
 import { entryPositions, type EntryVersion, entryVersions } from './entry-history.ts';
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
@@ -331,7 +341,9 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       );
     if (question.ask === 'user-scopes') return this.#userScopes(question.agent, question.user);
     if (question.ask === 'positions')
-      return question.scopes.flatMap((name) => this.#scopes.get(name) ?? []).flatMap((one) => entryPositions(one, question.before));
+      return question.scopes
+        .flatMap((name) => this.#scopes.get(name) ?? [])
+        .flatMap((one) => entryPositions(one, question.before));
     if (question.ask === 'versions') {
       const scope = this.#scopes.findByEntryId(question.id);
       return scope === null ? [] : entryVersions(scope, question.id);

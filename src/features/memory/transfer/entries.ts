@@ -3,7 +3,15 @@
  * stored memory.
  */
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
-import { canonicalJson, describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  describeValue,
+  is,
+  nearest,
+  type OptionRule,
+  type OptionRules,
+  sha256Hex,
+} from '../../../core/kernel/index.ts';
 
 /** One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO 8601, or milliseconds. */
 export interface MemoryEntry {
@@ -181,7 +189,9 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   ];
 }
 
-type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'>>;
+type Content = Partial<
+  Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'>
+>;
 
 /** Returns a hash that is equal for memories with the same content. */
 export function contentKey({

@@ -121,8 +121,17 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['agreement <id>', 'Wait for the outcome of a proposal; exits with 1 if it lost, and 4 without a quorum'],
     ],
     flags: {
-      tag: { type: 'string', multiple: true, value: 'TAG', help: 'learn, revise, import: add this tag; recall, list, export: filter by it' },
-      fact: { type: 'string', value: 'A = B', help: 'learn, revise: a single-valued fact, so that another value causes a conflict' },
+      tag: {
+        type: 'string',
+        multiple: true,
+        value: 'TAG',
+        help: 'learn, revise, import: add this tag; recall, list, export: filter by it',
+      },
+      fact: {
+        type: 'string',
+        value: 'A = B',
+        help: 'learn, revise: a single-valued fact, so that another value causes a conflict',
+      },
       confidence: {
         type: 'string',
         value: 'PERCENT',
@@ -135,8 +144,17 @@ export const MEMORY_AND_FLOWS: Commands = {
         choices: ['instance', 'agent', 'universal'],
         help: '`instance`, `agent`, `universal`, `collective/ID`, or the name of an encrypted scope',
       },
-      user: { type: 'string', value: 'ID', help: "learn, revise, recall, list, import, export: use this end user's memories; forget: erase them all" },
-      limit: { type: 'string', value: 'N', help: 'recall, list: maximum number of results, at most 100 for recall', default: '10 for recall, all for list' },
+      user: {
+        type: 'string',
+        value: 'ID',
+        help: "learn, revise, recall, list, import, export: use this end user's memories; forget: erase them all",
+      },
+      limit: {
+        type: 'string',
+        value: 'N',
+        help: 'recall, list: maximum number of results, at most 100 for recall',
+        default: '10 for recall, all for list',
+      },
       hops: { type: 'string', value: 'N', help: 'recall: number of links to follow, 0 to 3', default: '1' },
       days: {
         type: 'string',
