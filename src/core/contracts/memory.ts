@@ -9,10 +9,12 @@
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
+import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './field-schemas.ts';
 export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
+export const USER_CHARS_MAX = 512; // a longer id of an end user is shortened
 const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
 export const ENGRAM_TABLE = 'engram';
 /**
@@ -61,6 +63,9 @@ const Document = Type.Optional(Bytes(131_072));
 const notificationTerms = { durability: 'ephemeral', journal: 'window' } as const;
 /** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
 const instance = Type.Optional(Key);
+/** The actor validates the content of both. */
+const metadata = Type.Optional(Type.Unsafe<Metadata>({ type: 'object' }));
+const filter = Type.Optional(Type.Unsafe<MetadataFilter>({ type: 'object' }));
 const optionalArray = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
 const nullable = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 
@@ -109,11 +114,15 @@ export interface EngramRecord {
   readonly expires: number | null;
   /** The collaboratively edited document with all edits merged, as a base64 Yjs update. */
   readonly document: string | null;
+  /** Absent if it is empty. */
+  readonly metadata?: Metadata;
   /**
    * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
    * file. `holders` identifies the further notes that have the same paragraph.
    */
   readonly imported?: { readonly key: string; readonly author: string | null; readonly holders?: readonly string[] };
+  /** The id of the end user whose memory it is. A common memory never has one, and neither has one that 0.3.0 stored. */
+  readonly user?: string;
 }
 
 const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
@@ -140,6 +149,7 @@ const content = {
   instance,
   text: Text,
   document: Document,
+  metadata,
   ...fact,
   ...assertion,
 };
@@ -175,7 +185,7 @@ const Attend = Type.Object(
   closed,
 );
 const Revise = Type.Object(
-  { id: EngramId, instance, text: Type.Optional(Text), document: Document, ...fact, ...assertion },
+  { id: EngramId, instance, text: Type.Optional(Text), document: Document, metadata, ...fact, ...assertion },
   closed,
 );
 /** The fields of a memory that a revision replaces. */
@@ -267,7 +277,7 @@ export type ImportRequest = Static<typeof Import>;
 export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import, { minor: 1 });
 export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
-export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);
+export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise, { minor: 1 });
 export const RetractIntent: Contract<Static<typeof MemoryRef>> = builtInContract('memory.intent.retract.v1', MemoryRef);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
 /**
@@ -290,6 +300,8 @@ const Recall = Type.Object(
     status: optionalArray(Status, 5),
     authors: optionalArray(Identity, 64),
     tags: optionalArray(Tag, 32),
+    /** Conditions on the metadata. */
+    filter,
     /** The minimum effective confidence. */
     confidenceMin: Type.Optional(Permille),
     since: Type.Optional(Time),
@@ -332,6 +344,8 @@ const Remembered = Type.Object(
     author: Identity,
     /** The original author, if this memory is a copy of another agent's memory. */
     from: Type.Optional(Identity),
+    /** The id of the end user whose memory it is, if that is known. */
+    user: Type.Optional(Type.String({ maxLength: USER_CHARS_MAX })),
     status: Status,
     /** The effective confidence: the asserted value, capped by authority and weighted by trust. */
     confidence: Permille,
@@ -353,11 +367,12 @@ const Recalled = Type.Object(
 );
 export type Recalled = Static<typeof Recalled>;
 export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract('memory.intent.recall.v1', Recall, {
-  minor: 1,
+  minor: 2,
   durability: 'ephemeral',
   journal: 'window',
 });
 export const RecalledEvent: Contract<Recalled> = builtInContract('memory.event.recalled.v1', Recalled, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });

@@ -2,7 +2,7 @@
  * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It survives simulated crashes, and ranks
  * by the number of shared words instead of using the real index.
  */
-import type { memory } from '../../../core/contracts/index.ts';
+import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
 import { FactPeriods } from '../../memory/core/fact-periods.ts';
@@ -27,12 +27,12 @@ export class SimulatedMemories implements RecallStore {
   }
 
   async search(
-    { text = '', limit = LIMIT, validAt = this.#now() }: memory.RecallRequest,
+    { text = '', limit = LIMIT, filter = {}, validAt = this.#now() }: memory.RecallRequest,
     caller: Caller,
   ): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
-      .filter((record) => isVisible(record, caller))
+      .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
       .map((record) => this.#periods.apply(record))
       .filter(({ validFrom, validTo }) => (validFrom ?? 0) <= validAt && validAt <= (validTo ?? Infinity))
       .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
@@ -78,6 +78,7 @@ export class SimulatedMemories implements RecallStore {
       relation,
       object,
       tags,
+      ...(request.metadata && { metadata: request.metadata }),
       author: agent,
       confidence: request.confidence ?? 1000,
       at: since,

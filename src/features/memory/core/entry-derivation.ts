@@ -10,7 +10,7 @@
  * in thousandths. A memory of the `universal` scope is `proposed` until a quorum of hosts has signed a hash of it (its
  * "statement").
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
 import { baseScopeName } from './access.ts';
 import type { Succession } from './fact-order.ts';
@@ -76,11 +76,15 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
    * file, and the further notes that have it.
    */
   { name: 'imported', kind: 'lww' },
+  /** The id of the end user who owns the memory, as JSON text, which can hold any string. It is erased with the memory. */
+  { name: 'user', kind: 'lww' },
   /** Which earlier values a fact may end: a `Succession`, with a timestamp as `[ms, count]`. */
   { name: 'succession', kind: 'lww' },
+  /** JSON text. A replica that does not know a field stores and forwards it. */
+  { name: 'metadata', kind: 'lww' },
 ];
 
-function fieldMask(...names: readonly string[]): number {
+export function fieldMask(...names: readonly string[]): number {
   return ENTRY_FIELDS.reduce((mask, { name }, field) => (names.includes(name) ? mask | (1 << field) : mask), 0);
 }
 
@@ -106,8 +110,10 @@ export interface EntryDraft {
   readonly sources?: readonly string[];
   readonly events?: readonly memory.EpisodeEvent[];
   readonly document?: Uint8Array;
+  readonly metadata?: memoryMetadata.Metadata;
   readonly imported?: readonly [key: string, at: number | null, author: string | null, ...holders: string[]];
   readonly succession?: boolean | readonly [ms: number, count: number];
+  readonly user?: string;
 }
 
 const MAIN_FIELDS = ['type', 'author', 'text', 'subject', 'relation', 'object', 'status', 'confidence', 'authority'] as const;
@@ -120,6 +126,7 @@ const EXTRA_FIELDS = [
   'permission',
   'document',
   'imported',
+  'user',
   'succession',
 ] as const;
 export const CHANGES_PER_WRITE = 28; // an operation can hold at most 32 changes; further changes go into further operations
@@ -134,6 +141,7 @@ export function draftToChanges(draft: EntryDraft, creates = false): readonly (re
     const value = draft[field];
     if (value !== undefined && !(creates && value === null)) changes.push({ field, set: value });
   }
+  if (draft.metadata !== undefined) changes.push({ field: 'metadata', set: JSON.stringify(draft.metadata) });
   for (const tag of draft.tags ?? []) changes.push({ field: 'tags', add: tag });
   for (const { kind, to } of draft.links ?? []) changes.push({ field: 'links', add: [kind, to] });
   for (const source of draft.sources ?? []) changes.push({ field: 'sources', add: source });
@@ -289,6 +297,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
   }
   const document = readDocument(view);
   const imported = readImportInfo(view);
+  const metadata = parseMetadata(fieldValue(view, 'metadata'));
   const entry: memory.EngramRecord = {
     id: formatEntryId(scope, record),
     scope: scope.terms.name,
@@ -323,6 +332,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
     failed: clampInteger(fieldValue(view, 'failed'), Number.MAX_SAFE_INTEGER),
     expires: timeOrNull(fieldValue(view, 'expires')),
     document,
+    ...(metadata === null ? {} : { metadata }),
     ...(imported === null
       ? {}
       : {
@@ -332,6 +342,7 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
             ...(imported.holders.length > 0 && { holders: imported.holders }),
           },
         }),
+    ...readUser(view),
   };
   // A consensus group signs a hash of the whole entry, so `proposed` can only be computed once the entry exists.
   if (!isGoverned(scope, rules)) return { view, answers, engram: entry };
@@ -356,6 +367,17 @@ export function customText({ custom }: Extract<ConflictChoice, object>, answers:
   try {
     const text: unknown = custom(answers.map((each) => ({ ...each, key: Uint8Array.from(each.key) })));
     return typeof text === 'string' && text.trim() !== '' && text.length <= memory.TEXT_CHARS_MAX ? text : null;
+  } catch {
+    return null;
+  }
+}
+
+/** Returns null if the metadata is missing or empty, or if a peer has written something invalid. */
+export function parseMetadata(value: Value): memoryMetadata.Metadata | null {
+  if (typeof value !== 'string' || value === '{}' || value.length > memoryMetadata.JSON_CHARS_MAX) return null;
+  try {
+    const parsed: unknown = JSON.parse(value);
+    return memoryMetadata.metadataProblem(parsed) === null ? (parsed as memoryMetadata.Metadata) : null;
   } catch {
     return null;
   }
@@ -386,8 +408,9 @@ export function fitToRecord(entry: memory.EngramRecord): memory.EngramRecord {
   if (fitsInRecord(entry)) return entry;
   const values = entry.values.slice(0, VALUES_MAX).map((each) => each.slice(0, 2048));
   const reduced = { ...entry, values };
-  const { scope, author, text } = reduced;
-  return fitsInRecord(reduced) ? reduced : { ...truncateDeep(reduced, 64), scope, author, text, events: [], document: null };
+  const { scope, author, text, metadata } = reduced;
+  const kept = { scope, author, text, ...(metadata && { metadata }) };
+  return fitsInRecord(reduced) ? reduced : { ...truncateDeep(reduced, 64), ...kept, events: [], document: null };
 }
 
 function fitsInRecord(entry: memory.EngramRecord): boolean {
@@ -398,7 +421,7 @@ function fitsInRecord(entry: memory.EngramRecord): boolean {
 function estimateChars(value: unknown): number {
   if (typeof value === 'string') return value.length;
   if (typeof value !== 'object' || value === null) return 4;
-  return Object.values(value).reduce<number>((sum, each) => sum + 4 + estimateChars(each), 0);
+  return Object.entries(value).reduce<number>((sum, [name, each]) => sum + 4 + name.length + estimateChars(each), 0);
 }
 
 /** Recursively truncates every string and array to `limit` elements. */
@@ -545,4 +568,14 @@ function clampInteger(value: Value, limit: number): number {
 
 function timeOrNull(value: Value): number | null {
   return typeof value === 'number' && value >= 0 ? Math.trunc(value) : null;
+}
+
+function readUser(view: RecordView): Pick<memory.EngramRecord, 'user'> {
+  const stored = stringOrNull(fieldValue(view, 'user'));
+  try {
+    const user: unknown = JSON.parse(stored ?? 'null');
+    return typeof user === 'string' && user.length <= memory.USER_CHARS_MAX ? { user } : {};
+  } catch {
+    return {}; // other replicas can write any value
+  }
 }

@@ -10,7 +10,7 @@
  * (the cap on its confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope
  * belongs to one conversation or process of an agent, or to one end user.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { cappedAuthority } from '../trust/index.ts';
@@ -26,6 +26,7 @@ import {
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
+import { writeLink } from './common-links.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';
 import { type EntryDraft, contentHash, YJS } from './entry-derivation.ts';
@@ -198,10 +199,17 @@ export class EntryRequests implements MemoryPart {
         .find((each) => baseScopeName(each) === baseScopeName(name)) ??
       choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
     const scope = this.#scopes.getForCreate(part, draft, out);
-    return toWriteAnswer(
-      scope,
-      scope.create({ confidence: 1000, status, ...withSuccession(draft, scope, requester, this.#config) }, now),
-    );
+    const user = requestingUser(requester);
+    const { session } = incoming.envelope;
+    const owner = user !== null && isUserScope(name) && session !== '' ? { user: session } : {};
+    const content = withSuccession(draft, scope, requester, this.#config);
+    const answer = toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...content, ...owner }, now));
+    if (!answer.ok || user === null || isUserScope(name)) return answer;
+    const link = writeLink(this.#scopes, user, answer.id!, requester.name, incoming);
+    if (link.ok) return answer;
+    // Without its link, the user's erasure would miss the memory.
+    this.#scopes.getForWrite(part, out).erase(answer.id!, now);
+    return toWriteAnswer(scope, link);
   }
 
   /**
@@ -235,6 +243,8 @@ export class EntryRequests implements MemoryPart {
     if (input.status === 'verified') {
       return errorAnswer('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
     }
+    const problem = input.metadata === undefined ? null : memoryMetadata.metadataProblem(input.metadata);
+    if (problem !== null) return errorAnswer('invalid', problem);
     const authorities: number[] = [];
     for (const id of input.sources ?? []) {
       const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;

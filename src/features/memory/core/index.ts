@@ -6,18 +6,22 @@ export { type MemoryOptions, type MemoryQuestion, MemoryActor } from './memory-a
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
+  isLinkScope,
   isScopeOfUser,
   isUserInstance,
   isUserScope,
+  linkScope,
   mayRead,
   userInstance,
   userScope,
+  userScopeFor,
   scopeOfUserHash,
   type ScopeSettings,
   parseRequester,
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
+export type { CommonLink } from './common-links.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { openScope, Scope, type ScopeOptions } from './scope.ts';
 export { type Change, openWriter, ScopeWriter } from './writer.ts';
@@ -49,3 +53,4 @@ export { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 export { LoadIntent } from './load-requests.ts';
 export { BadRow, type Outgoing, RelayIndex } from './relay-index.ts';
 export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.ts';
+export type { EntryVersion } from './entry-history.ts';

@@ -487,7 +487,8 @@ export class ScopeRegistry {
       lazy.summary.hasPeriods === true ||
       (refreshed !== null && (!scope.periods.isInUse || !this.#correctPeriods(scope, refreshed)));
     this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager, hasPeriods });
-    if (isUnfinished) this.#dirty.add(scope); // `flush` finishes the work
+    const hasHiddenMetadata = lazy.summary.hasPeriods !== true && scope.invalidateWithMetadata();
+    if (isUnfinished || hasHiddenMetadata) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
   }
 

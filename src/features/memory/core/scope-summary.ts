@@ -28,7 +28,7 @@ export interface ScopeSummary {
    * histories of a log.
    */
   readonly isEager: boolean;
-  /** Not true if an earlier release derived the scope's entries, without `fact-periods.ts`. */
+  /** Not true if an earlier release derived the scope's entries, without `fact-periods.ts` and without their metadata. */
   readonly hasPeriods?: boolean;
 }
 

@@ -13,7 +13,7 @@ import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import { refuseUndefinedUser } from '../requests.ts';
+import { refuseUndefinedUser } from '../errors.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
 import { compareHolders, noteKey, sourceHash, sourcesIn } from './note-keys.ts';
