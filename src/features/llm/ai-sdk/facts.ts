@@ -9,6 +9,8 @@ import { extractFacts, toTranscript } from './extract-facts.ts';
 
 const KNOWN_MAX = 20;
 const QUERY_CHARS_MAX = 4000;
+/** The scope that all of a user's agents share, into which `ctx.learn` writes. */
+const USER_SCOPE = /^instance\/~user\/\w+$/;
 
 /** The options of `learnFacts`. */
 export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'modelStep' | 'recordPrompts'> {
@@ -44,9 +46,9 @@ export async function learnFacts(
   const { facts, rejected } = await extractFacts({
     settings: durable(ctx, { model }, { ...durableOptions, stream: false }),
     conversation: transcript,
-    // A user's message cannot replace what is common to all users. Without a user, tags may mark a fact as someone else's.
+    // A user's fact replaces only memories of the scope that it goes into. Without a user, tags may mark a fact as someone else's.
     known: Array.from(recalled.values(), ({ id, scope, tags, text, subject }) =>
-      (user === undefined ? tags.length === 0 : scope.startsWith('instance/')) ? { id, text, subject } : { text, subject },
+      (user === undefined ? tags.length === 0 : USER_SCOPE.test(scope)) ? { id, text, subject } : { text, subject },
     ),
     now: time,
     instructions,

@@ -178,11 +178,8 @@ export class SharedMemory {
     // The store reports a failed search in `gaps`, its notes on what it could not supply.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
-    const general = bounds === PROMPT_LIMITS ? await this.#generalLessons(agent) : [];
-    const matches = [
-      ...found.filter(({ id }) => !general.some((one) => one.id === id)).slice(0, bounds.limit - general.length),
-      ...general,
-    ];
+    const general = bounds === PROMPT_LIMITS && role !== 'reviewer' ? await this.#generalLessons(agent) : [];
+    const matches = [...general, ...found.filter(({ id }) => !general.some((one) => one.id === id))].slice(0, bounds.limit);
     let charsLeft = bounds.all;
     const notes = matches.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
       const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(fullText)];
