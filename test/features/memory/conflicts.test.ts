@@ -125,15 +125,17 @@ describe('onConflict', () => {
 });
 
 describe('facts', () => {
+  const keepsValues = { config: { conflicts: { belief: 'fork' } } };
+
   it('conflict whatever the case, spacing or Unicode form of their subject', async () => {
-    const memory = await open();
+    const memory = await open(keepsValues);
     await memory.learn(fact('Café  Version', '22'));
     await memory.learn(fact('cafe\u0301 version', '24'));
     expect(await memory.conflicts()).toMatchObject([{ sides: [{}, {}] }]);
   });
 
   it('stay in conflict however often one side is repeated, and are resolved at once', async () => {
-    const memory = await open();
+    const memory = await open(keepsValues);
     const old = await memory.learn(fact('port', '80'));
     for (let i = 0; i < 40; i++) await memory.learn(fact('port', '90'));
     const [{ id, sides }] = await memory.conflicts();

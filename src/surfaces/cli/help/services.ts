@@ -130,7 +130,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       fact: {
         type: 'string',
         value: 'A = B',
-        help: 'learn, revise: a single-valued fact, so that another value causes a conflict',
+        help: 'learn, revise: a single-valued fact, which ends your earlier value of A',
       },
       confidence: {
         type: 'string',
