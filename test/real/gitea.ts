@@ -298,6 +298,12 @@ DISABLE_MIGRATIONS = true
 ISSUE_INDEXER_TYPE = db
 [queue]
 TYPE = channel
+; A channel queue that rejects duplicates records an item after sending it. If the item is received in between, it counts as
+; queued for ever, and its pull request is never checked or merged. Gitea's default type is slower, but has no such race.
+[queue.pr_patch_checker]
+TYPE = level
+[queue.actions_ready_job]
+TYPE = level
 [git.config]
 core.fsync = none
 core.hooksPath = ${top}/hooks
