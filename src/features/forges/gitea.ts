@@ -3,6 +3,7 @@
  * A poll (`versions`) returns a hash for each pull request that changes when it does. Gitea's list does not show every change, so
  * a `VersionCache` rereads pull requests, and more often those marked `isWaiting`.
  */
+import { lastOfEachName } from './checks.ts';
 import { type Connection, describeBody } from './connection.ts';
 import { checkGiteaAccess } from './gitea-access.ts';
 import { authorAccount, GiteaApi, type GiteaText, lastReopening } from './gitea-api.ts';
@@ -66,13 +67,22 @@ export function openGitea(connection: Connection, server: string, repository: st
   }
 
   async function readChecks(head: string): Promise<CommitCheck[]> {
-    const statuses = await api.list<Status>(`/commits/${encodeURIComponent(head)}/status`, { field: 'statuses' });
-    return statuses
-      .map(({ context, status, description, target_url }): CommitCheck => {
-        const url = target_url.startsWith('/') ? new URL(server).origin + target_url : target_url;
-        return { name: context, state: checkState(status, description), summary: description, url };
-      })
-      .toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    const commit = `/commits/${encodeURIComponent(head)}`;
+    let checks = (await api.list<Status>(`${commit}/status`, { field: 'statuses' })).map(toCheck);
+    // That list has only the newest status of each name, so a skipped one may hide a result.
+    if (checks.some(({ state }) => state === 'skipped')) {
+      // Despite its name, this order is oldest first.
+      const history = (await api.list<Status>(`${commit}/statuses?sort=highestindex`)).map(toCheck);
+      const newest = new Map(history.map((check) => [check.name, check]));
+      // Even a job that is skipped is first reported as pending.
+      checks = lastOfEachName(history.filter((check) => check.state !== 'pending' || newest.get(check.name) === check));
+    }
+    return checks.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  }
+
+  function toCheck({ context, status, description, target_url }: Status): CommitCheck {
+    const url = target_url.startsWith('/') ? new URL(server).origin + target_url : target_url;
+    return { name: context, state: checkState(status, description), summary: description, url };
   }
 
   async function toPullRequest(pull: Pull): Promise<ForgePullRequest> {
@@ -163,6 +173,7 @@ export function openGitea(connection: Connection, server: string, repository: st
       return null;
     },
     async merge(number, head) {
+      // This read also restarts a conflict check that Gitea has postponed, or lost in a restart. Until that ends, it refuses.
       const pull = await api.get<Pull>(`/pulls/${number}`);
       if (pull.merged) return null;
       if (pull.state === 'closed') return 'the pull request is closed';

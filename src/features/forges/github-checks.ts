@@ -45,6 +45,8 @@ export interface CheckSummary {
 }
 
 export interface GitHubCheck extends CommitCheck {
+  /** The id of its check run, if it comes from an app other than GitHub Actions. */
+  readonly checkRun?: number;
   /** The ids of its job and its workflow run, if it comes from GitHub Actions. */
   readonly job?: number;
   readonly run?: number;
@@ -65,11 +67,20 @@ interface Context extends Partial<
   };
 }
 
+/** A job or a check run in the REST API. */
+interface Attempt {
+  readonly id: number;
+  readonly name: string;
+  readonly conclusion: string | null;
+  readonly html_url: string | null;
+  readonly check_suite?: { readonly id: number } | null;
+}
+
 /** The newest check of each name, sorted by name. */
 export async function readChecks(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
   // The runs are read first, so that a job which fails meanwhile is not taken for a run that failed without one.
   const runs = await readRuns(api, head);
-  const checks = await readRollup(api, head).catch((error: unknown) => {
+  const checks = await readRollup(api, head, runs).catch((error: unknown) => {
     if (isForbidden(error)) return readWithoutCheckRuns(api, head, runs);
     throw error;
   });
@@ -85,25 +96,23 @@ export function rereadPeriod({ optionalState, optionalCounts }: CheckSummary, no
   return isCounted || (optionalState?.state ?? 'SUCCESS') === 'SUCCESS' ? null : Math.floor(nowMs / REREAD_MS);
 }
 
-async function readRollup(api: GitHubApi, head: string): Promise<GitHubCheck[]> {
+async function readRollup(api: GitHubApi, head: string, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
   type Found = { statusCheckRollup: { id: string; contexts: Page<Context> } | null };
   const rollup = (await api.commit<Found>(head, `statusCheckRollup { id ${select(CHECKS)} }`))?.statusCheckRollup;
   const contexts = rollup ? await api.all(rollup.id, 'StatusCheckRollup', CHECKS, rollup.contexts) : [];
-  const checks = contexts
-    .toSorted((a, b) => (a.databaseId ?? 0) - (b.databaseId ?? 0))
-    .map((check): GitHubCheck => {
-      const run = check.checkSuite?.workflowRun;
-      return {
-        // A job has the id of its check run.
-        ...(run
-          ? { ...identifyJob(run.workflow.name, check.name, run.event), job: check.databaseId!, run: run.databaseId }
-          : { name: check.name }),
-        state: toState(check.state ?? check.conclusion ?? null),
-        summary: [check.description, check.title, check.summary].filter(Boolean).join('\n'),
-        url: check.targetUrl ?? check.detailsUrl ?? '',
-      };
-    });
-  return lastOfEachName(withoutEarlierAttempts(checks));
+  const checks = contexts.map((check): GitHubCheck => {
+    const run = check.checkSuite?.workflowRun;
+    return {
+      // A job has the id of its check run.
+      ...(run
+        ? { ...identifyJob(run.workflow.name, check.name, run.event), job: check.databaseId!, run: run.databaseId }
+        : { name: check.name, ...(check.databaseId !== undefined && { checkRun: check.databaseId }) }),
+      state: toState(check.state ?? check.conclusion ?? null),
+      summary: [check.description, check.title, check.summary].filter(Boolean).join('\n'),
+      url: check.targetUrl ?? check.detailsUrl ?? '',
+    };
+  });
+  return lastOfEachName(await restoreEarlierResults(api, head, runs, checks));
 }
 
 async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
@@ -118,16 +127,15 @@ async function readWithoutCheckRuns(api: GitHubApi, head: string, runs: readonly
     }),
   );
   const jobs = await readJobs(api, runs);
-  const visible = lastOfEachName([...statuses, ...withoutEarlierAttempts(jobs)]);
+  const visible = lastOfEachName([...statuses, ...(await restoreEarlierResults(api, head, runs, jobs))]);
   return [...visible, ...describeUnreadable(summary, visible, jobs)];
 }
 
-/** The jobs of the latest attempt of each workflow run, oldest first. */
+/** The jobs of the latest attempt of each workflow run. */
 async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<GitHubCheck[]> {
-  type Job = { id: number; name: string; conclusion: string | null; html_url: string | null };
-  const jobs: (GitHubCheck & { job: number })[] = [];
+  const jobs: GitHubCheck[] = [];
   for (const run of runs) {
-    for (const { id, name, conclusion, html_url: url } of await api.list<Job>(`/actions/runs/${run.id}/jobs`, 'jobs'))
+    for (const { id, name, conclusion, html_url: url } of await api.list<Attempt>(`/actions/runs/${run.id}/jobs`, 'jobs'))
       jobs.push({
         ...identifyJob(run.name ?? '', name, run.event),
         state: toState(conclusion),
@@ -137,7 +145,7 @@ async function readJobs(api: GitHubApi, runs: readonly WorkflowRun[]): Promise<G
         run: run.id,
       });
   }
-  return jobs.toSorted((a, b) => a.job - b.job);
+  return jobs;
 }
 
 /** A check for each run that has not ended, or is the last of its workflow and did not pass, unless one of its jobs shows that. */
@@ -189,8 +197,42 @@ function toState(result: string | null): CommitCheck['state'] {
   return STATES[result?.toUpperCase() ?? 'PENDING'] ?? 'failed';
 }
 
-/** A rerun replaces the jobs of its own workflow run, even those that it skips. `checks` is ordered oldest first. */
-function withoutEarlierAttempts(checks: readonly GitHubCheck[]): GitHubCheck[] {
-  const last = new Map(checks.map((check) => [`${check.run} ${check.name}`, check]));
-  return checks.filter((check) => check.run === undefined || last.get(`${check.run} ${check.name}`) === check);
+/**
+ * GitHub shows only the latest attempt of a check. If that was skipped, the last attempt that passed or failed takes its place.
+ * Returns the checks oldest first.
+ */
+async function restoreEarlierResults(
+  api: GitHubApi,
+  head: string,
+  runs: readonly WorkflowRun[],
+  checks: readonly GitHubCheck[],
+): Promise<GitHubCheck[]> {
+  const lists = new Map<string, Attempt[]>();
+  const readAttempts = async (path: string, field: string): Promise<Attempt[]> => {
+    if (!lists.has(path)) lists.set(path, await api.list<Attempt>(path, field, { filter: 'all' }));
+    return lists.get(path)!.toSorted((a, b) => a.id - b.id);
+  };
+  const restore = async (check: GitHubCheck): Promise<GitHubCheck> => {
+    const { job, run, checkRun } = check;
+    const id = job ?? checkRun;
+    if (check.state !== 'skipped' || id === undefined) return check;
+    if (runs.some((each) => each.id === run && each.run_attempt === 1)) return check;
+    const attempts = await (run === undefined
+      ? readAttempts(`/commits/${head}/check-runs`, 'check_runs')
+      : readAttempts(`/actions/runs/${run}/jobs`, 'jobs'));
+    const latest = attempts.find((each) => each.id === id);
+    const earlier = attempts
+      .filter(({ name, check_suite }) => name === latest?.name && check_suite?.id === latest.check_suite?.id)
+      .findLast(({ conclusion }) => ['passed', 'failed'].includes(toState(conclusion)));
+    if (earlier === undefined) return check;
+    const result = {
+      state: toState(earlier.conclusion),
+      summary: 'The result of an earlier attempt',
+      url: earlier.html_url ?? '',
+    };
+    return { ...check, ...result, ...(job === undefined ? { checkRun: earlier.id } : { job: earlier.id }) };
+  };
+  const restored: GitHubCheck[] = [];
+  for (const check of checks) restored.push(await restore(check));
+  return restored.toSorted((a, b) => (a.job ?? a.checkRun ?? 0) - (b.job ?? b.checkRun ?? 0));
 }

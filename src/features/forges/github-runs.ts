@@ -13,6 +13,7 @@ export interface WorkflowRun {
   readonly workflow_id: number;
   readonly name?: string | null;
   readonly event: string;
+  readonly run_attempt?: number;
   readonly status: string | null;
   readonly conclusion: string | null;
   readonly html_url: string;

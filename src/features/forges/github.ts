@@ -112,7 +112,7 @@ export function openGitHub(
         ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening?.actor ?? null) }),
         ...(pull.isMergeQueueEnabled ? { mergeQueue: pull.isInMergeQueue ? 'queued' : 'required' } : {}),
         hasConflict: pull.mergeable === 'UNKNOWN' ? null : pull.mergeable === 'CONFLICTING',
-        checks: (await readChecks(api, pull.headRefOid)).map(({ job: _job, run: _run, ...check }) => check),
+        checks: (await readChecks(api, pull.headRefOid)).map(({ checkRun: _checkRun, job: _job, run: _run, ...check }) => check),
         comments: await readComments(api, pull),
       };
     },

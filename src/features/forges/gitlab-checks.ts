@@ -108,10 +108,11 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
   const { Jobs, Commits } = api.rest;
   // An external pipeline has no jobs, and a project that has GitLab's own CI switched off refuses to list them.
   const hasJobs = pipeline.source !== 'external';
-  const jobs = hasJobs ? await Jobs.all<Job[]>(project, { pipelineId: id, ...ALL_PAGES }) : [];
+  const jobs = hasJobs ? await Jobs.all<Job[]>(project, { pipelineId: id, includeRetried: true, ...ALL_PAGES }) : [];
   const triggers = hasJobs ? await Jobs.allPipelineBridges<Job[]>(project, id, ALL_PAGES) : [];
   // This list also has the jobs, but with fewer fields.
-  const statuses = trigger === undefined ? await Commits.allStatuses<Job[]>(project, sha, { pipelineId: id, ...ALL_PAGES }) : [];
+  const statuses =
+    trigger === undefined ? await Commits.allStatuses<Job[]>(project, sha, { pipelineId: id, all: true, ...ALL_PAGES }) : [];
   const jobIds = new Set(jobs.map((job) => job.id));
   const all = [...statuses, ...jobs, ...triggers].toSorted((a, b) => a.id - b.id);
   const inherit = (job: Job): Job =>
@@ -119,8 +120,14 @@ async function readPipeline(api: GitLabApi, pipeline: Pipeline, trigger?: Job): 
       ? job
       : { ...job, name: `${trigger.name} / ${job.name}`, allow_failure: job.allow_failure || trigger.allow_failure };
 
+  // The newest attempt of a job counts, but a skipped one does not replace a result.
+  const current = new Map<string, Job>();
+  for (const job of all)
+    if (job.status !== 'skipped' || !['success', 'failed', 'canceled'].includes(current.get(job.name)?.status ?? ''))
+      current.set(job.name, inherit(job));
+
   const checks: Check[] = [];
-  for (const job of new Map(all.map((each) => [each.name, inherit(each)])).values()) {
+  for (const job of current.values()) {
     const child = job.downstream_pipeline;
     if (child?.source === 'parent_pipeline') checks.push(...(await readPipeline(api, child, job)));
     else {

@@ -67,7 +67,7 @@ export interface ForgeService {
   reply(by: Person, number: number, file: string, body: string): Eventually<unknown>;
   /** The visible comments of `bot`, oldest first. `file` is that of a comment in a line thread. */
   ownComments(number: number): Eventually<{ body: string; file?: string }[]>;
-  /** Reports a check. A skipped or cancelled one is reported as the service's own CI does it. */
+  /** Reports a check. A skipped or cancelled one, or one named `job`, is reported as the service's own CI does it. */
   status(
     commit: string,
     name: string,
@@ -492,6 +492,23 @@ export function forgeConformance(getService: () => ForgeService): void {
       await service.status(head, 'test', reported);
       await expectChange();
       expect((await forge.read(number)).checks.map((check) => check.state)).toEqual([state]);
+    }
+  });
+
+  it('keeps a failure when later runs of the check are skipped, until one of them passes', async () => {
+    const { number } = await publish();
+    await service.status(head, 'lint', 'success');
+    for (const [reports, state] of [
+      [['pending', 'skipped'], 'skipped'],
+      [['failure', 'skipped'], 'failed'],
+      [['pending'], 'pending'],
+      [['skipped', 'skipped'], 'failed'],
+      [['success'], 'passed'],
+      [['pending', 'skipped'], 'passed'],
+    ] as const) {
+      for (const reported of reports) await service.status(head, 'job', reported);
+      const { checks } = await forge.read(number);
+      expect(checks.filter(({ name }) => name.includes('job')).map((check) => check.state)).toEqual([state]);
     }
   });
 

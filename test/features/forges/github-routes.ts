@@ -23,6 +23,15 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
   const list = (field: string, all: object[]): Answer => [200, { total_count: all.length, [field]: page(all) }];
   const checks = (ref: string) => github.checks.get(github.branches.get(ref) ?? ref) ?? [];
   const runOf = (check) => check.checkSuite?.workflowRun;
+  const attempts = (all) =>
+    all
+      .filter(({ name, isRepeated }) => name !== undefined && (!isRepeated || input.filter === 'all'))
+      .map(({ databaseId, name, conclusion, detailsUrl }) => ({
+        id: databaseId,
+        name,
+        conclusion: conclusion?.toLowerCase() ?? null,
+        html_url: detailsUrl,
+      }));
   const unused = (): never => {
     throw new Error('the test server only checks the permission of this route');
   };
@@ -110,7 +119,9 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
       (ref) =>
         list(
           'check_runs',
-          checks(ref).flatMap(({ name }) => (name === undefined ? [] : { name })),
+          checks(ref).flatMap((check) =>
+            attempts([check]).map((each) => ({ ...each, check_suite: { id: runOf(check)?.databaseId ?? 0 } })),
+          ),
         ),
     ],
     [`GET ${REPO}/actions/runs`]: [
@@ -129,6 +140,7 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
             id: run.databaseId,
             workflow_id: first.databaseId,
             event: run.event,
+            run_attempt: jobs.some(({ isRepeated }) => isRepeated) ? 2 : 1,
             name,
             status,
             conclusion,
@@ -142,15 +154,7 @@ export function restRoutes(github: GitHubServer, by: string, input): Record<stri
       'actions=read',
       (id) => {
         const jobs = [...github.checks.values()].flat().filter((check) => runOf(check)?.databaseId === Number(id));
-        return list(
-          'jobs',
-          jobs.map(({ databaseId, name, conclusion, detailsUrl }) => ({
-            id: databaseId,
-            name,
-            conclusion: conclusion?.toLowerCase() ?? null,
-            html_url: detailsUrl,
-          })),
-        );
+        return list('jobs', attempts(jobs));
       },
     ],
     [`GET ${REPO}/actions/jobs/{job_id}/logs`]: ['actions=read', () => [302]],

@@ -257,6 +257,8 @@ export class GitHubServer {
         : (this.runs.get(commit)?.findLast((run) => run.workflow.name === workflow && run.event === event) ??
           this.run(commit, workflow, { event }));
     const fields = { name, conclusion, title: null, summary: null, detailsUrl: this.url, checkSuite: { workflowRun } };
+    // GitHub lists earlier attempts only with `filter=all`.
+    for (const check of checks) if (check.name === name && check.checkSuite.workflowRun === workflowRun) check.isRepeated = true;
     const run = this.#node('CheckRun', fields);
     this.checks.set(commit, [run, ...checks]);
     return run.databaseId;
@@ -392,7 +394,9 @@ export class GitHubServer {
 
   /** A token that may not read a check still sees that it exists, and the overall state. */
   #rollup(commit: string, viewer: Credential): object | null {
-    const checks = this.checks.get(commit)?.filter(({ checkSuite }) => checkSuite?.workflowRun?.event !== 'workflow_dispatch');
+    const checks = this.checks
+      .get(commit)
+      ?.filter(({ checkSuite, isRepeated }) => !isRepeated && checkSuite?.workflowRun?.event !== 'workflow_dispatch');
     if (checks === undefined) return null;
     const allows = (name: string): boolean => this.credentials.allows(viewer, `${name}=read`);
     if (!allows('statuses') && !allows('checks')) throw forbidden(viewer);
@@ -402,10 +406,7 @@ export class GitHubServer {
         ? { ...check, checkSuite: { workflowRun: forbidden(viewer) } }
         : check;
     });
-    const newest = new Map(
-      checks.toReversed().map((check) => [`${check.checkSuite?.workflowRun?.id} ${check.name ?? check.context}`, check]),
-    );
-    const results = Array.from(newest.values(), (check) => check.state ?? check.conclusion ?? 'PENDING');
+    const results = checks.map((check) => check.state ?? check.conclusion ?? 'PENDING');
     const isFailed = results.some((result) => !['SUCCESS', 'NEUTRAL', 'SKIPPED', 'PENDING'].includes(result));
     const count = (type: string) =>
       Object.entries(

@@ -90,8 +90,10 @@ describe('GitHub', () => {
       },
       status: (commit, name, state, summary) => {
         // Only a job can be skipped or cancelled, and a job's later results are those of its reruns.
-        const isJob = /skipped|cancelled/.test(state) || github.checks.get(commit)?.some((check) => check.name === name);
-        return isJob ? github.job(commit, 'CI', name, state.toUpperCase()) : github.status(commit, name, state, summary);
+        const isJob =
+          name === 'job' || /skipped|cancelled/.test(state) || github.checks.get(commit)?.some((check) => check.name === name);
+        const conclusion = state === 'pending' ? null : state.toUpperCase();
+        return isJob ? github.job(commit, 'CI', name, conclusion) : github.status(commit, name, state, summary);
       },
       upload: (number, bytes, path) => {
         const link = github.upload(bytes);
@@ -207,7 +209,7 @@ describe('GitHub', () => {
       ['FAILURE', 'failed'],
       [null, 'pending'],
       ['SUCCESS', 'passed'],
-    ])('keeps the result %s when another run skips the job, but not after a rerun', async (conclusion, state) => {
+    ])('keeps the result %s when another run skips the job, but not a cancellation after a rerun', async (conclusion, state) => {
       const { head, checks } = await start();
       github.job(head, 'CI', 'test', conclusion);
       github.run(head, 'CI');
@@ -215,6 +217,32 @@ describe('GitHub', () => {
       for (const name of ['notify', 'test']) github.job(head, 'CI', name, 'SKIPPED');
       expect(await checks()).toEqual(['CI / notify (push) skipped', `CI / test (push) ${state}`]);
     });
+
+    it('does not put an old pass after a newer failure when the rerun of the old run is skipped', async () => {
+      const { head, checks } = await start();
+      github.job(head, 'CI', 'test', 'SUCCESS');
+      github.run(head, 'CI');
+      github.job(head, 'CI', 'test', 'FAILURE');
+      github.runs.get(head)!.reverse(); // the next job joins the older run
+      github.job(head, 'CI', 'test', 'SKIPPED');
+      expect(await checks()).toEqual(['CI / test (push) failed']);
+    });
+  });
+
+  it('keeps the failure of a job or of an app when a later attempt is skipped, and takes it for no other check', async () => {
+    const number = github.pullRequest('bot', 'attempts', 'main', 'Title');
+    const head = github.branches.get('attempts')!;
+    for (const conclusion of ['FAILURE', 'SKIPPED']) {
+      github.job(head, 'CI', 'test', conclusion);
+      github.job(head, null, 'scan', conclusion);
+    }
+    github.job(head, null, 'test', 'SKIPPED');
+    const { checks } = await (await open(github)).read(number);
+    expect(checks.map(({ name, state }) => `${name} ${state}`)).toEqual([
+      'CI / test (push) failed',
+      'scan failed',
+      'test skipped',
+    ]);
   });
 
   it("lists an empty review of Skein's account if it carries a person's reply, and replies after the first comment is deleted", async () => {

@@ -201,8 +201,9 @@ export class GitLabProject {
   status(sha: string, name: string, status: string, description: string | null = null): void {
     const pipeline = this.pipelines.findLast((each) => each.sha === sha) ?? this.pipeline({ sha, source: 'external', status });
     const entry = { id: ++this.#serial, name, status, description, allow_failure: false, target_url: null };
-    pipeline.statuses = [...pipeline.statuses.filter((each) => each.name !== name), entry];
-    const all = [...pipeline.statuses, ...pipeline.jobs].map((each) => each.status);
+    // An unfinished status is updated. A finished one is kept as a retried attempt.
+    pipeline.statuses = pipeline.statuses.filter((each) => each.name !== name || each.status !== 'pending').concat(entry);
+    const all = latestAttempts([...pipeline.statuses, ...pipeline.jobs]).map((each) => each.status);
     pipeline.status = ['pending', 'failed', 'canceled', 'success', 'skipped'].find((each) => all.includes(each));
   }
 
@@ -234,4 +235,9 @@ export class GitLabProject {
     const record = (_: string, name: string) => (this.quickActions.push([by, name]), '');
     return text.replaceAll('\r', '').replace(QUICK_ACTION, record).trimEnd();
   }
+}
+
+/** The last job or status of each name. GitLab lists the others only on request. */
+export function latestAttempts<Job extends { name: string }>(jobs: readonly Job[]): Job[] {
+  return [...new Map(jobs.map((job) => [job.name, job])).values()];
 }

@@ -3,7 +3,7 @@
  * With the files that `gitlab-schemas.ts` names, each exchange is checked against GitLab's OpenAPI description.
  */
 import { buildSchema, type GraphQLSchema } from 'graphql';
-import { FORK_ID, GitLabProject, PATH, PROJECT_ID, user } from './gitlab-project.ts';
+import { FORK_ID, GitLabProject, latestAttempts, PATH, PROJECT_ID, user } from './gitlab-project.ts';
 import { checkExchange, hasGitLabSchemas } from './gitlab-schemas.ts';
 import { GraphqlService, listen, type LocalServer, sendJson } from './local-server.ts';
 
@@ -96,6 +96,7 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
     status,
     web_url: web(`pipelines/${id}`),
   });
+  const attempts = (all: unknown, jobs) => (String(all) === 'true' ? jobs : latestAttempts(jobs));
   const showJob = ({ id, name, status, allow_failure, failure_reason, downstream_pipeline: child }) => ({
     id,
     name,
@@ -245,22 +246,23 @@ export async function startGitLab(files?: Record<string, string>): Promise<GitLa
 
     'GET /projects/{id}/repository/commits/{sha}/merge_requests': ([, sha]) =>
       [...project.requests.values()].filter((each) => each.sha === sha).map(listRequest),
-    'GET /projects/{id}/repository/commits/{sha}/statuses': (_, { pipeline_id }) => [
-      ...pipeline(pipeline_id).jobs.map(({ id, name, status, allow_failure }) => ({ id, name, status, allow_failure })),
-      ...pipeline(pipeline_id).statuses,
-    ],
+    'GET /projects/{id}/repository/commits/{sha}/statuses': (_, { pipeline_id, all }) =>
+      attempts(all, [
+        ...pipeline(pipeline_id).jobs.map(({ id, name, status, allow_failure }) => ({ id, name, status, allow_failure })),
+        ...pipeline(pipeline_id).statuses,
+      ]),
     'GET /projects/{id}/pipelines': (_, { sha }) =>
       project.pipelines
         .filter((each) => each.sha === sha && each.source !== 'parent_pipeline')
         .map(showPipeline)
         .toReversed(),
-    'GET /projects/{id}/pipelines/{pipeline_id}/jobs': ([, id]) =>
-      pipeline(id)
-        .jobs.filter((job) => !('downstream_pipeline' in job))
+    'GET /projects/{id}/pipelines/{pipeline_id}/jobs': ([, id], { include_retried }) =>
+      attempts(include_retried, pipeline(id).jobs)
+        .filter((job) => !('downstream_pipeline' in job))
         .map(showJob),
     'GET /projects/{id}/pipelines/{pipeline_id}/bridges': ([, id]) =>
-      pipeline(id)
-        .jobs.filter((job) => 'downstream_pipeline' in job)
+      latestAttempts(pipeline(id).jobs)
+        .filter((job) => 'downstream_pipeline' in job)
         .map(showJob),
     'GET /projects/{id}/jobs/{job_id}/trace': ([, id]) =>
       Buffer.from(project.pipelines.flatMap(({ jobs }) => jobs).find((job) => job.id === Number(id)).log ?? ''),

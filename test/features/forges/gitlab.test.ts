@@ -207,6 +207,18 @@ describe('GitLab', () => {
     }
   });
 
+  it('keeps the failure of a job, with its log, when its retry is skipped', async () => {
+    const item = await publish();
+    project.pipeline({ sha: head, ref: branch, status: 'success' }, [
+      { name: 'test', status: 'failed', log: 'FAIL total' },
+      { name: 'flaky', status: 'failed' },
+      { name: 'test', status: 'skipped' },
+      { name: 'flaky', status: 'success' },
+    ]);
+    expect(await states(item)).toEqual({ test: 'failed', flaky: 'passed' });
+    expect(await forge.log(head, 'test')).toContain('FAIL total');
+  });
+
   it('lets no skipped job or pipeline hide the result of another pipeline', async () => {
     const item = await publish();
     const manual = ['test', 'slow'].map((name) => ({ name, status: 'manual', allow_failure: true }));
