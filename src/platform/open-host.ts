@@ -30,7 +30,8 @@ import type {
   Telemetry,
 } from '../core/ports/index.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
-import '../runtime/embedded/schema-library.ts'; // registers the loader of the validator, which every host needs
+// oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
+import '../runtime/embedded/schema-library.ts';
 import { makePrivate } from '../runtime/embedded/state-directory.ts';
 import type { Operator, SegmentResolver } from '../runtime/embedded/index.ts';
 import { embeddedActivities } from '../runtime/embedded/activities.ts';

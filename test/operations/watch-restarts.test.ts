@@ -58,7 +58,7 @@ it.for(['ticket', 'pull request'])(
     else forge.read = async (number) => ({ ...(await local.forge.read(number)), state: 'closed' });
     // No poll ends, so none can cancel the round in time.
     const polls = Promise.withResolvers();
-    tickets.versions = () => polls.promise.then(local.tracker.versions);
+    tickets.versions = () => polls.promise.then(() => local.tracker.versions());
     const app = await open();
     const coder = async () => (await app.status()).agents.find(({ name }) => name === 'coder');
     await reaches(closed === 'ticket' ? 'stopped' : 'declined');
@@ -66,7 +66,7 @@ it.for(['ticket', 'pull request'])(
     expect([starts().length, notes(), await app.deadLetters()]).toEqual([2, 'one\nalpha', []]);
 
     Object.assign(ticket, { isActive: true, url: 'reopened' });
-    forge.read = local.forge.read;
+    forge.read = (number) => local.forge.read(number);
     polls.resolve();
     await reaches('in-review');
     expect(notes()).toMatch(/^one\nalpha\nbeta/);

@@ -1,7 +1,8 @@
 /** `openModels`: starts a proxy for several model servers by connecting the deterministic router to the HTTP layer. */
 import type { inference } from './contracts/index.ts';
 import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../core/kernel/index.ts';
-import '../../runtime/embedded/schema-library.ts'; // registers the loader of the validator
+// oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator
+import '../../runtime/embedded/schema-library.ts';
 import { Metrics } from '../../runtime/embedded/metrics.ts';
 import type { KvOptions, ModelCall, ModelTally } from './io/index.ts';
 

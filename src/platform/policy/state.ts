@@ -16,7 +16,8 @@ import {
   type Reviewer,
 } from '../../core/governance/index.ts';
 import { checkArgument, is, type OptionRule } from '../../core/kernel/index.ts';
-import '../../runtime/embedded/schema-library.ts'; // registers the loader of the validator
+// oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator
+import '../../runtime/embedded/schema-library.ts';
 import { PolicyFiles, verifyReview } from '../../runtime/embedded/policy/files.ts';
 import { NewerPolicyFormatError } from '../../runtime/embedded/policy/files.ts';
 import { type PolicyEntry, readPolicyLedger } from './ledger.ts';

@@ -13,7 +13,7 @@ import { isToolApprovalRequest } from '../durable-calls.ts';
 import { fromPieces, omittedFile } from './attachments.ts';
 import type { ClientResult } from './client-tools.ts';
 import type { ChatMessage, UnfinishedTurn } from './message.ts';
-import { REFUSAL_PART, withoutUnjudged } from './refused-turn.ts';
+import { withoutUnjudged } from './refused-turn.ts';
 import {
   type EndState,
   buildMetadata,
@@ -22,6 +22,7 @@ import {
   UiChunks,
   type UiPart,
   withoutRetracted,
+  REFUSAL_PART,
 } from './ui-chunks.ts';
 
 const PERSON_CHARS_MAX = 100;

@@ -1,12 +1,10 @@
 /** What remains of a turn that a guardrail has ended: a notice for the page, and a note for the model's history. */
 import type { AgentContext } from '../../flow/context.ts';
 import type { Refusal } from '../refusal.ts';
-import type { UiChunk } from './ui-chunks.ts';
+import { REFUSAL_PART, type UiChunk } from './ui-chunks.ts';
 
 /** The result of a refused turn, and the text that its page shows. */
 export const REFUSED_TEXT = 'This request was refused.';
-/** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
-export const REFUSAL_PART = 'data-refusal';
 
 /** Tells the turn's readers that it was refused. They drop its last model step, which the guardrail has blocked. */
 export function publishRefusal(ctx: AgentContext, { stage, guardrail }: Refusal): void {

@@ -5,8 +5,7 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { awaitedSignals, type Conversation } from './conversation.ts';
-import { REFUSAL_PART } from './refused-turn.ts';
-import { type UiChunk, UiChunks } from './ui-chunks.ts';
+import { REFUSAL_PART, type UiChunk, UiChunks } from './ui-chunks.ts';
 
 const KEEP_ALIVE_MS = 15_000;
 const READ_AHEAD_CHARS = 16_384;

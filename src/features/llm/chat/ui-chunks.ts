@@ -7,7 +7,9 @@
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
-import { REFUSAL_PART } from './refused-turn.ts';
+
+/** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
+export const REFUSAL_PART = 'data-refusal';
 
 export interface UiChunk {
   readonly type: string;
