@@ -35,7 +35,7 @@ export interface FleetBackend {
 /** A running backend. `log` holds the fleet's output messages for subscribers, and `flags` stores its feature flags. */
 export interface StartedFleet {
   readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close'> &
-    Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | keyof UserMethods>;
+    Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | 'createUserToken' | keyof UserMethods>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
   /** In a cluster: whether this node holds the first partition. */

@@ -62,6 +62,8 @@ export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export { matchesAnswer } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';
 export { remoteUsers, type ServedUsers } from './users/methods.ts';
+export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
+export { fleetOfUserToken } from './users/tokens.ts';
 export { repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
 export { type AgentState, listStates } from './inspect/states.ts';

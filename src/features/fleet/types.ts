@@ -18,6 +18,7 @@ import type { RemoteCalls } from './calls/remote-calls.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
 import type { FleetTopic, JetStreamTopic, KafkaTopic, Sink, Source } from './topics/types.ts';
+import type { UserTokenMethods } from './users/token-types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
 
@@ -143,7 +144,7 @@ export type FleetEvent =
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
 export interface RunningFleet<Types extends string = string>
-  extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl, UserMethods {
+  extends Omit<Flow<Contract, Types>, 'tell' | 'said'>, FlagControl, UserMethods, UserTokenMethods {
   /** The fleet's name. */
   readonly name: string;
   /** The absolute path of the state directory. */

@@ -23,6 +23,7 @@ import {
   messageHash,
   OUTPUT_AGENT,
   TOOL_AGENT,
+  USER_TOKEN_PERSON,
 } from './core/approvals.ts';
 import { FLOW_ACTOR } from './core/plan.ts';
 import type { FlowMessage } from './core/run-payload.ts';
@@ -152,6 +153,7 @@ export class FlowGate implements Gate {
     const first = active.decide(start);
     const others = this.#decideDelivery(action, message.type, names.sender(message.source), receiver, data);
     if (isRestricted) others.push(evaluateRestriction(restriction, start));
+    const isAskedByPolicy = isHeld(message) || [first, ...others].some(({ verdict }) => verdict === 'ask');
     // A tool call can ask for approval by itself, with the option `approval` of `ctx.authorize`.
     const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
     if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
@@ -162,8 +164,13 @@ export class FlowGate implements Gate {
     const { id, policy } = first;
     if (approval?.decision?.decision !== 'approve') {
       const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
-      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
+      // A request whose reason is just the tool's own may be answered by the end user, so a policy's must differ from that.
+      const suffix = isAskedByPolicy && reason === why ? ' (required by a policy)' : '';
+      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason + suffix };
     }
+    // The policy was activated after the user was asked.
+    if (isAskedByPolicy && approval.decision.by.startsWith(USER_TOKEN_PERSON))
+      return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
     const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
     const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);
     if (problem !== null) return { verdict: 'deny', id, policy, reason: `approval-invalid (${problem})` };

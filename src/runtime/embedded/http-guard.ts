@@ -29,6 +29,8 @@ export interface GuardOptions {
   readonly credentialOf?: (request: IncomingMessage) => string | undefined;
   /** Exempts a request from the Host check. By default all are exempt if the server is not on loopback and has no `publicUrl`. */
   readonly anyHost?: (request: IncomingMessage) => boolean;
+  /** The CORS headers for a request from another site's page, or null to refuse it. Default: all are refused. */
+  readonly cors?: (request: IncomingMessage) => Readonly<Record<string, string>> | null;
   /** Writes an error. Default: `{"error": message}`. */
   readonly refuse?: (response: ServerResponse, status: number, message: string) => void;
   /** Receives what the listener throws. The client gets a 500 without details. */
@@ -66,8 +68,11 @@ export function createGuardedServer(
     if (!allowedHostNames.has(authority.replace(/:\d+$/, '')) && !anyHost(request))
       return [421, `the Host header must be ${publicUrl === null ? '127.0.0.1 or localhost' : 'that of the public URL'}`];
     const ownOrigin = authority === publicUrl?.host ? publicUrl.origin : `${tls === null ? 'http' : 'https'}://${authority}`;
-    if (origin !== undefined && origin !== ownOrigin && origin !== publicUrl?.origin)
-      return [403, 'requests from the pages of other sites are not allowed'];
+    if (origin !== undefined && origin !== ownOrigin && origin !== publicUrl?.origin) {
+      const headers = options.cors?.(request) ?? null;
+      if (headers === null) return [403, 'requests from the pages of other sites are not allowed'];
+      for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
+    }
     const client = clients.get(clientAddress(request, options.behindProxy === true));
     const credential = credentialOf(request);
     if (credential !== undefined) {

@@ -6,13 +6,16 @@ import { findAsset, PAGE_POLICY } from '../console/index.ts';
 import type { Access } from './access/index.ts';
 import type { Person, Role } from './person.ts';
 import type { ApiContext } from './context.ts';
-import { ApiError, notFound, toProblemDetails } from './errors.ts';
+import { ApiError, notFound, type ProblemDetails, toProblemDetails } from './errors.ts';
 import { formatEvent, type ServerEvent, toResponseStream } from './events.ts';
 import { buildOpenApi } from './openapi.ts';
 import { type Http, type HttpEnv, readFields, readJson, readQuery, violations } from './request.ts';
-import { API_PREFIX, type ApiRequest, type Route } from './route.ts';
+import { API_PREFIX, type ApiRequest, matchesPath, type Route } from './route.ts';
 import { Snapshots } from './snapshots.ts';
 import { maskFor } from './masking.ts';
+import { toUserProblem, UserAdmission } from './user-tokens/admission.ts';
+import { userTokenOf } from './user-tokens/requests.ts';
+import { USER_TOKEN_ROUTES } from './user-tokens/routes.ts';
 
 /** How often the credentials of an open request, such as a stream, are checked again. */
 const RECHECK_MS = 30_000;
@@ -54,7 +57,7 @@ export interface AppOptions {
 }
 
 export async function createApp(context: ApiContext, options: AppOptions): Promise<Hono<HttpEnv>> {
-  const { access, routes, onError } = options;
+  const { access, routes } = options;
   const app = new Hono<HttpEnv>();
   const point: MountPoint = {
     app,
@@ -75,12 +78,24 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     for (const [name, value] of Object.entries(HEADERS)) http.env.outgoing.setHeader(name, value);
     return next();
   });
+  app.use(access.checkTransport);
+  const serving: Serving = { ...options, context, snapshots: new Snapshots(), toProblem: toProblemDetails };
+  // A request with a user token never reaches the routes below, whatever is added to them.
+  const userApp = createUserApp({ ...serving, toProblem: toUserProblem });
+  app.use(async (http, next) => {
+    if (http.req.method === 'OPTIONS' && http.env.outgoing.hasHeader('Access-Control-Allow-Origin')) return http.body(null, 204);
+    return userTokenOf(http.env.incoming) === null ? next() : userApp.fetch(http.req.raw, http.env);
+  });
   access.install(app);
-  const snapshots = new Snapshots();
   for (const route of routes)
-    app.on(route.method, API_PREFIX + route.path, (http) => handleRoute(route, http, point, snapshots, options));
+    app.on(route.method, API_PREFIX + route.path, async (http) => {
+      const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role as Role);
+      return handleRoute(route, { http, person, signal: point.lifetime(http) }, serving);
+    });
   let document: object | undefined;
-  app.get('/openapi.json', (http) => http.json((document ??= buildOpenApi(routes, context.surface.versions.skein))));
+  app.get('/openapi.json', (http) =>
+    http.json((document ??= buildOpenApi(routes, context.surface.versions.skein, USER_TOKEN_ROUTES))),
+  );
   for (const mount of options.mounts) await mount(point);
   // No route matched. Serve a static file of the console if there is one, and otherwise answer 404 or 405.
   app.all('*', async (http) => {
@@ -88,42 +103,62 @@ export async function createApp(context: ApiContext, options: AppOptions): Promi
     const asset = ['GET', 'HEAD'].includes(method) && !path.startsWith('/api/') ? await findAsset(path) : null;
     if (asset !== null) return http.body(asset.text, 200, { 'Content-Type': asset.type });
     await point.admit(http, 'viewer');
-    const allowed = routes.filter((route) => new RegExp(`^${API_PREFIX}${route.path.replaceAll(/:\w+/g, '[^/]+')}$`).test(path));
+    const allowed = routes.filter((route) => matchesPath(route, path));
     if (allowed.length === 0) throw notFound(`there is no route ${path}; /openapi.json lists them`);
     http.header('Allow', allowed.map((route) => route.method).join(', '));
     throw new ApiError(405, 'method-not-allowed', `${path} does not accept ${method}`);
   });
-  app.onError((error, http) => {
-    // An error is not logged if the client has already disconnected.
-    const problem = toProblemDetails(error, http.env.outgoing.destroyed ? () => {} : onError);
-    if (problem.status === 401) http.header('WWW-Authenticate', 'Bearer');
-    if (problem.status === 503) http.header('Retry-After', '1');
-    return http.body(JSON.stringify(problem), problem.status as ContentfulStatusCode, {
-      'Content-Type': 'application/problem+json',
-    });
-  });
+  app.onError((error, http) => problemResponse(error, http, serving));
   return app;
 }
 
+interface Serving extends Pick<AppOptions, 'access' | 'onError' | 'checkResponses'> {
+  readonly context: ApiContext;
+  readonly snapshots: Snapshots;
+  readonly toProblem: (error: unknown, report: (error: unknown) => void) => ProblemDetails;
+}
+
+/** The app for requests with a user token. It has only `USER_TOKEN_ROUTES`. */
+function createUserApp(serving: Serving): Hono<HttpEnv> {
+  const app = new Hono<HttpEnv>();
+  const admission = new UserAdmission(serving.context);
+  for (const route of USER_TOKEN_ROUTES)
+    app.on(route.method, API_PREFIX + route.path, async (http) =>
+      handleRoute(route, { http, ...(await admission.admit(http)) }, serving),
+    );
+  app.all('*', () => {
+    throw new ApiError(403, 'forbidden', 'a user token cannot be used on this route');
+  });
+  app.onError((error, http) => problemResponse(error, http, serving));
+  return app;
+}
+
+function problemResponse(error: unknown, http: Http, { toProblem, onError }: Serving): Response {
+  // An error is not logged if the client has already disconnected.
+  const problem = toProblem(error, http.env.outgoing.destroyed ? () => {} : onError);
+  if (problem.status === 401) http.header('WWW-Authenticate', 'Bearer');
+  if (problem.status === 503) http.header('Retry-After', '1');
+  return http.body(JSON.stringify(problem), problem.status as ContentfulStatusCode, {
+    'Content-Type': 'application/problem+json',
+  });
+}
+
 /**
- * Authenticates and validates a request, and calls the route's handler. The response has one of three forms:
+ * Validates an authenticated request, and calls the route's handler. The response has one of three forms:
  * - If the route is `live` and the client accepts server-sent events, a stream that repeats the response whenever it changes.
  * - If the route `streams`, the handler's own events.
  * - Otherwise JSON.
  */
 async function handleRoute(
   route: Route,
-  http: Http,
-  point: MountPoint,
-  snapshots: Snapshots,
-  options: AppOptions,
+  { http, person, signal }: Pick<ApiRequest, 'http' | 'person' | 'signal'>,
+  { context, snapshots, toProblem, ...options }: Serving,
 ): Promise<Response> {
-  const person = route.role === 'anyone' ? ANONYMOUS : await point.admit(http, route.role);
-  const signal = point.lifetime(http);
   const request: ApiRequest = {
-    context: point.context,
+    context,
     person,
     signal,
+    authorize: (role) => options.access.authorize(person, role, http),
     http,
     params: readFields(route.params, 'the path', (name) => http.req.param(name)),
     query: route.role === 'anyone' ? undefined : readQuery(http, route.query),
@@ -131,7 +166,7 @@ async function handleRoute(
     body: route.body && route.consumes === undefined ? await readJson(http, route.body, route.bodyBytesMax) : undefined,
   };
   // For a caller who may only view, `mask` hides the encrypted fields of the response. It is null for other callers.
-  const mask = route.role === 'anyone' ? null : maskFor(person, point.context, http.req.param('fleet'));
+  const mask = route.role === 'anyone' || route.role === 'user' ? null : maskFor(person, context, http.req.param('fleet'));
   const serialize = async (value: unknown): Promise<string> => {
     const json = JSON.stringify(mask === null ? value : await mask(value));
     const schemaViolations =
@@ -141,7 +176,7 @@ async function handleRoute(
     return json;
   };
   const problemEvent = (error: unknown, ended: AbortSignal): string =>
-    formatEvent('problem', JSON.stringify(toProblemDetails(error, ended.aborted ? () => {} : options.onError)));
+    formatEvent('problem', JSON.stringify(toProblem(error, ended.aborted ? () => {} : options.onError)));
   const stream = (chunks: AsyncIterable<string>): Response =>
     http.body(toResponseStream(chunks, ': heartbeat\n\n'), 200, {
       'Content-Type': 'text/event-stream',
@@ -162,6 +197,8 @@ async function handleRoute(
       snapshots.watch(JSON.stringify([route.id, request.params, request.query, mask === null]), route.live, read, signal),
     );
   }
+  // The token may have ended while the body was arriving.
+  if (signal.reason instanceof ApiError) throw signal.reason;
   http.status(route.statuses?.[0] ?? 200);
   const result = await route.handle(request);
   if (route.streams !== true) return http.body(await serialize(result), { headers: { 'Content-Type': 'application/json' } });
@@ -171,7 +208,8 @@ async function handleRoute(
         for await (const { event, id, data } of result as AsyncIterable<ServerEvent>)
           yield formatEvent(event, data === undefined ? data : await serialize(data), id);
       } catch (error) {
-        if (!signal.aborted) yield problemEvent(error, signal);
+        // If the token has ended, the client is still there to be told.
+        if (!signal.aborted || signal.reason instanceof ApiError) yield problemEvent(signal.reason ?? error, signal);
       }
     })(),
   );

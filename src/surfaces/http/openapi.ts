@@ -6,14 +6,17 @@ import { API_PREFIX, type Route } from './route.ts';
 import { NamedSchemas } from './openapi-schemas.ts';
 
 const LIVE = 'With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.';
+const USER_TOKEN = "A token from `createUserToken`. It reaches one user's messages, and cannot set an operator's options.";
 
-export function buildOpenApi(routes: readonly Route[], version: string): object {
+/** Each of `userRoutes` either limits the route with the same id to a user token, or exists only for such tokens. */
+export function buildOpenApi(routes: readonly Route[], version: string, userRoutes: readonly Route[] = []): object {
   const paths: Record<string, Record<string, object>> = {};
   const schemas = new NamedSchemas();
-  for (const route of routes)
+  for (const route of [...routes, ...userRoutes.filter(({ id }) => !routes.some((one) => one.id === id))])
     (paths[API_PREFIX + route.path.replaceAll(/:(\w+)/g, '{$1}')] ??= {})[route.method.toLowerCase()] = describeOperation(
       route,
       schemas,
+      userRoutes.some(({ id }) => id === route.id),
     );
   const problem = { 'application/problem+json': { schema: schemas.refer(ProblemDetails, 'Problem') } };
   return {
@@ -23,7 +26,10 @@ export function buildOpenApi(routes: readonly Route[], version: string): object 
     components: {
       schemas: schemas.byName(),
       responses: { Problem: { description: 'An error, as RFC 9457 problem details', content: problem } },
-      securitySchemes: { bearer: { type: 'http', scheme: 'bearer' } },
+      securitySchemes: {
+        bearer: { type: 'http', scheme: 'bearer' },
+        userToken: { type: 'http', scheme: 'bearer', description: USER_TOKEN },
+      },
     },
   };
 }
@@ -35,6 +41,7 @@ export function buildOpenApi(routes: readonly Route[], version: string): object 
 function describeOperation(
   { id, path, summary, role, params, query, headers, body, consumes, response, ...route }: Route,
   schemas: NamedSchemas,
+  takesUserToken: boolean,
 ): object {
   const name = id[0]!.toUpperCase() + id.slice(1);
   const data = schemas.refer(response, `${name}${route.streams ? 'Event' : 'Response'}`);
@@ -52,7 +59,10 @@ function describeOperation(
     summary,
     ...(route.live !== undefined && { description: LIVE }),
     tags: [path.split('/')[1]],
-    security: role === 'anyone' ? [] : [{ bearer: [role] }],
+    security: [
+      ...(role === 'anyone' || role === 'user' ? [] : [{ bearer: [role] }]),
+      ...(takesUserToken ? [{ userToken: [] }] : []),
+    ],
     parameters: [
       ...describeParameters(params, 'path'),
       ...describeParameters(query, 'query'),

@@ -1,5 +1,6 @@
 /** The authenticated caller of an HTTP request, and the roles that decide what they may do. */
 import { hash } from 'node:crypto';
+import type { UserGrant } from '../../features/fleet/index.ts';
 
 export const ROLES = ['viewer', 'operator', 'approver'] as const;
 export type Role = (typeof ROLES)[number];
@@ -12,6 +13,8 @@ export interface Person {
   readonly how: 'token' | 'oidc';
   /** When the session ends, in milliseconds since the epoch. A token has none. */
   readonly expiresAt?: number;
+  /** What a user token allows. Its holder has no roles. */
+  readonly grant?: UserGrant & { readonly fleet: string };
 }
 
 const NAME_MAX = 100;

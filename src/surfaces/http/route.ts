@@ -16,6 +16,8 @@ export interface ApiRequest<P = unknown, Q = unknown, H = unknown, B = unknown> 
   readonly body: B;
   /** Aborted when the client leaves or the server closes. */
   readonly signal: AbortSignal;
+  /** Throws unless the caller also has this role, and the passkey that it may require. */
+  readonly authorize: (role: Role) => Promise<void>;
   /** For `http.status()` and `http.header()`. */
   readonly http: Http;
 }
@@ -30,9 +32,10 @@ interface Operation<P, Q, H, B, R> {
   readonly summary: string;
   /**
    * The role that the caller needs. With `anyone`, which is meant for webhooks, there is no authentication, and the handler must
-   * check a secret of its own. The query is then ignored, because a webhook's sender may add parameters.
+   * check a secret of its own. The query is then ignored, because a webhook's sender may add parameters. `user` is the
+   * holder of a user token, and belongs only in `USER_TOKEN_ROUTES`.
    */
-  readonly role: Role | 'anyone';
+  readonly role: Role | 'anyone' | 'user';
   readonly params?: P;
   /** The schema of the query. Values are converted to the numbers, booleans and arrays that it asks for. */
   readonly query?: Q;
@@ -61,6 +64,10 @@ export interface Route extends Operation<Fields, Fields, Fields, TSchema | undef
   /** Set if the handler returns server-sent events. See `streamRoute`. */
   readonly streams?: true;
   handle(request: ApiRequest): unknown;
+}
+
+export function matchesPath(one: Route, path: string): boolean {
+  return new RegExp(`^${API_PREFIX}${one.path.replaceAll(/:\w+/g, '[^/]+')}$`).test(path);
 }
 
 /**

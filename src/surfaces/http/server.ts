@@ -8,6 +8,8 @@ import { type ContextOptions, openContext } from './context.ts';
 import { ApiError } from './errors.ts';
 import { isCallback } from './routes/callbacks.ts';
 import { ROUTES } from './routes/index.ts';
+import { corsHeaders, userTokenOf } from './user-tokens/requests.ts';
+import { USER_TOKEN_ROUTES } from './user-tokens/routes.ts';
 
 export type { Mount };
 
@@ -57,11 +59,12 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     // Skip the check of the Host header for health probes from other machines, and for webhook callbacks. The host names by which
     // a metrics scraper, a kubelet or a tunnel reaches this machine cannot be known here.
     anyHost: (request) => (isProbe(request.url) && !isLoopback(options.host)) || isCallback(request),
+    cors: (request) => corsHeaders(request, access.origins, USER_TOKEN_ROUTES),
     refuse,
     onError,
   };
   const server = createGuardedServer(guard, (request, response) =>
-    (isProbe(request.url) ? probes! : handleRequest)(request, response),
+    (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response),
   );
   const listening = await listen(server, options.port, options.host);
   const origin = access.guard.tls === null ? listening.address : listening.address.replace('http:', 'https:');

@@ -106,7 +106,11 @@ export const ACCESS: Flags = {
   },
   'https-cert': { type: 'string', value: 'FILE', help: 'Serve HTTPS with this PEM certificate chain' },
   'https-key': { type: 'string', value: 'FILE', help: 'Private key of that certificate' },
-  access: { type: 'string', value: 'FILE', help: 'YAML file with the OIDC provider, roles, tokens and passkey setting' },
+  access: {
+    type: 'string',
+    value: 'FILE',
+    help: 'YAML file with the OIDC provider, roles, tokens, passkey setting and allowed origins',
+  },
 };
 
 export const FAIL_ON: Flags = {

@@ -42,7 +42,8 @@ test('the OpenAPI document is valid, and has every route once, with all its path
   expect(new Set(ROUTES.map(({ id }) => id)).size).toBe(ROUTES.length);
   for (const { id, method, path, role } of ROUTES) {
     const operation = document.paths[`/api/v1${path.replaceAll(/:(\w+)/g, '{$1}')}`][method.toLowerCase()];
-    expect(operation).toMatchObject({ operationId: id, security: role === 'anyone' ? [] : [{ bearer: [role] }] });
+    expect(operation.operationId).toBe(id);
+    expect(operation.security.filter((one) => !('userToken' in one))).toEqual(role === 'anyone' ? [] : [{ bearer: [role] }]);
     const inPath = operation.parameters.filter((one) => one.in === 'path').map(({ name }) => `:${name}`);
     expect(inPath.toSorted(), id).toEqual((path.match(/:\w+/g) ?? []).toSorted());
   }

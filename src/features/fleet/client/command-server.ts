@@ -20,7 +20,7 @@ import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Jobs } from '../users/jobs.ts';
-import type { ServedUsers } from '../users/methods.ts';
+import type { AnswerToken, ServedUsers } from '../users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
@@ -38,6 +38,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
   readonly sendAfterBacklog: SendWithChosenId;
+  readonly answerToken: AnswerToken;
 }
 
 export class CommandServer {
@@ -122,6 +123,10 @@ export class CommandServer {
         return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
+      case 'create-token':
+      case 'check-token':
+      case 'user-memories':
+        return flow.answerToken(request);
       // This case and the next two serve a named subscription to the fleet's outputs.
       case 'start':
         return log.start(request.name, request.from);

@@ -27,7 +27,8 @@ import type { FleetMesh } from '../mesh/types.ts';
 import { aFleetName, stateDirectory } from '../names.ts';
 import { remoteAccess } from './remote-access.ts';
 import { subscribe, type SubscribeOptions, type Subscriber } from '../subscriptions.ts';
-import { remoteUsers } from '../users/methods.ts';
+import { remoteUsers, tokenMethods } from '../users/methods.ts';
+import type { UserTokenMethods } from '../users/token-types.ts';
 import type { UserMethods } from '../users/types.ts';
 import type { FleetSummary, SendRequest } from './wire.ts';
 
@@ -49,7 +50,7 @@ export interface ConnectOptions extends Pick<ClusterOptions, 'store' | 'nats' | 
 }
 
 /** Talks to a running fleet. It holds no connection while it is idle, so it needs no closing and outlives a restart of the fleet. */
-export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
+export interface FleetClient extends FlagControl, MessageMethods, UserMethods, UserTokenMethods {
   /** The fleet's name. */
   readonly name: string;
   /** Runs coordinated actions and scatter-gather on the fleet's members. */
@@ -164,6 +165,7 @@ export function createFleetClient(
     ...flagControl((request) => connection.request(request)),
     ...messageMethods(access, async (file) => (await import('../../flow/signer.ts')).openSigner(file, home)),
     ...remoteUsers((request) => connection.request(request)),
+    ...tokenMethods((request) => connection.request(request)),
     approvals: () => access.approvals(null),
     send: (contract, data, callOptions) => send(contract, data, callOptions, true) as never,
     // A call is never queued (`mayQueue` is false), because its caller waits for the result anyway.

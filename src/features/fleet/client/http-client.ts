@@ -6,6 +6,7 @@ import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions
 import { messageStream, type StreamEvent, type StreamOptions } from '../../flow/stream-events.ts';
 import { type Call, type ClientOptions, messageFailureError, Transport } from './http-transport.ts';
 import type { FleetDefinition } from '../types.ts';
+import type { MemoryPage, MemoryQuery, UserTokenMethods } from '../users/token-types.ts';
 
 const WAIT_SECONDS = 25; // below the idle timeouts of common proxies
 
@@ -35,7 +36,8 @@ export interface PendingApproval {
  * differences: a contract is given by its name or type, and a signal carries only JSON. It retries requests without duplicating
  * their effects, and needs no closing.
  */
-export interface HttpClient<C extends Contract = Contract> extends Pick<MessageMethods, 'describe' | 'find' | 'stream'> {
+export interface HttpClient<C extends Contract = Contract>
+  extends Pick<MessageMethods, 'describe' | 'find' | 'stream'>, UserTokenMethods {
   /**
    * Sends a message, and resolves once it is durable.
    *
@@ -64,6 +66,8 @@ export interface HttpClient<C extends Contract = Contract> extends Pick<MessageM
   approve(approvalId: string, options?: { readonly comment?: string }): Promise<void>;
   /** Rejects a pending request, with a reason. */
   reject(approvalId: string, options: { readonly comment: string }): Promise<void>;
+  /** Lists or searches the memories of the user whose token the client has. It needs a user token. */
+  memories(query?: MemoryQuery): Promise<MemoryPage>;
 }
 
 interface Outcome {
@@ -181,6 +185,12 @@ export function createClient(options: ClientOptions): HttpClient {
     },
     approve: (id, how) => decide(id, 'approve', how),
     reject: (id, how) => decide(id, 'reject', how),
+    memories: async (query) => http.json({ path: `${base}/memories`, query: { ...query } }),
+    createUserToken: async ({ contracts, signals, ...rest }) =>
+      http.json({
+        path: `${base}/users/tokens`,
+        body: { ...rest, contracts: contracts?.map(nameOf), signals: signals?.map(nameOf) },
+      }),
   };
   return client;
 }
@@ -196,6 +206,10 @@ function checkClientOptions(options: Partial<ClientOptions> = {}): void {
     !['undefined', 'function'].includes(typeof fetch) && '"fetch" must be a function',
   ].find(Boolean);
   if (problem) throw new InvalidOptionError(`createClient: ${problem}`);
+}
+
+function nameOf(contract: Contract | string): string {
+  return typeof contract === 'string' ? contract : contract.type;
 }
 
 /** Encodes one segment of a URL path. It rejects `.` and `..`, which `fetch` would resolve to another route. */

@@ -24,7 +24,10 @@ export interface ClientOptions {
   readonly url: string | URL;
   /** The fleet's name. */
   readonly fleet: string;
-  /** The bearer token, or a function that returns it for each request. Default: none, for a proxy that adds it. */
+  /**
+   * The bearer token, or a function that returns it for each request. With a function, a wait or a stream outlasts the expiry of a
+   * user token. Default: none, for a proxy that adds it.
+   */
   readonly token?: string | undefined | (() => string | Promise<string>);
   /** How long to repeat a request while the server or the fleet is unavailable, in milliseconds. Default: 30,000. */
   readonly retryMs?: number | undefined;
@@ -113,8 +116,11 @@ export class Transport {
     return async (error) => {
       signal?.throwIfAborted();
       deadline = Math.min(deadline, Date.now() + (this.#options.retryMs ?? 30_000));
-      if (!(error instanceof SkeinError && (error.retryable || error instanceof ClosedError)) || Date.now() >= deadline)
-        throw error;
+      const renewsToken = typeof this.#options.token === 'function';
+      const isTemporary =
+        error instanceof SkeinError &&
+        (error.retryable || error instanceof ClosedError || (renewsToken && error.code === 'token-expired'));
+      if (!isTemporary || Date.now() >= deadline) throw error;
       await new Promise((resolve) => void setTimeout(resolve, pauseMs * (0.5 + Math.random() / 2)));
       pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX);
     };

@@ -21,6 +21,7 @@ import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/api.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
 import type { UserRequest } from '../users/jobs.ts';
+import type { TokenRequest } from '../users/token-types.ts';
 
 export type { SignalState } from '../../flow/core/steps.ts';
 
@@ -37,6 +38,7 @@ export const INLINE_BYTES_MAX = 60_000;
 export type FleetRequest =
   | AccessRequest
   | UserRequest
+  | TokenRequest
   | MeshRequest
   | FlagRequest
   | GatherWireRequest

@@ -20,7 +20,7 @@ import { systemClock } from '../mesh/alarm.ts';
 import { renderFleetMetrics, storeFailures } from '../monitoring/metrics.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
-import { userFields } from '../users/methods.ts';
+import { serveTokens, tokenMethods, userFields } from '../users/methods.ts';
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
@@ -36,6 +36,7 @@ import { startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
+import { clusterTokenSource } from './user-tokens.ts';
 import { startUsers } from './users.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import { hostId } from '../../../platform/host-address.ts';
@@ -102,7 +103,13 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const users = addPlugin(
         startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [clusterBacklog, embeddedBacklog] }),
       );
-      const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods });
+      const answerToken = serveTokens({
+        definition,
+        directory,
+        memory: memory.replicas[0]!,
+        cluster: clusterTokenSource(node, partitions),
+      });
+      const served = Promise.resolve({ ...flow, ...backlog.served, ...users.methods, answerToken });
       const server = new CommandServer(definition, directory, served, log, mesh, flags, node.name);
       addPlugin({ close: node.serve({ fleet: (request) => server.answer(request) }) });
       // Delete the local log of policy decisions, which may have plaintext from before the fleet was encrypted.
@@ -123,7 +130,14 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
-        methods: { ...flow, ...backlog.methods, ...users.methods, ...health, memory: (options) => memory.open(options) },
+        methods: {
+          ...flow,
+          ...backlog.methods,
+          ...users.methods,
+          ...tokenMethods(answerToken),
+          ...health,
+          memory: (options) => memory.open(options),
+        },
         log,
         flags,
         isLeader: () => node.holds(partitionHost(name, 0)),

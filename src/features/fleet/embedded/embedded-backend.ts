@@ -30,7 +30,15 @@ import { memoryHost, partitionDirectory } from '../names.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
 import type { FleetDefinition, OpenFleetOptions } from '../types.ts';
-import { askOpenPartition, askOwnNode, finishErasures, userFields, userMethods } from '../users/methods.ts';
+import {
+  askOpenPartition,
+  askOwnNode,
+  finishErasures,
+  serveTokens,
+  tokenMethods,
+  userFields,
+  userMethods,
+} from '../users/methods.ts';
 import type { Holders } from '../users/types.ts';
 
 export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
@@ -73,6 +81,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         isCluster: false,
       });
       const users = userMethods(holders);
+      const answerToken = serveTokens({ definition, directory, memory });
       // The backlog has the messages that clients queued while the fleet was down.
       const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
         serveBacklog(definition, {
@@ -85,7 +94,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           isResponsible: () => true,
         }),
       );
-      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users }));
+      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
       const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh, shards });
@@ -110,6 +119,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           ...methods,
           ...(await backlog).methods,
           ...users,
+          ...tokenMethods(answerToken),
           memory: () => memory.open(),
           metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
           readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),

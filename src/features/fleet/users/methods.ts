@@ -4,15 +4,20 @@
  */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
+import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
+import type { TokenRequest, UserToken, UserTokenMethods, UserTokenOptions } from './token-types.ts';
+import type { TokenSource, UserTokens } from './tokens.ts';
 import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+
+const TOKEN_MS_MAX = 86_400_000;
 
 /** The methods as a server offers them. `by` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
@@ -45,6 +50,39 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
     forgetUser: (user, by) => ask<UserErasure>('forget-user', 'forgetUser', user, by?.person),
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
   };
+}
+
+export type AnswerToken = (request: TokenRequest) => Promise<unknown>;
+
+/** The fleet's side of user tokens. */
+export function serveTokens(source: TokenSource): AnswerToken {
+  let tokens: Promise<UserTokens> | undefined;
+  return async (request) =>
+    (await (tokens ??= import('./tokens.ts').then((code) => new code.UserTokens(source)))).answer(request);
+}
+
+export function tokenMethods(request: AnswerToken): UserTokenMethods {
+  return {
+    createUserToken: async (options) =>
+      (await request({ op: 'create-token', options: acceptTokenOptions(options) })) as UserToken,
+  };
+}
+
+/** Validates the options, and replaces contracts by their types. */
+export function acceptTokenOptions(
+  options: UserTokenOptions,
+): Omit<UserTokenOptions, 'contracts' | 'signals'> & { readonly contracts: string[]; readonly signals: string[] | undefined } {
+  const names = is.listOf(is.rule('a name or a contract', (one) => (typeof one === 'string' && one !== '') || isContract(one)));
+  checkOptions<UserTokenOptions>('createUserToken', options, {
+    user: is.required(is.text),
+    contracts: is.required(names),
+    signals: names,
+    confirms: is.listOf(is.text),
+    ttlMs: is.integer(1, TOKEN_MS_MAX),
+  });
+  if (options.contracts.length === 0) throw new InvalidOptionError('createUserToken: "contracts" is empty');
+  const nameOf = (one: Contract | string): string => (typeof one === 'string' ? one : one.type);
+  return { ...options, contracts: options.contracts.map(nameOf), signals: options.signals?.map(nameOf) };
 }
 
 /**

@@ -29,6 +29,9 @@ export const TOOL_TYPE = 'skein.intent.tool.v1';
  */
 export const HELD_SUFFIX = '/held';
 
+/** The start of the name under which a user token acts. Such a decision never satisfies a policy. */
+export const USER_TOKEN_PERSON = 'user-token:';
+
 const ID_DIGITS = 16;
 
 /** The stored form of a request. Its key is the id of the message. */

@@ -6,6 +6,7 @@ export {
   OUTPUT_AGENT,
   TOOL_AGENT,
   TOOL_TYPE,
+  USER_TOKEN_PERSON,
   APPROVAL_TABLE,
   type ApprovalDecision,
   type ApprovalRecord,

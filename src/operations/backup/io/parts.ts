@@ -37,7 +37,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /^policy\/decisions\.(?:lock|jsonl\.new)$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
   ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
-  ['soft', /^(?:api\.token$|passkeys\/)/], // a restore must not bring back a revoked credential
+  ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /^usage-limits\//], // valid for minutes
   ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host

@@ -1,6 +1,6 @@
 /**
  * Reads the YAML file of the server's `--access` option: the identity provider, the assignment of roles, the tokens of programs,
- * and whether passkeys are required.
+ * whether passkeys are required, and the origins of pages that use user tokens.
  */
 import { dirname, resolve } from 'node:path';
 import { InvalidOptionError, errorMessage } from '../../../core/kernel/index.ts';
@@ -36,9 +36,10 @@ export interface AccessSettings {
   readonly oidc: OidcSettings | null;
   readonly tokens: readonly { readonly name: string; readonly token: string; readonly roles: readonly Role[] }[];
   readonly requirePasskey: boolean;
+  readonly origins: readonly string[];
 }
 
-export const NO_SETTINGS: AccessSettings = { oidc: null, tokens: [], requirePasskey: false };
+export const NO_SETTINGS: AccessSettings = { oidc: null, tokens: [], requirePasskey: false, origins: [] };
 
 type Env = Readonly<Record<string, string | undefined>>;
 type Fields = Readonly<Record<string, unknown>>;
@@ -55,12 +56,13 @@ export async function readAccessFile(path: string, env: Env): Promise<AccessSett
     // The `failsafe` schema parses every scalar as text. A subject (a user id) is often a number of more than 20 digits, which
     // would lose precision.
     const document: unknown = parse(source, { schema: 'failsafe', prettyErrors: true });
-    const file = expectMapping(document, 'the file', ['oidc', 'roles', 'tokens', 'require-passkey']);
+    const file = expectMapping(document, 'the file', ['oidc', 'roles', 'tokens', 'require-passkey', 'origins']);
     if (file['oidc'] === undefined && file['roles'] !== undefined) throw new Error('roles needs oidc');
     return {
       oidc: file['oidc'] === undefined ? null : parseOidc(file, env, readSecret),
       tokens: parseTokens(file['tokens'] ?? {}, readSecret),
       requirePasskey: expectOneOf(file['require-passkey'] ?? 'false', 'require-passkey', ['true', 'false']) === 'true',
+      origins: expectTextList(file['origins'] ?? [], 'origins').map(parseOrigin),
     };
   } catch (error) {
     throw new InvalidOptionError(`${path}: ${errorMessage(error).split(/:?\n/)[0]}`);
@@ -111,6 +113,12 @@ function parseTokens(value: unknown, readSecret: (file: unknown, at: string) => 
       throw new Error(`the token in ${at}.file must have at least 16 ASCII characters and no spaces`);
     return { name, token, roles };
   });
+}
+
+function parseOrigin(text: string): string {
+  const url = /^https?:\/\/[^*]+$/i.test(text) ? URL.parse(text) : null;
+  if (url !== null && url.href === `${url.origin}/`) return url.origin;
+  throw new Error(`origins takes exact origins without a path or a wildcard, such as https://app.example.com, not "${text}"`);
 }
 
 /** Checks that `value` is a mapping with no other keys than `keys`. Null allows any key. */

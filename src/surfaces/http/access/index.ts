@@ -5,7 +5,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { userInfo } from 'node:os';
-import type { Hono } from 'hono';
+import type { Hono, MiddlewareHandler } from 'hono';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { type GuardOptions, isLoopback } from '../../../platform/index.ts';
 import { findAsset } from '../../console/index.ts';
@@ -14,6 +14,7 @@ import { ApiError } from '../errors.ts';
 import { hasRole, type Person, recordedName, type Role, ROLES } from '../person.ts';
 import type { Http, HttpEnv } from '../request.ts';
 import { newToken, programToken } from '../token-file.ts';
+import { userTokenOf } from '../user-tokens/requests.ts';
 import { type AccessSettings, NO_SETTINGS, readAccessFile } from './access-file.ts';
 import { openPasskeys } from './passkeys.ts';
 import { CALLBACK, openSignIn } from './sign-in.ts';
@@ -40,7 +41,11 @@ export interface AccessOptions extends TransportOptions {
 export interface Access {
   /** Options for the layer in front of all routes, which handles TLS, checks the Host header and limits request rates. */
   readonly guard: Transport & Pick<GuardOptions, 'isAuthenticated' | 'credentialOf'>;
-  /** Adds the middleware and the routes that come before all others. */
+  /** The origins whose pages may make requests with a user token. */
+  readonly origins: readonly string[];
+  /** Refuses requests from other machines in plain HTTP. It runs before all routes. */
+  readonly checkTransport: MiddlewareHandler<HttpEnv>;
+  /** Adds the routes for signing in. */
   install(app: Hono<HttpEnv>): void;
   /** The person behind a request, or null without valid credentials. It is called again periodically while a stream is open. */
   identify(http: Http): Promise<Person | null>;
@@ -78,15 +83,22 @@ export async function openAccess(options: AccessOptions): Promise<Access> {
     guard: {
       ...transport,
       isAuthenticated: (request) => authenticate(request) !== null,
-      credentialOf: ({ url = '', headers }) => (url.startsWith(CALLBACK) ? url : headers.authorization),
+      // User tokens cannot be guessed. If they counted as sign-ins, a few expired ones would lock out everybody at that address.
+      credentialOf: (request) =>
+        request.url?.startsWith(CALLBACK)
+          ? request.url
+          : userTokenOf(request) === null
+            ? request.headers.authorization
+            : undefined,
+    },
+    origins: settings.origins,
+    async checkTransport(http, next) {
+      const { path } = http.req;
+      if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return next();
+      if (plainRemote && (path === '/live' || path === '/act' || (await findAsset(path)) !== null)) return next();
+      throw new ApiError(403, 'remote-access', 'this server does not answer other machines in plain HTTP', { next: NEEDS_TLS });
     },
     install(app) {
-      app.use(async (http, next) => {
-        const { path } = http.req;
-        if (publicUrl !== null || isLoopback(http.env.incoming.socket.remoteAddress ?? '')) return next();
-        if (plainRemote && (path === '/live' || path === '/act' || (await findAsset(path)) !== null)) return next();
-        throw new ApiError(403, 'remote-access', 'this server does not answer other machines in plain HTTP', { next: NEEDS_TLS });
-      });
       app.get('/auth/methods', (http) => http.json({ oidc: signIn !== null, passkeys: passkeys !== null }));
       signIn?.install(app);
       passkeys?.install(app, (http) => {

@@ -1,7 +1,8 @@
-/** The routes that erase and export an end user's data. The user's id is in the body, so that no access log keeps it. */
+/** The routes that erase and export an end user's data, and create a token for them. The user's id is in the body, so that no access log keeps it. */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
-import { FleetParams } from '../fleet-requests.ts';
+import type { UserToken } from '../../../features/fleet/index.ts';
+import { askFleet, ContractName, FleetParams } from '../fleet-requests.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 
 const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
@@ -49,6 +50,34 @@ export const USER_ROUTES: readonly Route[] = [
       unreached,
     }),
     handle: async (request) => (await connectUsers(request)).exportUser(request.body.user),
+  }),
+  route({
+    id: 'createUserToken',
+    method: 'POST',
+    path: '/fleets/:fleet/users/tokens',
+    summary: "Create a short-lived token for one end user's browser",
+    role: 'operator',
+    params: FleetParams,
+    body: Type.Object(
+      {
+        ...UserBody.properties,
+        contracts: Type.Array(ContractName, { minItems: 1 }),
+        signals: Type.Optional(Type.Array(Type.String(), { description: 'The signals that the user may send. Default: any' })),
+        confirms: Type.Optional(
+          Type.Array(Type.String(), {
+            description: 'The tools whose own request for approval the user answers. Needs the role approver too',
+          }),
+        ),
+        ttlMs: Type.Optional(Type.Integer({ description: 'At most a day. Default: 15 minutes' })),
+      },
+      { additionalProperties: false },
+    ),
+    response: Type.Object({ token: Type.String(), expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }) }),
+    async handle({ context, params, body, signal, authorize }) {
+      // Otherwise an operator could approve through a token what they may not approve themselves.
+      if ((body.confirms ?? []).length > 0) await authorize('approver');
+      return askFleet<UserToken>(await context.fleet(params.fleet), { op: 'create-token', options: body }, signal);
+    },
   }),
 ];
 

@@ -23,7 +23,7 @@ export async function openSeal(database: Database, fleet: string, keyring: Keyri
   return new ClusterSeal(await read(), read);
 }
 
-async function readMessageKey(database: Database, fleet: string, keyring: Keyring | null): Promise<MessageKey> {
+export async function readMessageKey(database: Database, fleet: string, keyring: Keyring | null): Promise<MessageKey> {
   for (;;) {
     const before = Date.now();
     const [row] = await database.query<KeyRow>(

@@ -1,0 +1,381 @@
+// What the token of one end user can and cannot do.
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { createClient } from '../../../src/client.ts';
+import { connectFleet, fleetProbes, partitionDirectory } from '../../../src/features/fleet/index.ts';
+import { chatContract } from '../../../src/features/llm/chat/message.ts';
+import { agent, fleet } from '../../../src/fleet.ts';
+import { serveA2a } from '../../../src/surfaces/a2a/index.ts';
+import { openAccess } from '../../../src/surfaces/http/index.ts';
+import { monitoringMount } from '../../../src/surfaces/http/monitoring.ts';
+import { hasCluster, useCluster } from '../../cluster/cluster.ts';
+import { newHome } from '../../features/fleet/running-fleets.ts';
+import { ask } from './access-fixture.ts';
+import { type Api, startApi } from './fixture.ts';
+import { Ask, Audit, desk, holds } from './user-token-fleet.ts';
+
+const PAGE = 'https://app.example.com';
+const ALLOWED = [
+  'approveMessage',
+  'cancelMessage',
+  'describeMessage',
+  'getResult',
+  'listApprovals',
+  'listOwnMemories',
+  'rejectMessage',
+  'sendMessage',
+  'signalMessage',
+  'streamMessage',
+];
+const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
+const soon = (check) => vi.waitFor(check, { timeout: 60_000, interval: 20 });
+const clientOf = ({ origin }, token) => createClient({ url: origin, fleet: 'desk', token });
+const accessWith = (yaml: string) => {
+  const home = newHome();
+  writeFileSync(join(home, 'access.yaml'), yaml);
+  return openAccess({ home, env: {}, host: '127.0.0.1', plainRemote: false, file: join(home, 'access.yaml') });
+};
+let api: Api;
+let app;
+
+async function signIn(user: string, options = {}) {
+  const { token } = await app.createUserToken({ user, contracts: [Ask, 'ping'], ...options });
+  return { ...clientOf(api, token), token, how: { headers: bearer(token) } };
+}
+
+/** Waits until the operator sees the request that a message has led to. */
+const requestOf = (running, id: string) =>
+  soon(async () => (await running.approvals()).find(({ correlation }) => correlation === id) ?? expect.fail('not yet asked'));
+
+beforeAll(async () => {
+  api = await startApi({ fleets: [desk()], mounts: [monitoringMount(true)] });
+  [app] = api.fleets;
+});
+afterAll(() => api.close());
+
+describe('creating a token', () => {
+  test('works in the fleet, through connectFleet and over HTTP', async () => {
+    for (const maker of [app, await connectFleet({ home: api.home }), clientOf(api, api.token)]) {
+      const { token } = await maker.createUserToken({ user: 'ann@example.com', contracts: [Ask] });
+      expect(await clientOf(api, token).call('ask', { text: 'hi' })).toBe('ann@example.com: hi');
+      expect(Buffer.from(token.split('.')[2], 'base64url').toString('latin1')).not.toContain('ann@');
+    }
+  });
+
+  test.each([
+    [{ user: undefined }, /"user"/],
+    [{ user: '' }, /"user"/],
+    [{ user: 'x'.repeat(6000) }, /limit is 6000/],
+    [{ contracts: [] }, /is empty/],
+    [{ contracts: ['other'] }, /"other" is not an input/],
+    [{ ttlMs: 86_400_001 }, /"ttlMs"/],
+    [{ roles: ['operator'] }, /"roles"/],
+  ])('refuses bad options (%#)', async (options, message) => {
+    await expect(signIn('ann', options)).rejects.toThrow(message);
+  });
+
+  test('refuses a chat, whose messages only chatHandler may write', async () => {
+    const chat = agent('talk', { offers: [chatContract('talk')] }, () => '');
+    const running = await fleet({ name: 'chats', agents: [chat] }).open({ home: newHome() });
+    onTestFinished(() => running.close());
+    await expect(running.createUserToken({ user: 'ann', contracts: ['talk'] })).rejects.toThrow(/chatHandler/);
+  });
+
+  test('needs the role approver for confirmations', async () => {
+    const body = { user: 'ann', contracts: ['ask'], confirms: ['mail'] };
+    const status = async (as) => (await api.post('/fleets/desk/users/tokens', body, { as })).status;
+    expect([await status('operator'), await status('operator,approver')]).toEqual([403, 200]);
+  });
+});
+
+describe('routes', () => {
+  test('every operation of the OpenAPI document is refused, also for CORS, unless it is on the list', async () => {
+    const server = await startApi({ home: api.home, access: await accessWith(`origins: [${PAGE}]`) });
+    onTestFinished(() => server.close());
+    const { token } = await signIn('ann');
+    const { paths } = await (await fetch(`${server.origin}/openapi.json`)).json();
+    const found = { reached: [], declared: [], preflight: [], shared: [] };
+    for (const [template, operations] of Object.entries(paths))
+      for (const [method, { operationId, security }] of Object.entries(operations)) {
+        const url = server.origin + template.replace('{fleet}', 'desk').replaceAll(/\{\w+\}/g, '1');
+        const preflight = (origin) => ask(url, { origin, 'access-control-request-method': method.toUpperCase() }, 'OPTIONS');
+        const { status, json } = await ask(url, bearer(token), method);
+        if (status !== 403 || json.code !== 'forbidden') found.reached.push(operationId);
+        if (security.some((one) => 'userToken' in one)) found.declared.push(operationId);
+        if ((await preflight(PAGE)).status === 204) found.preflight.push(operationId);
+        const { headers } = await ask(url, { ...bearer(token), origin: PAGE }, method);
+        if (headers['access-control-allow-origin'] === PAGE) found.shared.push(operationId);
+        expect((await preflight(`${PAGE}.example.net`)).status, operationId).toBe(403);
+        for (const credentials of [bearer(server.token), {}])
+          expect((await ask(url, { ...credentials, origin: PAGE }, method)).json.code, operationId).toBe('foreign-origin');
+      }
+    expect(Object.keys(paths).length).toBeGreaterThan(60);
+    for (const [what, ids] of Object.entries(found)) expect(ids.toSorted(), what).toEqual(ALLOWED);
+  });
+
+  test('the console, the metrics and A2A refuse it, and MCP has no route', async () => {
+    const withProbes = await startApi({ home: api.home, probes: fleetProbes(app) });
+    const place = { repository: api.cwd, cwd: api.cwd, host: '127.0.0.1', port: 0, publicUrl: null };
+    const { value: a2a } = await serveA2a({ ...place, version: '1', token: 'sixteen-characters', runFlags: [] });
+    onTestFinished(async () => void (await Promise.all([withProbes.close(), a2a.close()])));
+    const { token } = await signIn('ann');
+    const paths = ['/', '/live', '/act', '/metrics', '/healthz', '/readyz', '/openapi.json', '/auth/methods', '/mcp'];
+    for (const { origin } of [api, withProbes])
+      for (const path of paths)
+        for (const method of ['GET', 'POST']) {
+          expect((await ask(origin + path, bearer(token), method)).status, path).toBe(403);
+          expect((await ask(`${origin}${path}?access_token=${token}`, {}, method)).status, path).toBe(403);
+        }
+    expect((await ask(a2a.url, bearer(token), 'POST')).status).toBe(401);
+  });
+
+  test("an operator's token is not accepted in a URL", async () => {
+    expect((await ask(`${api.origin}/api/v1/fleets/desk/messages/1/stream?access_token=${api.token}`)).status).toBe(401);
+  });
+
+  test.each(['"*"', 'https://*.example.com', 'https://example.com/app', 'null'])('the origin %s is refused', async (origin) => {
+    await expect(accessWith(`origins: [${origin}]`)).rejects.toThrow(/exact origins/);
+  });
+});
+
+describe('messages', () => {
+  test('two users with the same ids and keys get their own', async () => {
+    for (const user of ['ann', 'bob']) {
+      const client = await signIn(user);
+      expect(await client.call('ask', { text: 'one' }, { id: 'same' })).toBe(`${user}: one`);
+      expect(await client.call('ask', { text: 'two' }, 'key')).toBe(`${user}: two`);
+      expect(await client.result('same')).toBe(`${user}: one`);
+      expect(await client.call('ping', {})).toBe(user);
+      expect((await client.send('ask', { text: 'two' }, 'key')).id).toBe((await client.send('ask', { text: 'two' }, 'key')).id);
+      await expect(client.send('ask', { text: 'three' }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
+    }
+  });
+
+  test('it reads what the application has sent for its user', async () => {
+    const { id } = await app.send(Ask, { from: 'ann', text: 'hi' });
+    await app.result(id);
+    expect(await (await signIn('ann')).result(id)).toBe('ann: hi');
+  });
+
+  test('a message of another user, of no user or of another contract looks like one that does not exist', async () => {
+    const { how } = await signIn('ann');
+    const answers = (id) =>
+      Promise.all([
+        ...['', '/result', '/stream'].map((rest) => api.get(`/fleets/desk/messages/${id}${rest}`, how)),
+        ...['/signals/answer', '/cancel'].map((rest) => api.post(`/fleets/desk/messages/${id}${rest}`, {}, how)),
+      ]).then((all) => all.map(({ body }) => JSON.stringify(body).replaceAll(id, 'ID')));
+    const unknown = await answers('f'.repeat(32));
+    expect(unknown.map((body) => JSON.parse(body).status)).toEqual([404, 404, 404, 409, 409]);
+    for (const [contract, from] of [
+      [Ask, { from: 'bob' }],
+      [Ask, {}],
+      [Audit, { from: 'ann' }],
+    ]) {
+      const name = crypto.randomUUID();
+      const { id } = await app.send(contract, { ...from, text: 'wait' }, { id: name });
+      expect([await answers(id), await answers(name)]).toEqual([unknown, unknown]);
+      await app.signal(id, 'answer', 'from the operator');
+      expect(await app.result(id)).toBe('from the operator');
+      const ended = await app.send(contract, { ...from, text: 'hi' });
+      await app.result(ended.id);
+      expect(await answers(ended.id)).toEqual(unknown);
+    }
+  });
+
+  test('it cannot send as another user, with another contract or with an option of the operator', async () => {
+    const { how } = await signIn('ann');
+    const post = (more, path = '/fleets/desk/messages') =>
+      api.post(path, { contract: 'ask', data: { text: 'hi' }, ...more }, how);
+    const options = [{ priority: 1 }, { user: 'bob' }, { person: 'root' }, { attributes: { a: 1 } }, { delayMs: 1 }, { at: 1 }];
+    for (const more of options) expect((await post(more)).status).toBe(422);
+    expect((await post({ data: { from: 'bob', text: 'hi' } })).status).toBeOneOf([400, 422]);
+    expect((await post({}, '/fleets/desk/messages?user=bob')).status).toBe(400);
+    expect((await post({}, '/fleets/other/messages')).status).toBe(403);
+    expect((await post({ contract: 'audit' })).body).toEqual((await post({ contract: 'audix' })).body);
+    expect((await api.get('/fleets/desk/messages/1/stream?agent=internal-clerk', how)).status).toBe(400);
+    expect((await post({ data: { text: 1 } })).body).toMatchObject({
+      code: 'invalid-data',
+      detail: expect.stringContaining('text'),
+    });
+  });
+
+  test("it streams, signals and cancels, and sees nothing of the operator's", async () => {
+    const ann = await signIn('ann', { signals: ['answer'] });
+    const { id } = await ann.send('ask', { text: 'wait both' });
+    await soon(async () => expect((await app.describe(id)).waitsFor).toHaveLength(2));
+    const seen = [await ann.describe(id)];
+    expect(seen[0]).toMatchObject({ id, state: 'waiting', waitsFor: [{ kind: 'signal', name: 'answer' }] });
+    await expect(ann.signal(id, 'internal-review')).rejects.toMatchObject({ code: 'forbidden' });
+    seen.push((await api.post(`/fleets/desk/messages/${id}/signals/answer`, { data: 'blue' }, ann.how)).body);
+    expect(await ann.cancel(id)).toBe(true);
+    const failed = (await ann.send('ask', { text: 'fail' })).id;
+    for (const one of [id, failed]) {
+      const { body } = await api.get(`/fleets/desk/messages/${one}/result?wait=300`, ann.how);
+      seen.push(body, await ann.describe(one), await Array.fromAsync(ann.stream(one)));
+    }
+    expect(seen.slice(1)).toMatchObject([
+      { received: true },
+      { state: 'cancelled' },
+      { state: 'cancelled' },
+      [{ data: 'hello' }, { data: { type: 'tool-output-error' } }, { type: 'end', state: 'cancelled' }],
+      { state: 'failed' },
+      { state: 'failed' },
+      [{ type: 'end', state: 'failed' }],
+    ]);
+    expect(JSON.stringify(seen)).not.toContain('internal');
+    expect(JSON.stringify((await app.exportUser('ann')).entries)).toContain('user-token:ann');
+  });
+
+  test('one user cannot use up the connections', async () => {
+    const eve = await signIn('eve');
+    const { id } = await eve.send('ask', { text: 'wait' });
+    const stop = new AbortController();
+    onTestFinished(() => stop.abort());
+    const url = `${api.origin}/api/v1/fleets/desk/messages/${id}/stream`;
+    const open = await Promise.all(Array.from({ length: 65 }, () => fetch(url, { ...eve.how, signal: stop.signal })));
+    expect(open.filter(({ status }) => status === 429)).toHaveLength(1);
+    expect(await (await signIn('bob')).call('ping', {})).toBe('bob');
+    stop.abort();
+    expect(await eve.cancel(id)).toBe(true);
+  });
+
+  test("it lists and searches only its user's memories", async () => {
+    const [ann, bob] = [await signIn('ann'), await signIn('bob')];
+    for (const word of ['apples', 'apricots']) await ann.call('ask', { text: `learn ${word}` });
+    await bob.call('ask', { text: 'learn bananas' });
+    await (await app.memory()).learn({ text: 'internal apples', scope: 'universal' });
+    const texts = async (query) => (await ann.memories(query)).items.map(({ text }) => text);
+    expect(await texts()).toEqual(['apricots', 'apples']);
+    expect(await texts({ cursor: (await ann.memories({ limit: 1 })).next })).toEqual(['apples']);
+    expect([await texts({ q: 'apples' }), await texts({ q: 'bananas' })]).toEqual([['apples'], []]);
+  });
+});
+
+describe('confirmations', () => {
+  test('the user answers those of the listed tools, and the ledger names them', async () => {
+    const [cy, bob] = [await signIn('cy', { confirms: ['mail'] }), await signIn('bob', { confirms: ['mail'] })];
+    const others = [bob, await signIn('cy'), await signIn('cy', { confirms: ['mail'], contracts: ['audit'] })];
+    for (const decision of ['approve', 'reject']) {
+      const { id } = await cy.send('ask', { text: 'tool mail', approval: 'Send it?' });
+      const request = await requestOf(app, id);
+      for (const other of others) {
+        expect(await other.approvals()).toEqual([]);
+        await expect(other.approve(request.id)).rejects.toMatchObject({ code: 'not-waiting' });
+      }
+      expect(await cy.approvals()).toMatchObject([
+        { id: request.id, correlation: id, reason: 'Send it?', data: { tool: 'mail' } },
+      ]);
+      await cy[decision](request.id, { comment: 'mine' });
+      expect(await cy.result(id)).toBe(decision === 'approve');
+    }
+    expect(JSON.stringify((await app.exportUser('cy')).entries)).toMatch(/"by":"user-token:cy \(/);
+  });
+
+  test.each([
+    ['a tool', { text: 'tool refund' }],
+    ['a tool that also asks itself', { text: 'tool refund', approval: 'Sure?' }],
+    ["a tool that asks in the policy's words", { text: 'tool refund', approval: 'same' }],
+    ['a message whose data imitates a tool', { text: 'held', tool: 'refund', approval: 'same' }],
+  ])('never what a policy holds: %s', async (_, data) => {
+    const dee = await signIn('dee', { confirms: ['refund'] });
+    const { id } = await dee.send('ask', data);
+    const request = await requestOf(app, id);
+    expect(await dee.approvals()).toEqual([]);
+    for (const decide of [dee.approve, dee.reject])
+      await expect(decide(request.id, { comment: 'no' })).rejects.toMatchObject({ code: 'not-waiting' });
+    await app.approve(request.id);
+    expect(await dee.result(id)).toBeTruthy();
+  });
+
+  test('a token outlasts a restart, and does not satisfy a policy that came with it', async () => {
+    const own = await startApi();
+    let running = await desk().open({ home: own.home });
+    onTestFinished(async () => void (await Promise.all([own.close(), running.close()])));
+    const { token } = await running.createUserToken({ user: 'ann', contracts: [Ask], confirms: ['mail'] });
+    const { id } = await clientOf(own, token).send('ask', { text: 'tool mail', approval: 'Send it?' });
+    const request = await requestOf(running, id);
+    await running.close();
+    const { body } = await own.get(`/fleets/desk/messages/${id}`, { headers: bearer(token) });
+    expect(body).toMatchObject({ status: 503, detail: 'the service is unavailable: repeat the request' });
+    running = await desk(holds('mail', 'new rule')).open({ home: own.home });
+    await clientOf(own, token).approve(request.id);
+    expect(await clientOf(own, token).result(id)).toBe(false);
+  });
+});
+
+describe('the end of a token', () => {
+  test('a changed token is refused, and so is one for another fleet or under a deleted key', async () => {
+    const { token } = await signIn('ann');
+    const status = async (one) => (await api.get('/approvals', { headers: bearer(one) })).status;
+    const changed = Array.from({ length: 30 }, (_, i) => {
+      const at = 16 + 6 * i;
+      return token.slice(0, at) + (token[at] === 'A' ? 'B' : 'A') + token.slice(at + 1);
+    });
+    for (const one of [...changed, token.slice(0, 30), token.replace('.desk.', '.other.')]) expect(await status(one)).toBe(401);
+    expect(await status(token)).toBe(200);
+    rmSync(join(partitionDirectory(api.home, 'desk', 0), 'user-tokens.key'));
+    expect([await status(token), await status((await signIn('ann')).token)]).toEqual([401, 200]);
+  });
+
+  test('its expiry ends an open stream and a wait, which a client resumes with a new token', async () => {
+    const ann = await signIn('ann');
+    const { id } = await ann.send('ask', { text: 'wait' });
+    // The clock stands still, so the token is valid however late a request arrives, and then has 300 ms left.
+    const now = vi.spyOn(Date, 'now').mockReturnValue(Date.now());
+    onTestFinished(() => now.mockRestore());
+    const short = await signIn('ann', { ttlMs: 300 });
+    const expired = { status: 401, code: 'token-expired' };
+    const events = await Array.fromAsync(api.events(`/fleets/desk/messages/${id}/stream`, short.how));
+    expect(events.at(-1)).toMatchObject({ event: 'problem', data: expired });
+    expect((await api.get(`/fleets/desk/messages/${id}/result?wait=300`, short.how)).body).toMatchObject(expired);
+    const tokens = [short.token];
+    const renew = async () => tokens.pop() ?? (await ann.signal(id, 'answer', 'blue'), ann.token);
+    expect((await Array.fromAsync(clientOf(api, renew).stream(id))).map(({ type }) => type)).toEqual(['chunk', 'chunk', 'end']);
+    now.mockReturnValue(Date.now() + 300);
+    await expect(short.describe(id)).rejects.toMatchObject({ code: 'token-expired' });
+  });
+
+  test("erasing the user ends their tokens and removes the tokens' name", async () => {
+    const [gone, bob] = [await signIn('erased-user', { confirms: ['mail'] }), await signIn('bob')];
+    const confirmed = await gone.send('ask', { text: 'tool mail', approval: 'Send it?' });
+    await gone.approve((await requestOf(app, confirmed.id)).id);
+    const { id } = await gone.send('ask', { text: 'wait both' });
+    await gone.signal(id, 'answer');
+    await gone.cancel(id);
+    expect((await app.forgetUser('erased-user')).unreached).toEqual([]);
+    await expect(gone.send('ask', { text: 'hi' })).rejects.toMatchObject({ code: 'unauthenticated' });
+    const files = readdirSync(api.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
+    expect(files.filter(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes('erased-user'))).toEqual([]);
+    expect(await bob.call('ping', {})).toBe('bob');
+    expect(await (await signIn('erased-user')).call('ping', {})).toBe('erased-user');
+  });
+});
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a user token', () => {
+  const servers = useCluster();
+
+  test('works on every node, and ends with an erasure also on a node that joins later', async () => {
+    const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });
+    const serve = async (node) => {
+      const running = await cluster.open(desk(), { node });
+      const server = await startApi({ home: cluster.homeOf(node) });
+      onTestFinished(() => server.close());
+      return { running, server };
+    };
+    const [a, b] = [await serve('a'), await serve('b')];
+    const create = async (user) => (await a.running.createUserToken({ user, contracts: [Ask], confirms: ['mail'] })).token;
+    const [ann, bob] = [await create('ann'), await create('bob')];
+    const { id } = await clientOf(b.server, ann).send('ask', { text: 'tool mail', approval: 'Send it?' }, { id: 'same' });
+    await clientOf(a.server, ann).approve((await requestOf(a.running, id)).id);
+    expect(await clientOf(b.server, ann).result('same')).toBe(true);
+    await expect(clientOf(b.server, bob).result(id)).rejects.toMatchObject({ code: 'not-found' });
+    await clientOf(b.server, ann).call('ask', { text: 'learn apples' });
+    await soon(async () => expect((await clientOf(a.server, ann).memories()).items).toMatchObject([{ text: 'apples' }]));
+    await b.running.forgetUser('ann');
+    for (const { server } of [a, b, await serve('c')]) {
+      await expect(clientOf(server, ann).memories()).rejects.toMatchObject({ code: 'unauthenticated' });
+      expect(await clientOf(server, bob).call('ask', { text: 'hi' })).toBe('bob: hi');
+    }
+  });
+});
