@@ -9,10 +9,12 @@
 import type { Static, TSchema } from 'typebox';
 import { type Contract, builtInContract, Type } from '../protocol/index.ts';
 import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
+import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 
 export const MEMORY_ROOM = 'memory';
 export { WHO_CHARS_MAX } from './field-schemas.ts';
 export const TEXT_CHARS_MAX = 16_384; // a memory is at most a few pages; longer content belongs in a file
+export const USER_CHARS_MAX = 512; // a longer id of an end user is shortened
 const QUERY_CHARS_MAX = 262_144; // enough for the whole text of a task
 export const ENGRAM_TABLE = 'engram';
 /**
@@ -61,6 +63,9 @@ const Document = Type.Optional(Bytes(131_072));
 const notificationTerms = { durability: 'ephemeral', journal: 'window' } as const;
 /** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
 const instance = Type.Optional(Key);
+/** The actor validates the content of both. */
+const metadata = Type.Optional(Type.Unsafe<Metadata>(Type.Record(Type.String(), Type.Unknown())));
+const filter = Type.Optional(Type.Unsafe<MetadataFilter>(Type.Record(Type.String(), Type.Unknown())));
 const optionalArray = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
 const nullable = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 
@@ -109,11 +114,15 @@ export interface EngramRecord {
   readonly expires: number | null;
   /** The collaboratively edited document with all edits merged, as a base64 Yjs update. */
   readonly document: string | null;
+  /** Absent if it is empty. */
+  readonly metadata?: Metadata;
   /**
    * Set if the memory was imported from a file. `key` lets a later import recognize it, and `author` is the author named in the
    * file.
    */
   readonly imported?: { readonly key: string; readonly author: string | null };
+  /** The id of the end user whose memory it is. A common memory never has one, and neither has one that 0.3.0 stored. */
+  readonly user?: string;
 }
 
 const EpisodeEvent = Type.Object({ id: Key, at: Time, text: Type.String({ minLength: 1, maxLength: 4096 }) }, closed);
@@ -134,15 +143,21 @@ const assertion = {
 };
 const fact = { subject: Type.Optional(ShortText), relation: Type.Optional(Tag), object: Type.Optional(ShortText) };
 
+const content = {
+  type: Type.Optional(MemoryType),
+  scope: Type.Optional(ScopeName),
+  instance,
+  text: Text,
+  document: Document,
+  metadata,
+  ...fact,
+  ...assertion,
+};
 const Learn = Type.Object(
   {
-    type: Type.Optional(MemoryType),
-    scope: Type.Optional(ScopeName),
-    instance,
-    text: Text,
-    document: Document,
-    ...fact,
-    ...assertion,
+    ...content,
+    /** The memories that this one makes untrue. They must be in its scope, and their validity ends where its own starts. */
+    replaces: Type.Optional(Type.Union([EngramId, Type.Array(EngramId, { maxItems: 64 })])),
   },
   closed,
 );
@@ -170,7 +185,7 @@ const Attend = Type.Object(
   closed,
 );
 const Revise = Type.Object(
-  { id: EngramId, instance, text: Type.Optional(Text), document: Document, ...fact, ...assertion },
+  { id: EngramId, instance, text: Type.Optional(Text), document: Document, metadata, ...fact, ...assertion },
   closed,
 );
 /** The fields of a memory that a revision replaces. */
@@ -222,10 +237,18 @@ export type MemoryAnswer =
 export type MemoryRefusal = 'denied' | 'not-found' | 'invalid' | 'region' | 'over-quota' | 'frozen' | 'unavailable';
 
 export type LearnRequest = Static<typeof Learn>;
-export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.intent.learn.v1', Learn);
+export const LearnIntent: Contract<LearnRequest> = builtInContract('memory.intent.learn.v1', Learn, { minor: 1 });
+/** The kind of link in which a memory stores its `replaces`. */
+export const REPLACES_LINK = 'fact:replaces';
+
+/** Returns the request with `replaces` turned into links, a form that earlier releases can store too. */
+export function withReplacesAsLinks({ replaces = [], ...request }: LearnRequest): Omit<LearnRequest, 'replaces'> {
+  const links = [replaces].flat().map((to) => ({ kind: REPLACES_LINK, to }));
+  return links.length === 0 ? request : { ...request, links: [...(request.links ?? []), ...links] };
+}
 const Import = Type.Object(
   {
-    ...Learn.properties,
+    ...content,
     /** Lets a later import recognize the entry: its id in the store that exported it, or a hash of its content. */
     key: Key,
     at: Type.Optional(Time),
@@ -248,10 +271,10 @@ const Import = Type.Object(
 );
 export type ImportRequest = Static<typeof Import>;
 /** Imports one memory from an exported file, with its original time and state. Policies treat it as a `LearnIntent`. */
-export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import);
+export const ImportIntent: Contract<ImportRequest> = builtInContract('memory.intent.import.v1', Import, { minor: 1 });
 export const ExperienceIntent: Contract<Static<typeof Experience>> = builtInContract('memory.intent.experience.v1', Experience);
 export const AttendIntent: Contract<Static<typeof Attend>> = builtInContract('memory.intent.attend.v1', Attend);
-export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise);
+export const ReviseIntent: Contract<Static<typeof Revise>> = builtInContract('memory.intent.revise.v1', Revise, { minor: 1 });
 export const RetractIntent: Contract<Static<typeof MemoryRef>> = builtInContract('memory.intent.retract.v1', MemoryRef);
 export const ArchiveIntent: Contract<Static<typeof Archive>> = builtInContract('memory.intent.archive.v1', Archive);
 /**
@@ -274,6 +297,8 @@ const Recall = Type.Object(
     status: optionalArray(Status, 5),
     authors: optionalArray(Identity, 64),
     tags: optionalArray(Tag, 32),
+    /** Conditions on the metadata. */
+    filter,
     /** The minimum effective confidence. */
     confidenceMin: Type.Optional(Permille),
     since: Type.Optional(Time),
@@ -316,6 +341,8 @@ const Remembered = Type.Object(
     author: Identity,
     /** The original author, if this memory is a copy of another agent's memory. */
     from: Type.Optional(Identity),
+    /** The id of the end user whose memory it is, if that is known. */
+    user: Type.Optional(Type.String({ maxLength: USER_CHARS_MAX })),
     status: Status,
     /** The effective confidence: the asserted value, capped by authority and weighted by trust. */
     confidence: Permille,
@@ -337,11 +364,12 @@ const Recalled = Type.Object(
 );
 export type Recalled = Static<typeof Recalled>;
 export const RecallIntent: Contract<Static<typeof Recall>> = builtInContract('memory.intent.recall.v1', Recall, {
-  minor: 1,
+  minor: 2,
   durability: 'ephemeral',
   journal: 'window',
 });
 export const RecalledEvent: Contract<Recalled> = builtInContract('memory.event.recalled.v1', Recalled, {
+  minor: 1,
   durability: 'ephemeral',
   journal: 'window',
 });

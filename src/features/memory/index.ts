@@ -7,13 +7,14 @@ export { CONSENSUS_MS_MAX } from './agreement.ts';
 export type { Agreement, ConsensusGroup, ConsensusOptions } from './consensus-options.ts';
 export { groupProblem, storedGroup } from './group-file.ts';
 export type { Erasure } from './forget.ts';
+export type { ForgetUserOptions, UserMemoryErasure } from './user-memories.ts';
 export { openMemory } from './open.ts';
 export { type Sharing, sharing } from './sharing.ts';
 export { dropScope, forgetMemory, rekeyMemory, committedRecords } from './maintenance.ts';
 export { isOtherAgentsScope, personAgent } from './names.ts';
 export { type Embeddings, type EmbeddingsOptions, aReranker } from './embedding-options.ts';
 export type { EmbeddingModel, EmbeddingStatus } from './io/index.ts';
-export { MemoryRefused } from './errors.ts';
+export { MemoryRefused, refuseUndefinedUser } from './errors.ts';
 export type { MemoryOptions } from './options.ts';
 export { hasMemory, MEMORY_REALM, proposalsDirectory } from './location.ts';
 export { type Card, readCard } from './card.ts';
@@ -23,7 +24,7 @@ export { findHolder, type MemoryAccess } from './remote.ts';
 export { connectMemory, reachMemory } from './connection.ts';
 export type { MergeFunction, MergeResult } from './merge-functions.ts';
 export type { MemoryEntry } from './transfer/entries.ts';
-export { type ExportOptions, type ExportResult, exportMemories } from './transfer/export.ts';
+export { type ExportOptions, type ExportResult, exportedEntries, exportMemories } from './transfer/export.ts';
 export {
   type ImportOptions,
   type ImportResult,
@@ -37,3 +38,13 @@ export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/ci
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';
 export { type MemoryTarget, memoryTargets, searchedScopes, withMemory } from './targets.ts';
+export type {
+  AddMemoryOptions,
+  ConversationMessage,
+  ListMemoryOptions,
+  MemoryChange,
+  MemoryItem,
+  SearchMemoryOptions,
+  UserMemory,
+} from './user-memory.ts';
+export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';

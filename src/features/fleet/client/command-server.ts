@@ -120,7 +120,9 @@ export class CommandServer {
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':
-        return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
+        return this.#jobs.answer(request, () =>
+          flow.forgetUser(request.user, { person: request.person, common: request.common === true }),
+        );
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
       case 'create-token':
