@@ -14,4 +14,5 @@ export type {
   MessageWait,
   StreamEvent,
   StreamOptions,
+  UserView,
 } from './features/flow/index.ts';

@@ -7,7 +7,10 @@ import type { Wait } from '../features/fleet/inspect/waits.ts';
 import { ProblemError } from '../platform/problem.ts';
 import type { Deployment } from './deployment.ts';
 import { readTimeline, requireFleet } from './history.ts';
+import { searchMessages } from './message-search.ts';
 import type { Explained } from './types.ts';
+
+const CANDIDATES_MAX = 200;
 
 export interface ExplainedTimeline {
   readonly history: MessageHistory;
@@ -36,8 +39,17 @@ export async function explainTimeline(deployment: Deployment, name: string, id: 
   return { ...timeline, ...(await explainWaits(timeline.history, conditions)) };
 }
 
-/** Explains a task, a halt or a message. For an unfinished message, it adds a line for each thing that it waits for. */
-export async function explainSubject(deployment: Deployment, subject: string, run: string | null): Promise<Explained> {
+/**
+ * Explains a task, a halt or a message. For an unfinished message, it adds a line for each thing that it waits for. With `user`,
+ * the subject is an id or key of that end user.
+ */
+export async function explainSubject(
+  deployment: Deployment,
+  subject: string,
+  run: string | null,
+  user: string | null = null,
+): Promise<Explained> {
+  if (user !== null) return explainSubject(deployment, await findMessageOfUser(deployment, subject, user), run);
   if (run !== null || subject.startsWith('halt/')) return deployment.explain(subject, run);
   const explained = await deployment.explain(subject, run).catch(async (error: unknown) => {
     if (!(error instanceof ProblemError) || error.problem.kind !== 'missing') throw error;
@@ -99,6 +111,27 @@ export async function readFleetSeries(
   if (agent !== undefined && !outline.agents.some(({ name }) => name === agent))
     throw new SkeinError('not-found', `${fleet} has no agent "${agent}"`);
   return readSeries(source, range, Date.now(), agent);
+}
+
+/** The own id of the user's newest message with this id, chosen id or idempotency key. */
+async function findMessageOfUser(deployment: Deployment, subject: string, user: string): Promise<string> {
+  const { flows } = await deployment.flows();
+  const searches = [{ id: subject }, { key: subject }].flatMap((filter) =>
+    flows.map(({ name }) => searchMessages(deployment, name, { ...filter, user }, { limit: CANDIDATES_MAX })),
+  );
+  const pages = await Promise.all(searches);
+  // The filters also match the messages that an input caused, and ordering keys.
+  const found = pages
+    .flatMap(({ items }) => items)
+    .find(({ id, correlation, name, idempotencyKey }) => [id, correlation, name, idempotencyKey].includes(subject));
+  if (found !== undefined) return found.correlation === subject ? subject : found.id;
+  const what = `no message of the user ${JSON.stringify(user)} was found with the id or key ${subject}`;
+  throw new ProblemError({
+    kind: 'missing',
+    what,
+    details: [...new Set(pages.flatMap(({ notes }) => notes))],
+    next: 'skein messages --user ID',
+  });
 }
 
 /** If the message `id` still waits in the fleet's backlog, and so has no timeline yet, returns a sentence that says so. */

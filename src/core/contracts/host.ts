@@ -195,10 +195,14 @@ export type HostQuestion =
   | { readonly kind: 'dead-letters'; readonly after: string | null }
   | { readonly kind: 'dead-letter'; readonly key: string }
   | { readonly kind: 'outbox' }
+  /** The reply that a duplicate would get. `key` is a `messageIdentityKey`. */
+  | { readonly kind: 'reply'; readonly key: string }
   | { readonly kind: 'agents' }
   /** Lists up to 64 deduplication records of an agent, starting after `after`. Works even after the agent has left this host. */
   | { readonly kind: 'handled'; readonly agent: string; readonly after: string | null };
 export type HostAnswer =
+  /** `reply` is JSON text, or null if the key is unknown or its message got no reply. */
+  | { readonly kind: 'reply'; readonly reply: string | null }
   | { readonly kind: 'dead-letters'; readonly letters: readonly DeadLetter[]; readonly total: number }
   | { readonly kind: 'dead-letter'; readonly letter: DeadLetter | null }
   | {

@@ -160,6 +160,15 @@ export class Dedupe {
     return { room: host.HOST_ACTOR, table: KEYS_TABLE, prefix, ...from, limit: host.HANDLED_MAX };
   }
 
+  /** Selects the record of one key, which `parseReply` decodes. Null if the key is known to be absent. */
+  keyQuery(identityKey: string): StoreQuery | null {
+    if (this.#state === null) return null;
+    const name = this.#recordKey(identityKey);
+    const isAbsent =
+      !this.#hasOlderKeys && !this.#cache.hasEvicted && !this.#slots.has(name) && this.#cache.get(name) === undefined;
+    return isAbsent ? null : { room: host.HOST_ACTOR, table: KEYS_TABLE, keys: [name] };
+  }
+
   /** Asks the store for the keys of all lookups that were started since the last call, in batches. */
   flush(): void {
     if (this.#unrequested.length === 0) return;
@@ -276,6 +285,12 @@ export class Dedupe {
 /** Decodes the records that `handledQuery` selected. */
 export function parseHandledKeys(records: readonly StoredWrite[]): readonly host.Handled[] {
   return records.map(({ value }) => JSON.parse(value) as host.Handled);
+}
+
+/** Decodes the record that `keyQuery` selected. */
+export function parseReply([record]: readonly StoredWrite[], now: Millis): string | null {
+  const stored = record === undefined ? null : parseStoredKey(record.value);
+  return isUnexpired(stored, now) ? stored!.result : null;
 }
 
 /** Base 32, with the digits `0`-`9` and `a`-`v`. */

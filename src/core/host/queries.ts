@@ -6,7 +6,7 @@ import { host as own } from '../contracts/index.ts';
 import { assert, ClosedError } from '../kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import type { Commits } from './commits.ts';
-import { parseHandledKeys } from './dedupe.ts';
+import { parseHandledKeys, parseReply } from './dedupe.ts';
 import type { Incarnation } from './incarnation.ts';
 import type { HostOptions } from './options.ts';
 import { parseRecord } from './records.ts';
@@ -70,11 +70,19 @@ export class Queries {
     try {
       assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
       if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
-      // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the question
-      // `handled`, which reads an agent's idempotency keys from the store.
+      // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the questions
+      // `handled` and `reply`, which read idempotency keys from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
-      else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);
+      else if (question.kind === 'reply') {
+        const decode = (records: readonly StoredWrite[]): own.HostAnswer => ({
+          kind: 'reply',
+          reply: parseReply(records, this.#options.clock.now()),
+        });
+        const key = loaded.dedupe.keyQuery(question.key);
+        if (key !== null) return this.#read(query, loaded, key, decode);
+        answer = decode([]);
+      } else if (question.kind !== 'handled') answer = loaded.hostActor.answer(question);
       else {
         const keys = loaded.dedupe.handledQuery(question.agent, question.after);
         return this.#read(query, loaded, keys, (records) => ({ kind: 'handled', handled: parseHandledKeys(records) }));

@@ -66,6 +66,11 @@ export interface ContractOptions<R = TSchema | StandardSchema> extends Partial<C
    * The field that identifies the end user. Handlers then use that user's own memory. It is not part of the hash. Default: none.
    */
   readonly user?: string;
+  /**
+   * Gives each end user their own ordering keys, and so their own state. Without an `orderingKey`, each user has one state. It is
+   * not part of the hash. Default: false, so that users with the same ordering key share a state.
+   */
+  readonly statePerUser?: boolean;
 }
 
 /**
@@ -87,6 +92,8 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly encrypted?: readonly string[];
   /** The field that identifies the end user, if there is one. */
   readonly user?: string;
+  /** Present if each end user has their own ordering keys and state. */
+  readonly statePerUser?: true;
 }
 
 /** The type of a contract's data. */
@@ -158,6 +165,7 @@ const OPTIONS: OptionRules<ContractOptions> = {
   result: is.anything,
   encrypted: is.listOf(is.text),
   user: is.text,
+  statePerUser: is.boolean,
 };
 
 /**
@@ -202,11 +210,12 @@ export function defineContract(
   // signature.
   const kind = options.risk === 'gated' ? 'intent' : 'event';
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
-  const { result, encrypted, user, ...terms } = options;
+  const { result, encrypted, user, statePerUser, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
   return buildContract(type, data, result === undefined ? null : createValidator(`the result of ${type}`, result), terms, {
     encrypted,
     user,
+    statePerUser,
   });
 }
 
@@ -238,7 +247,11 @@ function buildContract<T, R, I>(
   data: Validator<T, I>,
   result: Validator<R> | null,
   given: Partial<ContractTerms>,
-  { encrypted = [], user }: { readonly encrypted?: readonly string[] | undefined; readonly user?: string | undefined } = {},
+  {
+    encrypted = [],
+    user,
+    statePerUser,
+  }: { readonly [K in 'encrypted' | 'user' | 'statePerUser']?: ContractOptions[K] | undefined } = {},
 ): Contract<T, R, I> {
   const terms = { ...DEFAULTS, ...Object.fromEntries(Object.entries<unknown>(given).filter(([, value]) => value !== undefined)) };
   if (terms.ttlMin > terms.ttlMax)
@@ -272,6 +285,7 @@ function buildContract<T, R, I>(
     result,
     ...protection,
     ...(user !== undefined && { user }),
+    ...(statePerUser === true && { statePerUser }),
   };
   return Object.freeze(Object.assign(new LazyHash(type, data.schema, terms), data, terms, named));
 }

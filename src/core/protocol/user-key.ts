@@ -2,6 +2,8 @@
 import { sha256Hex } from '../kernel/index.ts';
 
 const JSON_CHARS_MAX = 512; // Short enough for the `session` field of an envelope, which carries it.
+const SCOPE_PREFIX = '@user:';
+const SCOPED_CHARS_MAX = 976; // With its prefix, such a key still fits into an envelope.
 const SHORTENED = /…[0-9a-f]{64}$/;
 
 /**
@@ -25,6 +27,21 @@ export function looksShortened(id: string): boolean {
  */
 export function userHash(key: string): string {
   return sha256Hex(JSON.stringify(key)).slice(0, 40);
+}
+
+/**
+ * Puts an idempotency key into the namespace of a user, who is given as a `userKey`. Without a user the key is unchanged, unless it
+ * looks like a user's key.
+ */
+export function scopeKey(key: string, user: string | undefined): string {
+  if (user === undefined && !key.startsWith(SCOPE_PREFIX)) return key;
+  return `${SCOPE_PREFIX}${user === undefined ? '' : userHash(user)}/${key.length <= SCOPED_CHARS_MAX ? key : sha256Hex(key)}`;
+}
+
+/** Reverses `scopeKey`. `scope` is the hash of the user, or empty. */
+export function splitScopedKey(stored: string): { readonly scope: string; readonly key: string } {
+  const slash = stored.startsWith(SCOPE_PREFIX) ? stored.indexOf('/') : -1;
+  return { scope: slash < 0 ? '' : stored.slice(SCOPE_PREFIX.length, slash), key: stored.slice(slash + 1) };
 }
 
 /** The error for a lookup that finds nothing under an id for which `looksShortened` is true. */

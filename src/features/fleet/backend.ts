@@ -34,7 +34,7 @@ export interface FleetBackend {
 
 /** A running backend. `log` holds the fleet's output messages for subscribers, and `flags` stores its feature flags. */
 export interface StartedFleet {
-  readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close'> &
+  readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close' | 'forUser'> &
     Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | keyof UserMethods>;
   readonly log: OutputLog;
   readonly flags: FlagStore;

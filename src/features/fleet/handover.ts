@@ -6,6 +6,9 @@
 import { ClosedError, getField, errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import type { MessageStream, StreamOptions } from '../flow/index.ts';
+import type { Receipt } from '../flow/flow.ts';
+import { calledId } from '../flow/key-conflict.ts';
+import { userView } from '../flow/user-view.ts';
 import { resumedStream } from './client/resumed-stream.ts';
 import type { FleetDefinition, OpenFleetOptions, RunningFleet } from './types.ts';
 
@@ -133,6 +136,7 @@ class ReloadableFleet {
       subscribe: (...args: Parameters<RunningFleet['subscribe']>) => this.#subscribe(...args),
       drain: (...args: Parameters<RunningFleet['drain']>) => shutDown((one) => one.drain(...args)),
       close: () => shutDown((one) => one.close()),
+      forUser: (id: string) => userView(this.handle, id),
       host: fleet.host,
     };
     return Object.defineProperty(handle, 'host', { get: () => this.#instance.fleet.host }) as RunningFleet;
@@ -178,8 +182,9 @@ class ReloadableFleet {
       const hasKey = typeof options === 'string' || (getField(options, 'key') ?? getField(options, 'id')) !== undefined;
       return this.#use((one) => invoke(one, 'call', args), hasKey ? always : isInputRejected);
     }
-    const { id } = await this.#use((one) => invoke<{ readonly id: string }>(one, 'send', args), isInputRejected);
-    return this.handle.result(id);
+    const receipt = await this.#use((one) => invoke<Receipt>(one, 'send', args), isInputRejected);
+    const [{ type }, , options] = args as Parameters<RunningFleet['call']>;
+    return this.handle.result(calledId(type, receipt, options));
   }
 
   #stream(id: string, options: StreamOptions | undefined): MessageStream {

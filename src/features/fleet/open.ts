@@ -9,6 +9,7 @@ import { guarded } from '../flow/description.ts';
 import type { DrainOptions } from '../flow/index.ts';
 import { DRAIN_MS } from '../flow/open.ts';
 import { aTimeout } from '../flow/real-time.ts';
+import { userView } from '../flow/user-view.ts';
 import { CLUSTER_RULES } from './cluster/options.ts';
 import { embeddedBackend } from './embedded/embedded-backend.ts';
 import { answerFlags, flagControl } from './flags/control.ts';
@@ -68,6 +69,7 @@ async function startInstance(
       ...started.methods,
       ...(hasTopics && (await (await import('./topics/start.ts')).startTopics(context, started))),
       ...flagControl((request) => answerFlags(definition.flags, started.flags, request)),
+      forUser: (id) => userView(fleet, id),
       name,
       home,
       mesh: mesh.mesh,

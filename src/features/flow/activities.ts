@@ -68,7 +68,7 @@ interface Batch {
   chars: number;
 }
 
-interface Hooks extends Pick<FlowServices, 'holds' | 'extendContext' | 'replayRules'> {
+interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'extendContext' | 'replayRules'> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
@@ -139,6 +139,7 @@ export class FlowActivities {
       hasEncrypted,
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
+      findRecipient: hooks.findRecipient,
       findBarred: (signal, data) =>
         agents.flatMap(({ plan: { name } }) =>
           !isSystemAgent(name) && hooks.holds?.(plan.name, signal, data, name) ? [name] : [],

@@ -54,6 +54,8 @@ export interface ApprovalRequest {
   readonly type: string;
   /** The data of the message. */
   readonly data: Json;
+  /** The end user of the message, as in `ctx.message.user`, if it has one. */
+  readonly user?: string;
   /** The id of the message. */
   readonly messageId: string;
   /** The id of the input that led to it, for `skein explain`. */
@@ -93,6 +95,7 @@ export function toApprovalRequest(
     reason,
     type: message.type,
     data,
+    ...(message.user !== undefined && { user: message.user }),
     messageId: message.id,
     correlation: message.correlation,
     hash,

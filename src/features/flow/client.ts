@@ -4,7 +4,7 @@
  * for a timer, so it also works in virtual time.
  *
  * - A caller can address a message by its internal id, or by a *chosen id* (`name`) that the sender gave it. The internal id is
- * derived from the chosen one.
+ * derived from the chosen one. `user-addresses.ts` makes chosen ids and idempotency keys per user.
  * - A message has one *part* (`MessagePart`) for each agent that receives it.
  * - A *gated* contract is one whose messages must pass the policy gate.
  * - The actor answers a message or signal with a *receipt*: its answer (`receiptAnswer`) plus a checksum of the data. A duplicate
@@ -31,8 +31,9 @@ import {
   SkeinError,
 } from '../../core/kernel/index.ts';
 import { packTrace, type RecordWrite, type TraceContext } from '../../core/ports/index.ts';
-import { aContract, referencedBlob, type Contract, isContract } from '../../core/protocol/index.ts';
+import { aContract, referencedBlob, type Contract, isContract, scopeKey } from '../../core/protocol/index.ts';
 import { Admission } from './admission.ts';
+import { findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
 import {
   FLOW_ACTOR,
   type ApprovalDecision,
@@ -40,6 +41,7 @@ import {
   type FlowQuestion,
   type FlowStatus,
   type InputOptions,
+  namedUser,
   OUTPUT_TABLE,
   outputKey,
   RESULT_TABLE,
@@ -49,21 +51,22 @@ import {
   type StreamTotals,
   encodeInputOptions,
 } from './core/index.ts';
-import { ADDRESSED_PREFIX } from './core/plan.ts';
+import { ADDRESSED_PREFIX, namesUsers } from './core/plan.ts';
 import { receiptAnswer, isReceiptForOther } from './core/receipt.ts';
 import { matchesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt, RetryOptions } from './flow.ts';
-import { warnOfConflict } from './key-conflict.ts';
-import type { MessageAccess, MessagePart } from './message-access.ts';
+import { calledId, warnOfConflict } from './key-conflict.ts';
+import type { MessageAccess } from './message-access.ts';
 import { withMessageId } from './message-methods.ts';
 import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { acceptSendOptions, aMessageId, deriveMessageId, type SendOptions } from './send-options.ts';
+import { acceptSendOptions, aMessageId, deriveMessageId, type OnBehalf, type SendOptions } from './send-options.ts';
 import { StreamTails } from './stream-tails.ts';
 import { traceSend } from './tracing.ts';
+import { type ChooseAddress, requireUser, UserAddresses, userOfInput } from './user-addresses.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { type Charge, ChargeIntent } from './core/budgets.ts';
 
@@ -106,11 +109,12 @@ export function acceptInput(
   isTraced = true,
 ): [Contract, Input] {
   checkArgument('send', 'contract', given, aContract);
-  const { key, trace, options } = acceptSendOptions(keyOrOptions, isTraced);
+  const { key, trace, options, isUserFixed } = acceptSendOptions(keyOrOptions, isTraced);
   const { type } = given;
   // A gated contract is passed through, so that the host can reject it with the reason that its policy gate gives.
   const contract = given.risk === 'gated' ? given : requireInputContract(inputs, type);
   const value = acceptPayload(data, type, contract);
+  if (isUserFixed === true) requireUser(contract, value, options?.user);
   // The idempotency key is the first that exists of: the `key` option, the contract's idempotency field, the chosen id, and the
   // message's own id.
   const field = contract.idempotency === 'id' ? undefined : (value as Readonly<Record<string, Json>>)[contract.idempotency];
@@ -143,16 +147,29 @@ export function acceptRetryOptions(options: RetryOptions | undefined): string | 
   return options.restart === true ? '' : options.from;
 }
 
+/** Where a client's flow runs. */
+export interface ClientPlace {
+  /** The address of the flow's host. */
+  readonly address: string;
+  /** Present if the flow is a partition of a cluster. */
+  readonly cluster?: ClusterServices | undefined;
+}
+
+export interface ClusterServices extends Pick<MessageAccess, 'parts'> {
+  /** Whether every node supports keys and ids per user. */
+  hasUserAddresses(): boolean;
+}
+
 export class FlowClient {
   /**
    * Looks up messages, reads their streams, and delivers signals and approval decisions. It cannot list `approvals`, because only
    * the host knows which requests are waiting.
    */
   readonly access: Omit<MessageAccess, 'approvals'> = {
-    parts: (id) =>
+    parts: (id, user) =>
       this.guard(async () => {
-        const parts = isId(id) ? await readParts(this.#port, id) : [];
-        return parts.length > 0 ? parts : readParts(this.#port, deriveMessageId(id));
+        const parts = isId(id) ? await readParts(this.#port, id, user) : [];
+        return parts.length > 0 ? parts : findByChosenId(this.#ids, id, user);
       }),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
@@ -166,6 +183,11 @@ export class FlowClient {
   readonly #signalContracts: ReadonlyMap<string, Contract>;
   readonly #onOutput: ((output: NumberedOutput) => void) | undefined;
   readonly #admission: Admission;
+  readonly #addresses: UserAddresses;
+  readonly #ids: IdLookup;
+  readonly #hasUsers: boolean;
+  /** By chosen id: the last send or lookup in progress. A lookup waits for it, so that signals follow their message, in order. */
+  readonly #lastUse = new Map<string, Promise<unknown>>();
   /** The `reject` function of each pending call. */
   readonly #pending = new HighChurnMap<(error: Error) => void, true>();
   /** The callers that wait for a result, by the id of the input. */
@@ -182,7 +204,18 @@ export class FlowClient {
     plan: FlowPlan,
     signalContracts: ReadonlyMap<string, Contract>,
     onOutput: ((output: NumberedOutput) => void) | undefined,
+    { address, cluster }: ClientPlace,
   ) {
+    this.#addresses = new UserAddresses(port, address, () => cluster?.hasUserAddresses() ?? true);
+    this.#hasUsers = namesUsers(plan);
+    this.#ids = {
+      byId: (id) => readParts(port, id),
+      // A partition knows only its own messages, so a cluster's router resolves the ids of users.
+      byName: async (name, scope, owner) =>
+        cluster !== undefined && scope !== undefined ? [] : readParts(port, deriveMessageId(name, 0, scope), owner),
+      search: (query) => searchAttribute(port, query),
+      hasUsers: this.#hasUsers && cluster === undefined,
+    };
     this.#port = port;
     this.#tails = new StreamTails(port);
     this.#inputs = inputContracts(plan);
@@ -204,7 +237,8 @@ export class FlowClient {
       const id = this.#port.newId();
       const { last, stop } = this.#watch(id);
       try {
-        const { id: firstId } = await this.#send(contract, data, keyOrOptions, id, null);
+        const receipt = await this.#send(contract, data, keyOrOptions, id, null);
+        const firstId = calledId(contract.type, receipt, keyOrOptions);
         const record = firstId === id ? await last : null;
         return await (record === null ? this.result(firstId) : this.#loadResult(id, record));
       } finally {
@@ -249,31 +283,35 @@ export class FlowClient {
     return this.guard(() => this.#ask({ ask: 'pending', id }) as Promise<boolean>);
   }
 
-  signal(given: string, signal: Contract | string, data: unknown = true, key?: string, person?: string): Promise<boolean> {
-    return this.#withResolvedId('signal', given, async (id) => {
+  signal(given: string, signal: Contract | string, data: unknown = true, key?: string, by: OnBehalf = {}): Promise<boolean> {
+    const sender = (): string | undefined => by.user ?? (isContract(signal) ? namedUser(signal, data) : undefined);
+    const send = async (id: string): Promise<boolean> => {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'signal', name, aName);
       checkArgument('signal', 'key', key, is.optional(is.string));
-      const sendOptions = {
-        ...controlOptions(key === undefined ? key : boundedKey(`${id}/${key}`)),
-        session: personSession(person),
-      };
       const what = `the signal ${name}`;
       const named = isContract(signal)
         ? [signal]
         : [...this.#signalContracts.values()].filter(({ type }) => matchesSignal(name, type));
+      if (by.isUserFixed === true) for (const contract of named) requireUser(contract, data, by.user);
       const value = encodeValue(named.length === 1 ? acceptPayload(data, what, named[0]) : data, what);
-      const stored =
-        staysInline(value) && this.#sends.isIdle
-          ? value
-          : await this.#sends.add(() => storePayload(this.#port.blobs, value, what));
+      const commonKey = key === undefined ? key : boundedKey(`${id}/${key}`);
+      const user = key === undefined ? undefined : sender();
+      const prepare = async (): Promise<[Json, string | undefined]> => {
+        const payload = await storePayload(this.#port.blobs, value, what);
+        return [payload, user === undefined ? commonKey : await this.#addresses.signalKey(id, commonKey!, user, name, payload)];
+      };
+      const canSendAtOnce = staysInline(value) && this.#sends.isIdle && user === undefined;
+      const [stored, idempotencyKey] = canSendAtOnce ? [value, commonKey] : await this.#sends.add(prepare);
+      const sendOptions = { ...controlOptions(idempotencyKey), session: personSession(by.person) };
       const receipt = (await this.#port.say(contracts.SignalIntent, { id, name, data: stored }, sendOptions)) as string;
       if (isReceiptForOther(receipt, name, stored))
         process.emitWarning(`${what} for ${id} was ignored: a different signal has its idempotency key`, 'SkeinWarning');
       const outcome = receiptAnswer(receipt);
       if (outcome === 'full') throw new OverloadedError(`message ${id} has too many signals that no handler has taken yet`);
       return outcome === 'taken';
-    });
+    };
+    return this.#withResolvedId('signal', given, send, sender);
   }
 
   /** Cancels a message. A repeated idempotency `key` gets the reply of the first request. */
@@ -411,16 +449,42 @@ export class FlowClient {
 
   /**
    * Resolves `given`, which may be a chosen id, and calls `use` with the message's internal id. `owner` names the method in
-   * errors.
+   * errors, and `sender` returns the user who sends a signal.
    */
-  #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
+  #withResolvedId<T>(
+    owner: string,
+    given: string,
+    use: (id: string) => Promise<T>,
+    sender?: () => string | undefined,
+  ): Promise<T> {
     return this.guard(async () => {
       checkArgument(owner, 'id', given, aMessageId);
+      if (this.#ids.hasUsers) {
+        const find = (): Promise<string | null> => this.#findInOrder(given, sender?.());
+        if (!isId(given)) return use((await find()) ?? deriveMessageId(given));
+        return withMessageId(given, () => find().then((id) => (id === given ? null : id)), use);
+      }
       if (!isId(given)) return use(deriveMessageId(given));
       const resolve = async (name: string): Promise<string | null> =>
         (await readParts(this.#port, deriveMessageId(name)))[0]?.id ?? null;
       return withMessageId(given, resolve, use);
     });
+  }
+
+  /** Looks up a chosen id after the sends and lookups that were started before. */
+  async #findInOrder(name: string, sender: string | undefined): Promise<string | null> {
+    if (!this.#sends.isIdle) await this.#sends.add(noop);
+    const find = (): Promise<string | null> => findRecipient(this.access, name, sender);
+    return this.#noteUse(name, this.#lastUse.get(name)?.then(find) ?? find());
+  }
+
+  #noteUse<T>(name: string | undefined, use: Promise<T>): Promise<T> {
+    if (name === undefined || !this.#ids.hasUsers) return use;
+    const ended: Promise<unknown> = Promise.allSettled([this.#lastUse.get(name), use]).then(
+      () => this.#lastUse.get(name) === ended && this.#lastUse.delete(name),
+    );
+    this.#lastUse.set(name, ended);
+    return use;
   }
 
   async #decide(decision: ApprovalDecision, correlation: Id): Promise<void> {
@@ -448,41 +512,67 @@ export class FlowClient {
   }
 
   #submit(contract: Contract, input: Input, causation: Id | null): Promise<Receipt> {
-    return traceSend(this.#port.traceSource, input, (trace) => this.#commit(contract, input, causation, packTrace(trace)));
+    return traceSend(this.#port.traceSource, input, async (trace) => {
+      const { id, idempotencyKey, options } = input;
+      const commit = (choice: ChooseAddress | Promise<ChooseAddress>): Promise<Receipt> =>
+        this.#commit(contract, input, choice, causation, packTrace(trace));
+      // An input without a key needs no namespace, and neither does a request of a gather, whose id Skein has chosen.
+      const user = idempotencyKey === id || (input.to ?? options?.to) !== undefined ? undefined : userOfInput(contract, input);
+      if (user !== undefined && options?.name !== undefined && !this.#hasUsers)
+        throw new InvalidOptionError(
+          `send: a user can choose ids only if a contract names a user: give ${input.type} the option "user"`,
+        );
+      if (user !== undefined) return this.#addresses.withAddress(contract, input, user, commit);
+      const common = { id, idempotencyKey: scopeKey(idempotencyKey, undefined) };
+      // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
+      // for an existing message with that id.
+      return commit(
+        options?.name === undefined
+          ? () => ({ ...common, parts: null })
+          : readParts(this.#port, id).then((parts) => () => ({ ...common, parts })),
+      );
+    });
   }
 
   /**
    * Stores a large payload as a blob, waits for queue capacity, and sends the input to the actor. For a duplicate, the receipt
    * has the id of the first message, with `conflict` set if the data differs.
    */
-  async #commit(contract: Contract, input: Input, causation: Id | null, traceparent: string): Promise<Receipt> {
-    const { type, value, id, idempotencyKey, to, options } = input;
+  async #commit(
+    contract: Contract,
+    input: Input,
+    choice: ChooseAddress | Promise<ChooseAddress>,
+    causation: Id | null,
+    traceparent: string,
+  ): Promise<Receipt> {
+    const { type, value, to, options } = input;
     // The envelope's `subject` carries the send options or, without options, the addressed agent.
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
-    // The host forgets an idempotency key after a day, but a chosen id stays taken for as long as its message is stored. So look
-    // for an existing message with that id.
-    const existingParts = options?.name === undefined ? null : readParts(this.#port, id);
-    existingParts?.catch(noop);
+    if (choice instanceof Promise) choice.catch(noop);
+    const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
+    const prepare = (): Promise<[Json, ChooseAddress]> =>
+      Promise.all([storePayload(this.#port.blobs, value, type, contract), choice]);
+    const [stored, choose] = canSendAtOnce ? [value, choice as ChooseAddress] : await this.#sends.add(prepare);
+    const { id, idempotencyKey, parts } = choose(stored);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
-    const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && existingParts === null;
-    const prepare = (): Promise<[Json, MessagePart[] | null]> =>
-      Promise.all([storePayload(this.#port.blobs, value, type, contract), existingParts]);
-    const [stored, parts] = canSendAtOnce ? [value, null] : await this.#sends.add(prepare);
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closingError();
     const answer = await this.#admission.admit(() =>
       // A message whose own contract is not durable is wrapped in `TakeAnyIntent`, which is.
-      contract.durability === 'durable'
-        ? this.#port.say(contract, stored, sendOptions)
-        : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
+      this.#noteUse(
+        options?.name,
+        contract.durability === 'durable'
+          ? this.#port.say(contract, stored, sendOptions)
+          : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
+      ),
     );
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };
     const firstId = receiptAnswer(answer) as Id;
     // A new message cannot conflict. With a chosen id, a duplicate has the same id as the first message, so the checksum decides.
-    if ((firstId === id && existingParts === null) || !isReceiptForOther(answer, type, stored)) return { id: firstId };
+    if ((firstId === id && parts === null) || !isReceiptForOther(answer, type, stored)) return { id: firstId };
     return { id: firstId, conflict: true };
   }
 

@@ -261,9 +261,10 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly cancel: (id: MessageId) => Promise<boolean>;
   /**
    * Sends a signal to another message exactly once, like `app.signal`. `id` is that message's own id, or the one that its sender
-   * chose. Resolves with false if no such message is open.
+   * chose. In a message with a user, it is that user's id. Resolves with false if no such message is open.
    *
-   * @throws MessageFailedError if a policy objects, or if this message has a user and the other one has not the same.
+   * @throws MessageFailedError if a policy objects, or if this message has a user and the other one has not the same. Also
+   * if this message has no user, and messages of several users have the id, unless the signal's contract names one of them.
    * @example
    * await ctx.sendSignal(`order-${order}`, Paid, { amount });
    */

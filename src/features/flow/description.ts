@@ -14,7 +14,8 @@ import { aContract, type Contract, isHaltScope } from '../../core/protocol/index
 import { FlowActivities, type FlowActivity, type PlannedAgent } from './activities.ts';
 import { aBudget, agent, anAgent, SCOPES_MAX } from './agent.ts';
 import { eitherName } from './aliases.ts';
-import { FlowClient } from './client.ts';
+import { findRecipient } from './chosen-ids.ts';
+import { type ClusterServices, FlowClient } from './client.ts';
 import {
   type Budget,
   EVENT_TABLE,
@@ -30,7 +31,7 @@ import {
   type PartitionOptions,
   WHOLE,
 } from './core/index.ts';
-import { findAmbiguity, offerersByType } from './core/plan.ts';
+import { findAmbiguity, namesUsers, offerersByType } from './core/plan.ts';
 import type { FlowDefinition } from './flow.ts';
 import { acceptPayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
@@ -55,6 +56,8 @@ export interface FlowInternals {
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
   readonly partition?: PartitionOptions | undefined;
+  /** What a partition needs from the rest of its cluster. */
+  readonly cluster?: ClusterServices | undefined;
   /** In a simulation: compares the replays of handlers with their earlier runs. */
   readonly replayObserver?: ReplayObserver | undefined;
   /** The machine's clock. A simulation has none. */
@@ -189,16 +192,30 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     atOnce: Object.fromEntries(plan.agents.map((one) => [`flow.${one.name}`, one.atOnce])),
     connect(port, holds) {
       hasLoaded = false;
-      const activities = new FlowActivities(agents, port, {
+      const activities: FlowActivities = new FlowActivities(agents, port, {
         budget,
         confirmReservation: confirm && confirmReservation,
         holds,
+        findRecipient: namesUsers(plan)
+          ? (id, sender) =>
+              findRecipient(
+                options.cluster ?? client.access,
+                id,
+                options.cluster?.hasUserAddresses() === false ? undefined : sender,
+              )
+          : undefined,
         extendContext,
         replayRules,
         isolate: options.isolate,
         isHeld: options.isHeld,
       });
-      const client = new FlowClient(port, plan, activities.signalContracts, guarded(`onOutput of ${owner}`, onOutput));
+      const client: FlowClient = new FlowClient(
+        port,
+        plan,
+        activities.signalContracts,
+        guarded(`onOutput of ${owner}`, onOutput),
+        { address, cluster: options.cluster },
+      );
       const report = guarded(`onEvent of ${owner}`, onEvent) ?? warn;
       return {
         activities: activities.table,

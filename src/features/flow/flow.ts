@@ -13,6 +13,7 @@ import type { MessageId } from './message-id.ts';
 import type { MessageMethods } from './message-methods.ts';
 import type { SendOptions } from './send-options.ts';
 import type { Accepted } from './type-checks.ts';
+import type { UserView } from './user-view.ts';
 
 export type { MessageId };
 
@@ -143,7 +144,11 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
    * @throws SkeinError with the code `not-found` if the id is unknown or its result has expired.
    */
   result<R = unknown>(id: MessageId<R> | string, options?: ResultOptions): Promise<R>;
-  /** `send` followed by `result`. */
+  /**
+   * `send` followed by `result`.
+   *
+   * @throws SkeinError with the code `idempotency-conflict` if an earlier message has its id or key, but different data.
+   */
   call<T, R, I = never, N extends string = string>(
     contract: Contract<T, R, I, N> & Accepted<N, Types>,
     data: NoInfer<T | I>,
@@ -159,6 +164,13 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels an input and the unfinished messages and calls that it caused. Resolves with false if none was open. */
   cancel(id: string): Promise<boolean>;
+  /**
+   * The methods for the messages of one end user.
+   *
+   * @example
+   * const order = await app.forUser(session.userId).describe('order-17');
+   */
+  forUser(id: string): UserView<Types>;
   /** Resolves when every message is done or has become a dead letter. A sleeping or waiting message is not done. */
   settled(): Promise<void>;
   /** Queue lengths, counts, latencies, budgets and canary state for each agent. */

@@ -95,6 +95,7 @@ export {
   openSigners,
 } from './approval-store.ts';
 export {
+  type ClusterServices,
   type FlowClient,
   inputContracts,
   type Input,
@@ -104,7 +105,10 @@ export {
   requireInputContract,
   idempotencyKeyForName,
 } from './client.ts';
-export { warnOfConflict } from './key-conflict.ts';
+export { calledId, warnOfConflict } from './key-conflict.ts';
+export { ambiguousId, findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
+export { notUpgraded, userOfInput } from './user-addresses.ts';
+export { findOwnMessage, requireOwnMessage, type UserMethodName, type UserView, userView } from './user-view.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';
@@ -135,6 +139,7 @@ export {
 } from './message-access.ts';
 export {
   type DecideOptions,
+  type DescribesForUser,
   type FindOptions,
   type FoundMessages,
   type MessageInfo,

@@ -25,6 +25,8 @@ export interface MessagePart {
   readonly partition?: number | undefined;
   /** The id that the sender chose. */
   readonly name?: string | undefined;
+  /** The `userKey` of the message's end user. */
+  readonly user?: string | undefined;
   /** The checksum of the message's data. */
   readonly checksum?: string | undefined;
   readonly attributes?: Attributes | undefined;
@@ -55,8 +57,11 @@ export interface AttributeQuery {
 }
 
 export interface MessageAccess {
-  /** The parts of the message with this id or chosen id. Empty if the message is unknown. */
-  parts(id: string): Promise<readonly MessagePart[]>;
+  /**
+   * The parts of the message with this id or chosen id. Empty if the message is unknown, or is not of `user`, a `userKey`. Without
+   * a user, rejects with the code `ambiguous` if several messages have that chosen id.
+   */
+  parts(id: string, user?: string): Promise<readonly MessagePart[]>;
   /**
    * Searches the attribute index. Returns index positions in the form `<inverted time>/<id>/<agent>`, in ascending order, which
    * is newest first.
@@ -72,6 +77,18 @@ export interface MessageAccess {
   /** The waiting approval request with this id, or all of them if `id` is null. */
   approvals(id: string | null): Promise<readonly ApprovalRequest[]>;
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;
+}
+
+/** Limits lookups to the messages of a user, a `userKey`. It checks the answers itself, because an older fleet ignores the user. */
+export function limitToUser(access: MessageAccess, user: string | undefined): MessageAccess {
+  if (user === undefined) return access;
+  return {
+    ...access,
+    async parts(id) {
+      const parts = await access.parts(id, user);
+      return parts.some((part) => part.user === user) ? parts : [];
+    },
+  };
 }
 
 /** The methods that need only one request and one reply when they are called from another process. */

@@ -8,7 +8,7 @@ import type { Operator } from '../../runtime/embedded/halt/operator.ts';
 import { changeAttributes, someAttributes } from './attributes.ts';
 import { parseCallbackToken } from './callbacks.ts';
 import type { ApprovalDecision, Attributes, MessageWait } from './core/index.ts';
-import type { MessageAccess, MessagePart, MessagePhase } from './message-access.ts';
+import { limitToUser, type MessageAccess, type MessagePart, type MessagePhase } from './message-access.ts';
 import { aMessageId } from './send-options.ts';
 import type { MessageStream, StreamOptions } from './stream-events.ts';
 import { openStream, unknownMessage } from './stream-reader.ts';
@@ -28,6 +28,8 @@ export interface MessageInfo {
   readonly id: string;
   /** The id that its sender chose, if any. */
   readonly name?: string;
+  /** Its end user, as in `ctx.message.user`, if it has one. */
+  readonly user?: string;
   /**
    * The type of its contract. After the message has ended, the type is kept only if the message has a chosen id, attributes, a
    * status or a stream. Otherwise it is null.
@@ -55,6 +57,8 @@ export interface FindOptions {
   readonly limit?: number | undefined;
   /** The `next` of the previous page. */
   readonly cursor?: string | undefined;
+  /** @internal Set by `forUser`. */
+  readonly userKey?: string | undefined;
 }
 
 /** A page of `find`. */
@@ -75,7 +79,8 @@ export interface DecideOptions {
   readonly key?: string | undefined;
 }
 
-/** Addresses and observes messages. An `id` is the one that `send` returned, or the one that the sender chose. */
+/** Addresses and observes messages. An `id` is the one that `send` returned, or the one that the sender chose. If messages
+ * of several end users have a chosen id, it is refused with the code `ambiguous`: use `forUser`. */
 export interface MessageMethods {
   /**
    * The state, status and attributes of a message, also while its handler runs or waits.
@@ -108,11 +113,16 @@ export interface MessageMethods {
   reject(approvalId: string, options?: DecideOptions): Promise<void>;
 }
 
+/** The `describe` of every fleet, with its internal argument that limits it to a user. */
+export interface DescribesForUser {
+  describe(id: string, limit?: { readonly userKey: string | undefined }): Promise<MessageInfo>;
+}
+
 /** Builds the methods. `signer` opens the operator key in a file, or the default key for null. */
 export function messageMethods(
   access: MessageAccess,
   signer: (file: string | null) => Operator | Promise<Operator>,
-): MessageMethods {
+): DescribesForUser & MessageMethods {
   const decide = async (decision: ApprovalDecision['decision'], id: string, options: DecideOptions = {}): Promise<void> => {
     checkArgument(decision, 'approvalId', id, is.text);
     checkOptions<DecideOptions>(decision, options, { comment: aText(0, COMMENT_CHARS_MAX), by: aText(1, 100), key: is.path });
@@ -125,13 +135,13 @@ export function messageMethods(
     await access.decide(signDecision(fields, await signer(key), 'operator', by), request.correlation);
   };
   return {
-    async describe(id) {
+    async describe(id: string, limit?: { readonly userKey: string | undefined }) {
       checkArgument('describe', 'id', id, aMessageId);
-      const parts = await access.parts(id);
+      const parts = await limitToUser(access, limit?.userKey).parts(id);
       if (parts.length === 0) throw unknownMessage(id);
       return toMessageInfo(parts);
     },
-    find: (options) => find(access, options),
+    find: (options) => find(limitToUser(access, options?.userKey), options),
     stream: (id, options) => openStream(access, id, options),
     callback: (token, data) => callback(access, token, data),
     approve: (id, options) => decide('approve', id, options),
@@ -173,9 +183,11 @@ function toMessageInfo(given: readonly MessagePart[]): MessageInfo {
   const first = <T>(pick: (part: MessagePart) => T | null | undefined): T | undefined =>
     parts.map(pick).find((one) => one != null) ?? undefined;
   const [name, error] = [first((part) => part.name), first((part) => part.error?.message)];
+  const user = first((part) => part.user);
   return {
     id: parts[0]!.id,
     ...(name === undefined ? {} : { name }),
+    ...(user === undefined ? {} : { user }),
     type: first((part) => part.type) ?? null,
     state: PHASES.find((phase) => parts.some(({ state }) => state === phase))!,
     status: first((part) => part.status) ?? null,
@@ -193,6 +205,7 @@ async function find(access: MessageAccess, options: FindOptions): Promise<FoundM
   checkOptions<FindOptions>('find', options, {
     attributes: is.required(someAttributes),
     state: is.oneOf(...PHASES),
+    userKey: is.text,
     limit: is.integer(1, 1_000),
     cursor: is.matching(/^[0-9a-f]{13}[0-9a-f]{32}$/, 'the "next" of an earlier page'),
   });

@@ -2,9 +2,9 @@
  * Implements `ctx.sendSignal`, `ctx.result` and `ctx.cancel`, with which a handler addresses another message. Each is stored like
  * a call, and the flow actor carries it out (`core/message-requests.ts`).
  */
-import { checkArgument, type Id, InvalidOptionError, isId, type Json } from '../../core/kernel/index.ts';
+import { checkArgument, type Id, InvalidOptionError, isId, type Json, SkeinError } from '../../core/kernel/index.ts';
 import { type Contract, isContract, referencedBlob } from '../../core/protocol/index.ts';
-import { CALLBACK_PREFIX, type Ending, type MessageRequest } from './core/index.ts';
+import { CALLBACK_PREFIX, type Ending, type MessageRequest, namedUser } from './core/index.ts';
 import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom } from './failures.ts';
@@ -18,8 +18,11 @@ export class MessageOperations {
   readonly #execution: Execution;
   readonly #operations: Operations;
   readonly #environment: () => RunEnvironment;
+  /** The end user of the handler's message. */
+  readonly #user: string | undefined;
 
-  constructor(execution: Execution, operations: Operations, environment: () => RunEnvironment) {
+  constructor(execution: Execution, operations: Operations, environment: () => RunEnvironment, user: string | undefined) {
+    this.#user = user;
     this.#execution = execution;
     this.#operations = operations;
     this.#environment = environment;
@@ -35,13 +38,29 @@ export class MessageOperations {
       refuse(`sendSignal: names that start with ${CALLBACK_PREFIX} are reserved for callbacks`);
     if (contract?.risk === 'gated') refuse(`sendSignal: ${name} is gated, and a signal does not pass the gate: emit it instead`);
     const description = `the signal ${name}`;
-    const value = encodeValue(contract === null ? data : acceptPayload(data, description, contract), description);
-    const target = { ...(isId(to) && { id: to }), stem: deriveMessageId(to).slice(0, -2) };
+    const accepted = contract === null ? data : acceptPayload(data, description, contract);
+    const value = encodeValue(accepted, description);
+    const [user, sender] = [this.#user, contract === null ? undefined : namedUser(contract, accepted)];
+    const stem = (scope?: string): string => deriveMessageId(to, 0, scope).slice(0, -2);
+    const target = { ...(isId(to) && { id: to }), stem: stem(), ...(user !== undefined && { userStem: stem(user) }) };
     const sent = this.#start(`signal ${name}`, { to, value }, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];
-      const request = (stored: Json): MessageRequest => ({ is: 'signal', target, name, data: stored, barred });
-      return staysInline(value) ? request(value) : storePayload(blobs, value, description).then(request);
+      const request = ([stored, id]: readonly [Json, string | null | undefined]): MessageRequest => ({
+        is: 'signal',
+        target: id == null ? target : { id: id as Id },
+        name,
+        data: stored,
+        barred,
+      });
+      // Without a user of its own, the handler may mean the message of any user. The actor cannot derive that id.
+      const recipient = user === undefined ? flow?.findRecipient?.(to, sender) : undefined;
+      if (staysInline(value) && recipient === undefined) return request([value, null]);
+      return Promise.all([storePayload(blobs, value, description), recipient]).then(request, (error: unknown) => {
+        if (!(error instanceof SkeinError && error.code === 'ambiguous')) throw error;
+        const message = `messages of several users have the id ${JSON.stringify(to)}: name the user in the contract of the signal`;
+        return { error: { kind: 'failed', reason: 'ambiguous', message } } as const;
+      });
     });
     return this.#execution.markRequest(sent);
   }
@@ -62,13 +81,18 @@ export class MessageOperations {
     return this.#operations.children.get(id) ?? refuse(`${owner}: ${id} is not an id that ctx.start returned to this message`);
   }
 
-  #start(name: string, subject: unknown, build: () => MessageRequest | Promise<MessageRequest>): Promise<unknown> {
+  #start(
+    name: string,
+    subject: unknown,
+    build: () => MessageRequest | Promise<MessageRequest | Required<Pick<Ending, 'error'>>>,
+  ): Promise<unknown> {
     const execution = this.#execution;
     const begin: BeginOperation = async (operation) => {
-      // Without a budget or a blob, nothing is awaited before the request, which therefore precedes the handler's return.
+      // Without a budget, a blob or a lookup, nothing is awaited before the request, which therefore precedes the handler's return.
       if (this.#environment().flow?.hasBudget === true && !(await this.#operations.steps.admit(operation))) return;
       const built = build();
       const request = built instanceof Promise ? await built : built;
+      if ('error' in request) return void execution.send({ do: 'store', ...operation, ...request });
       const received = request.is === 'result' ? execution.log.childResults.get(request.id) : undefined;
       if (received !== undefined) {
         const ending = received.error === undefined ? { value: received.value ?? null } : { error: received.error };

@@ -4,6 +4,7 @@
  * record with its attributes, status and stream position).
  */
 import type { Json } from '../../core/kernel/index.ts';
+import { userHash } from '../../core/protocol/user-key.ts';
 import {
   ATTRIBUTE_TABLE,
   attributePrefix,
@@ -13,13 +14,18 @@ import {
   RESULT_TABLE,
   type ResultRecord,
   STATUS_SUFFIX,
+  USER_TABLE,
+  userPrefix,
   VIEW_TABLE,
 } from './core/index.ts';
 import type { AttributeQuery, MessagePart } from './message-access.ts';
 import { type FlowPort, readAll } from './port.ts';
 
-/** Asks for the open parts before reading the stored ones, so that a part which ends meanwhile is found among the records. */
-export async function readParts(port: FlowPort, id: string): Promise<MessagePart[]> {
+/**
+ * Asks for the open parts before reading the stored ones, so that a part which ends meanwhile is found among the records. With
+ * `user`, a `userKey`, the result is empty unless the message is theirs.
+ */
+export async function readParts(port: FlowPort, id: string, user?: string): Promise<MessagePart[]> {
   const open = (await port.ask(FLOW_ACTOR, { ask: 'parts', id })) as readonly OpenPart[];
   const byAgent = async (table: string): Promise<Map<string, Json>> =>
     new Map((await readAll(port, table, `${id}/`)).map(({ key, value }) => [key.slice(id.length + 1), value]));
@@ -31,13 +37,19 @@ export async function readParts(port: FlowPort, id: string): Promise<MessagePart
     const viewFields = { name, checksum, attributes: { ...attributes }, batches, status: JSON.parse(status ?? 'null') as Json };
     parts.set(agent, { id, agent, ...fields, ...viewFields });
   };
-  const endedFields = ({ error, isOffered, remote }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type'> => ({
+  const endedFields = ({
+    error,
+    isOffered,
+    remote,
+    user: owner,
+  }: ResultRecord | EndedView): Omit<MessagePart, 'id' | 'agent' | 'type'> => ({
     state: error === undefined ? 'completed' : error.kind === 'cancelled' ? 'cancelled' : 'failed',
     isOffered,
     waitsFor: [],
     error,
     isComplete: remote === undefined,
     partition: remote,
+    user: owner ?? undefined,
   });
   for (const [agent, result] of results) add(agent, { ...endedFields(result as unknown as ResultRecord), type: null });
   for (const [agent, value] of views) {
@@ -46,7 +58,19 @@ export async function readParts(port: FlowPort, id: string): Promise<MessagePart
   }
   for (const { agent, view, remote, ...fields } of open)
     add(agent, { ...fields, isComplete: remote === undefined, partition: remote }, view);
-  return [...parts.values()];
+  const all = [...parts.values()];
+  if (user === undefined || all.length === 0 || all.some((part) => part.user === user)) return all;
+  // Skein 0.3.0 did not store the user with a result or a view, so only the user index knows it.
+  const isUserKnown =
+    open.length > 0 ||
+    all.some((part) => part.user !== undefined) ||
+    [...views.values()].some((view) => (view as Partial<EndedView>).user === null);
+  return !isUserKnown && (await isIndexedUnder(port, id, user)) ? all.map((part) => ({ ...part, user })) : [];
+}
+
+/** Whether the user index lists the message. Its entry outlives the message's result. */
+export async function isIndexedUnder(port: FlowPort, id: string, user: string): Promise<boolean> {
+  return (await port.read(FLOW_ACTOR, { table: USER_TABLE, keys: [`${userPrefix(userHash(user))}message/${id}`] })).length > 0;
 }
 
 export async function searchAttribute(port: FlowPort, { name, value, after, limit }: AttributeQuery): Promise<string[]> {

@@ -26,6 +26,7 @@ import type { MessageAccess } from './message-access.ts';
 import { messageMethods } from './message-methods.ts';
 import { aTimeout, newId, resultWithin } from './real-time.ts';
 import type { OnBehalf, SendOptions } from './send-options.ts';
+import { userView } from './user-view.ts';
 import { openSigner } from './signer.ts';
 
 export {
@@ -218,9 +219,9 @@ function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, appr
     tell: async (contract: Contract, data: unknown, key?: string) => void (await client.send(contract, data, key)),
     result: (id: string, options?: ResultOptions) => resultWithin(client, id, options),
     call: (contract: Contract, data: unknown, keyOrOptions?: string | SendOptions) => client.call(contract, data, keyOrOptions),
-    signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) =>
-      client.signal(id, signal, data, key, by?.person),
+    signal: (id: string, signal: string, data?: unknown, key?: string, by?: OnBehalf) => client.signal(id, signal, data, key, by),
     cancel: (id: string, by?: OnBehalf) => client.cancel(id, undefined, by?.person),
+    forUser: (id: string) => userView(flow, id),
     settled: () => client.settled(),
     status: () => client.status(),
     outputs: (after?: number, limit?: number) => client.outputs(after, limit),

@@ -350,7 +350,8 @@ class HandlerRun implements SuspendedRun {
       this.#hasReadAbortSignal = true;
       return cancelled ?? this.#environment.signal.signal;
     };
-    const messages = (): MessageOperations => new MessageOperations(this.#execution, operations, () => this.#environment);
+    const messages = (): MessageOperations =>
+      new MessageOperations(this.#execution, operations, () => this.#environment, message.user);
     const fields = {
       emit,
       say: emit,

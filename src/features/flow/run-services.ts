@@ -75,6 +75,8 @@ export interface FlowServices {
   readonly holds: ((agent: string, type: string, data: Json, receiver?: string) => boolean) | undefined;
   /** The agents to which the policies do not let this agent send the signal. */
   readonly findBarred: (signal: string, data: Json) => string[];
+  /** If a contract names a user: the own id of the message that a signal of `sender` to `id` is for, or null. */
+  readonly findRecipient: ((id: string, sender: string | undefined) => Promise<string | null>) | undefined;
   /**
    * Returns further members for the context. Tasks given to `beforeCommit` run after the handler has returned, and its completion
    * waits for them. A replay skips them.

@@ -14,6 +14,7 @@ import {
 import { activeTrace } from '../../platform/tracing/spans.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
 import { NAME_UNITS_MAX } from '../../core/protocol/limits.ts';
+import { userHash } from '../../core/protocol/user-key.ts';
 import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
 import { type InputOptions, encodeInputOptions } from './core/input-options.ts';
 
@@ -44,19 +45,26 @@ export interface SendOptions extends DeliveryOptions {
   /**
    * An id of your choice, such as `order-17`, for `signal`, `result`, `cancel`, `describe` and `stream`. It is also an
    * idempotency key. A second message with this id is ignored as long as any of these holds: the first is unfinished, it is less
-   * than a day old, or its result is still kept.
+   * than a day old, or its result is still kept. Each end user has their own ids.
    */
   readonly id?: string | undefined;
-  /** The idempotency key. */
+  /** The idempotency key. Each end user has their own keys. */
   readonly key?: string | undefined;
+  /**
+   * What `call` does if an earlier message has its id or key, but different data: `throw`, or return that message's result
+   * (`first`). Default: `throw`.
+   */
+  readonly onConflict?: 'throw' | 'first' | undefined;
   /** The W3C `traceparent` to continue. An invalid one starts a new trace. Default: the active OpenTelemetry span, if any. */
   readonly traceparent?: string | undefined;
   /** The W3C `tracestate` that came with `traceparent`. */
   readonly tracestate?: string | undefined;
   /** @internal The person on whose behalf the message is sent, for the ledger. */
   readonly person?: string | undefined;
-  /** @internal The `user` of the calling message in another fleet. */
-  readonly user?: string | undefined;
+  /** @internal The `userKey` of the message, unless its data names a user. */
+  readonly user?: string;
+  /** @internal Refuses data that names another user than `user`. */
+  readonly isUserFixed?: true | undefined;
 }
 
 /**
@@ -65,6 +73,10 @@ export interface SendOptions extends DeliveryOptions {
  */
 export interface OnBehalf {
   readonly person?: string | undefined;
+  /** For a signal: the `userKey` of the end user who sends it. */
+  readonly user?: string | undefined;
+  /** Refuses a signal whose data names another user than `user`. */
+  readonly isUserFixed?: true | undefined;
 }
 
 /** The rule for the id of a message: its own, or the one that its sender chose. */
@@ -90,6 +102,8 @@ const RULES = {
   tracestate: is.string,
   person: is.string,
   user: is.text,
+  isUserFixed: is.boolean,
+  onConflict: is.oneOf('throw', 'first'),
 };
 
 export interface AcceptedSendOptions {
@@ -97,6 +111,7 @@ export interface AcceptedSendOptions {
   readonly trace: TraceContext;
   /** Undefined if none is set. */
   readonly options: InputOptions | undefined;
+  readonly isUserFixed: true | undefined;
 }
 
 /** Validates the options. `isTraced` says whether to continue the active span, and is false in a simulation. */
@@ -104,11 +119,12 @@ export function acceptSendOptions(given: string | SendOptions | undefined, isTra
   const isObject = typeof given === 'object' && given !== null;
   if (isObject) checkOptions<SendOptions>('send', given, RULES);
   else checkArgument('send', 'key', given, is.optional(is.string));
-  const { id, key, traceparent, tracestate }: SendOptions = isObject ? given : { key: given };
+  if (isObject && 'user' in given) checkArgument('send', 'user', given.user, is.text);
+  const { id, key, traceparent, tracestate, isUserFixed }: SendOptions = isObject ? given : { key: given };
   if (id !== undefined && key !== undefined)
     throw new InvalidOptionError('send: pass either "id" or "key": an id is an idempotency key too');
   const trace = traceparent !== undefined ? parseTrace(traceparent, tracestate) : isTraced ? activeTrace() : NO_TRACE;
-  return { key, trace, options: isObject ? inputOptions('send', given) : undefined };
+  return { key, trace, isUserFixed, options: isObject ? inputOptions('send', given) : undefined };
 }
 
 export function acceptDeliveryOptions(given: DeliveryOptions = {}): InputOptions {
@@ -123,10 +139,11 @@ export function toSendOptions({ name, ...others }: InputOptions = {}): SendOptio
 
 /**
  * Derives a message's own id from the id `name` that its sender chose. The last two digits are the partition that keeps the
- * result, as in the id of every input in a cluster.
+ * result, as in the id of every input in a cluster. `user` is the `userKey` of the end user whose namespace the name is in.
  */
-export function deriveMessageId(name: string, partition = 0): Id {
-  return (sha256Hex(`message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
+export function deriveMessageId(name: string, partition = 0, user?: string): Id {
+  const scope = user === undefined ? '' : `user ${userHash(user)} `;
+  return (sha256Hex(`${scope}message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
 }
 
 function inputOptions(owner: string, { id, attributes, delayMs, at, priority, user }: SendOptions): InputOptions | undefined {

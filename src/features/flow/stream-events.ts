@@ -49,6 +49,8 @@ export interface StreamOptions {
   readonly agent?: string | undefined;
   /** Ends the reading with the signal's reason. The message continues. */
   readonly signal?: AbortSignal | undefined;
+  /** @internal Set by `forUser`. */
+  readonly userKey?: string | undefined;
 }
 
 /**

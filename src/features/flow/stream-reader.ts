@@ -17,7 +17,7 @@ import {
   SkeinError,
 } from '../../core/kernel/index.ts';
 import type { StreamEntry } from './core/index.ts';
-import { type MessageAccess, type MessagePart, StopToken } from './message-access.ts';
+import { limitToUser, type MessageAccess, type MessagePart, StopToken } from './message-access.ts';
 import { aMessageId } from './send-options.ts';
 import { type EndEvent, messageStream, type MessageStream, type StreamEvent, type StreamOptions } from './stream-events.ts';
 
@@ -27,6 +27,7 @@ const TRANSFER_MS = 20;
 const RULES = {
   after: is.matching(/^[1-9]\d{0,9}\.\d{1,9}$/, 'the cursor of an event of this stream'),
   agent: is.text,
+  userKey: is.text,
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
 };
 
@@ -36,7 +37,7 @@ export function openStream<T>(access: MessageAccess, id: string, options: Stream
   const copy = { ...options };
   const failure = ({ state, error = '' }: EndEvent): Error =>
     new (state === 'cancelled' ? CancelledError : MessageFailedError)(error);
-  return messageStream(() => readEvents(access, id, copy) as AsyncIterable<StreamEvent<T>>, failure);
+  return messageStream(() => readEvents(limitToUser(access, copy.userKey), id, copy) as AsyncIterable<StreamEvent<T>>, failure);
 }
 
 export function unknownMessage(id: string): SkeinError {

@@ -5,6 +5,7 @@
  * `trace.effects` has the ids of the message and of all messages that it caused. `trace.causes` has the ids of the messages that
  * led to it. This file turns a trace into ordered lines, and verifies the ledger entries behind them.
  */
+import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 import type { History } from '../../core/ports/history.ts';
@@ -43,6 +44,13 @@ export async function explainAcross(
 ): Promise<Outcome<Explanation>> {
   const trace = new Trace(hosts);
   await trace.follow(subject);
+  if (trace.scopes.size > 1)
+    return refuse(
+      'refused',
+      `messages of several users have the id or key ${subject}`,
+      [],
+      `skein explain ${shellWord(subject)} --user ID`,
+    );
   const all = orderCausally(trace);
   const shown = all.length <= LINES_MAX ? all : excerpt(all, subject);
   const problems: string[] = [];

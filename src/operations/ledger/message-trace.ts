@@ -10,6 +10,7 @@ import { handlerRequests, type History, type MentionsPage, type PlacedInput } fr
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
+import { splitScopedKey } from '../../core/protocol/user-key.ts';
 import { idempotencyKeyForName } from '../../features/flow/client.ts';
 import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';
@@ -60,6 +61,8 @@ export class Trace {
   /** The ids of the subject and of all messages that it caused. `causes` has the ids of the messages that led to it. */
   readonly effects: Set<string> = new Set();
   readonly causes: Set<string> = new Set();
+  /** The hashes of the users whose messages have the subject as their key. With more than one, nothing is traced. */
+  readonly scopes: Set<string> = new Set();
   /** False if a limit ended the search. */
   isComplete = true;
 
@@ -75,8 +78,14 @@ export class Trace {
     const ownKeys = [subject, idempotencyKeyForName(subject)!].map(boundedKey);
     await this.#lookUp([subject, ...ownKeys]);
     const roots = new Set([subject]);
-    for (const { id, idempotencyKey } of this.messages)
-      if (idempotencyKey !== null && ownKeys.includes(idempotencyKey)) roots.add(id);
+    const isOwnId = this.messages.some(({ id }) => id === subject);
+    for (const { id, idempotencyKey } of this.messages) {
+      const { scope, key } = splitScopedKey(idempotencyKey ?? '');
+      if (!ownKeys.includes(key) || (isOwnId && scope !== '')) continue;
+      roots.add(id);
+      this.scopes.add(scope);
+    }
+    if (this.scopes.size > 1) return;
     await this.#lookUp([...roots]);
     // A flow's ledger entries about a message have the message's correlation id as their `cause`. Follow that id too.
     for (const { cause, message } of this.entries)

@@ -6,9 +6,9 @@ import { ResultWaiters } from '../../features/fleet/client/results.ts';
 import type { FleetRequest, FleetSummary } from '../../features/fleet/client/wire.ts';
 import type { Receipt, SendOptions } from '../../features/flow/index.ts';
 import type { MessageAccess } from '../../features/flow/message-access.ts';
-import { type MessageMethods, messageMethods } from '../../features/flow/message-methods.ts';
+import { type DescribesForUser, type MessageMethods, messageMethods } from '../../features/flow/message-methods.ts';
 import { copyJson, TimeoutError } from '../../core/kernel/index.ts';
-import { Type } from '../../core/protocol/index.ts';
+import { Type, userKey } from '../../core/protocol/index.ts';
 import { typeNamed } from '../shared/contract-names.ts';
 import { ApiError } from './errors.ts';
 
@@ -21,6 +21,15 @@ export const MessageId = Type.String({
   description: "A message's own id, or the one that its sender chose",
 });
 export const MessageParams = Type.Object({ ...FleetParams.properties, id: MessageId });
+/** The query parameter that limits a request to one end user. */
+export const USER = {
+  user: Type.Optional(
+    Type.String({
+      minLength: 1,
+      description: "Acts as this end user: ids and keys are theirs, and others' messages are unknown",
+    }),
+  ),
+};
 export const ContractName = Type.String({ description: 'A type such as shop.event.ticket.v1, or the name in it' });
 export const IDEMPOTENCY = { 'idempotency-key': Type.Optional(Type.String({ minLength: 1 })) };
 export const TRACE = { traceparent: Type.Optional(Type.String()), tracestate: Type.Optional(Type.String()) };
@@ -57,8 +66,13 @@ export function accessTo(fleet: FleetConnection, signal: AbortSignal): MessageAc
 export function fleetMessageMethods(
   fleet: FleetConnection,
   signal: AbortSignal,
-): Pick<MessageMethods, 'describe' | 'find' | 'callback'> {
+): DescribesForUser & Pick<MessageMethods, 'find' | 'callback'> {
   return messageMethods(accessTo(fleet, signal), () => Promise.reject(new Error('these methods sign nothing')));
+}
+
+/** The `userKey` of the end user that a request names in `USER`. */
+export function requestUser({ user }: { readonly user?: string | undefined }): string | undefined {
+  return user === undefined ? undefined : userKey(user);
 }
 
 const LIST_LABELS = { accepts: 'an input', outputs: 'an output', actions: 'an action' } as const;
@@ -80,7 +94,7 @@ export async function resolveContractType(
 }
 
 /** A message to send to a fleet, with its options. */
-export interface MessageToSend extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user'> {
+export interface MessageToSend extends Pick<SendOptions, 'id' | 'attributes' | 'delayMs' | 'priority' | 'user' | 'isUserFixed'> {
   /** When to deliver it, in milliseconds since the epoch. */
   readonly at?: number | undefined;
   readonly contract: string;

@@ -133,9 +133,12 @@ export const TOOLS: readonly Tool[] = [
     'explain',
     true,
     'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
-    Type.Object({ what: text('Id of a task or a message'), run }, closed),
-    async ({ what, run: of = null }, context) =>
-      explanationDocument(what, await withTarget(context, explainTarget(what, of), (one) => explainSubject(one, what, of))),
+    Type.Object(
+      { what: text('Id of a task or a message'), run, user: Type.Optional(text('The end user whose message it is')) },
+      closed,
+    ),
+    async ({ what, run: of = null, user = null }, context) =>
+      explanationDocument(what, await withTarget(context, explainTarget(what, of), (one) => explainSubject(one, what, of, user))),
   ),
   tool(
     'review',

@@ -193,7 +193,10 @@ describe('a handler that addresses other messages', () => {
     ];
     const app = await opened(fleet({ name: 'test', agents }));
     for (const who of ['ann', 'bob']) await app.send(Hold, { key: who, who }, { id: who });
-    expect(await app.call(Send, { key: 's', who: 'ann', to: 'bob' })).toContain('only messages of the same user');
+    expect(await app.call(Send, { key: 's', who: 'ann', to: 'bob' })).toBe('false');
+    expect(await app.call(Send, { key: 's', who: 'ann', to: (await app.describe('bob')).id })).toContain(
+      'only messages of the same user',
+    );
     expect(await app.call(Send, { key: 's', who: 'ann', to: 'ann' })).toBe('true');
     const stored = async () => JSON.stringify(await app.host.read('flow', { table: 'signal', prefix: '', limit: 9 }));
     expect(await stored()).toContain('my diagnosis');

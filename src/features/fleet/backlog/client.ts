@@ -27,9 +27,12 @@ export interface QueueingConnection {
   readonly connection: FleetConnection;
   /**
    * Sends a message. If the fleet is down, it queues the message when `mayQueue` is true, and otherwise waits for the fleet.
-   * `field` is the value of the contract's idempotency field in the data, if there is one.
+   * `field` is the value of the contract's idempotency field in the data, and `user` the `userKey` of the message, if it has them.
    */
-  send(request: SendRequest, how: { readonly field?: unknown; readonly mayQueue: boolean }): Promise<ClientReceipt>;
+  send(
+    request: SendRequest,
+    how: { readonly field?: unknown; readonly user?: string | undefined; readonly mayQueue: boolean },
+  ): Promise<ClientReceipt>;
   close(): Promise<void>;
 }
 
@@ -65,8 +68,8 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
   let lastAdd: Promise<unknown> = Promise.resolve();
   return {
     connection,
-    async send(original, { field, mayQueue }) {
-      const [request, now] = [withChosenId(original, field), Date.now()];
+    async send(original, { field, user, mayQueue }) {
+      const [request, now] = [withChosenId(original, field, user), Date.now()];
       if (!mayQueue) return connection.request<Receipt>(request);
       const { op: _op, token: _token, afterBacklog: _after, delayMs, ...rest } = request;
       // A delay becomes an absolute time, because it counts from now and not from when the fleet starts.
@@ -81,7 +84,7 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
         if (!(error instanceof ClosedError)) throw error;
       }
       // Add messages one at a time, to keep their order.
-      const added = lastAdd.then(() => addToBacklog(message));
+      const added = lastAdd.then(() => addToBacklog(user === undefined ? message : { ...message, user }));
       lastAdd = added.catch(() => {});
       const id = message.id as Receipt['id'];
       return (await added) ? { id, queued: true } : { id, conflict: true };
@@ -95,8 +98,11 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
  * repeated, so the fleet recognises a message whose acknowledgement was lost. `afterBacklog` makes the fleet accept all queued
  * messages before this one.
  */
-function withChosenId(request: SendRequest, field: unknown): SendRequest & { readonly id: string } {
+function withChosenId(request: SendRequest, field: unknown, user: string | undefined): SendRequest & { readonly id: string } {
   const { type, id, key = field === undefined ? undefined : `${type}/${JSON.stringify(field)}` } = request;
-  const derived = key === undefined ? `q-${randomUUID()}` : `q-${sha256Hex(JSON.stringify([type, key])).slice(0, 32)}`;
+  const derived =
+    key === undefined
+      ? `q-${randomUUID()}`
+      : `q-${sha256Hex(JSON.stringify(user === undefined ? [type, key] : [type, key, user])).slice(0, 32)}`;
   return { ...request, id: id ?? derived, afterBacklog: true };
 }

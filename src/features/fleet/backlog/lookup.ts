@@ -5,9 +5,10 @@
  * `Intake` moves messages from the backlog into the fleet. Its `waitUntilTaken` resolves with null once the fleet has accepted a
  * message, or with the message's row if the fleet rejected it.
  */
+import { ambiguousId } from '../../flow/chosen-ids.ts';
 import type { Flow, OnBehalf, ResultOptions } from '../../flow/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
-import { messageMethods } from '../../flow/message-methods.ts';
+import { type DescribesForUser, messageMethods } from '../../flow/message-methods.ts';
 import { resultWithin } from '../../flow/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
 import { encodeError } from '../client/wire.ts';
@@ -38,12 +39,16 @@ export function includingBacklog(
   const { backlog } = intake;
   const access: MessageAccess = {
     ...acceptedAccess,
-    async parts(id) {
-      const parts = await acceptedAccess.parts(id);
+    async parts(id, user) {
+      const parts = await acceptedAccess.parts(id, user);
       if (parts.length > 0 || !backlog.exists) return parts;
-      const row = await backlog.find(id);
+      // A row does not always name its user, so let the fleet accept it first.
+      if (user !== undefined) await intake.waitUntilTaken(id);
+      const [row = null, other] = user === undefined ? await backlog.findAny(id) : [await backlog.findExact(id, user)];
+      if (other !== undefined) throw ambiguousId(id);
       // The fleet may have accepted the message between the two lookups.
-      return row === null ? acceptedAccess.parts(id) : backlogMessageParts(row, definition);
+      if (row === null || (user !== undefined && row.state === 'pending')) return acceptedAccess.parts(id, user);
+      return backlogMessageParts(row, definition);
     },
     // A message in the backlog has no stream yet. Wait until it leaves the backlog, and then return an empty page of events.
     // Return null if the reader stops first.
@@ -65,13 +70,13 @@ export function includingBacklog(
   };
   const resultAfterIntake = async (id: string, signal?: AbortSignal): Promise<unknown> => {
     const rejectedRow = await intake.waitUntilTaken(id, signal);
-    if (rejectedRow !== null) throw await setAsideError(rejectedRow);
+    if (rejectedRow !== null) throw (await backlog.findAny(id)).length > 1 ? ambiguousId(id) : await setAsideError(rejectedRow);
     return flow.result(id, signal === undefined ? {} : { signal });
   };
   // Only `describe` and `stream` are used from these methods, so the key that signs approvals is never needed.
   const readMethods = messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
   const methods: Record<keyof BacklogAwareMethods, unknown> = {
-    describe: (id: string) => readMethods.describe(id),
+    describe: ((id, limit) => readMethods.describe(id, limit)) satisfies DescribesForUser['describe'],
     stream: ((id, options) => readMethods.stream(id, options)) satisfies Flow['stream'],
     settled: () => (backlog.exists ? intake.takeAll().then(() => flow.settled()) : flow.settled()),
     result: (id: string, options?: ResultOptions) =>
@@ -83,6 +88,9 @@ export function includingBacklog(
       afterIntake(id, () => flow.signal(id, signal, data, key, by)),
     cancel: (id: string, by?: OnBehalf) =>
       afterIntake(id, async (rejectedRow) => {
+        // Throws if several users have the id. A message that the fleet has accepted may be another user's than the row.
+        const [part] = rejectedRow === null ? [] : await access.parts(id);
+        if (part?.user !== undefined && part.user !== ((await rejectedRow!.message()).user ?? part.user)) throw ambiguousId(id);
         if (rejectedRow !== null) await backlog.remove([rejectedRow]);
         return (await flow.cancel(id, by)) || rejectedRow !== null;
       }),
@@ -95,12 +103,13 @@ export function includingBacklog(
  * (`plan.takes`). `isOffered` is true if the agent also returns a result for that contract.
  */
 async function backlogMessageParts(row: BacklogRow, { agents }: FleetDefinition): Promise<MessagePart[]> {
-  const { id, type, attributes } = await row.message();
+  const { id, type, attributes, user } = await row.message();
   const includesType = (contracts: readonly { readonly type: string; readonly name: string }[] = []): boolean =>
     contracts.some((one) => one.type === type || one.name === type);
   const common = {
     id,
     name: id,
+    user,
     type,
     attributes: attributes as MessagePart['attributes'],
     waitsFor: [],

@@ -4,6 +4,7 @@
  */
 import { boundedKey, InvalidOptionError } from '../../../core/kernel/index.ts';
 import { acceptInput, type Input } from '../../flow/client.ts';
+import { namedUser } from '../../flow/core/index.ts';
 import type { Receipt, SendOptions } from '../../flow/index.ts';
 import { newId } from '../../flow/real-time.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -13,15 +14,17 @@ export type SendWithChosenId = (message: { readonly type: string; readonly data:
 /** Returns a function that validates such a message against the fleet's inputs and passes it to `submit`. */
 export function createChosenIdSender(definition: FleetDefinition, submit: (input: Input) => Promise<Receipt>): SendWithChosenId {
   const inputs = new Map([...definition.inputs, ...definition.offers].map((one) => [one.type, one]));
-  return async ({ type, data, key, ...options }) => {
+  return async ({ type, data, key, user, ...options }) => {
     const named = [...inputs.values()].filter(({ name }) => name === type);
     const contract = inputs.get(type) ?? (named.length === 1 ? named[0] : undefined);
     if (contract === undefined)
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${definition.name}, which accepts ${[...inputs.keys()].join(', ')}`,
       );
+    // A queued message repeats the user that its data names. That must not count against the size of its options.
+    const sender = user === undefined || user === namedUser(contract, data) ? { isUserFixed: undefined } : { user };
     // An empty `traceparent` keeps the message from joining this process's active span, which is not the client's.
-    const [, input] = acceptInput(inputs, contract, data, { traceparent: '', ...options }, newId());
+    const [, input] = acceptInput(inputs, contract, data, { traceparent: '', ...options, ...sender }, newId());
     // Using the client's key also deduplicates the message against those that other senders sent under the same key.
     return submit(key === undefined ? input : { ...input, idempotencyKey: boundedKey(key) });
   };

@@ -3,6 +3,7 @@
  * removes each row after it has accepted the message. A row's `position` gives the queue order.
  */
 import { canonicalJson, type Json, OverloadedError, sha256Hex } from '../../../core/kernel/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import type { SendOptions } from '../../flow/send-options.ts';
 
 const MESSAGES_MAX = 100_000;
@@ -65,11 +66,11 @@ export class Backlog {
   }
 
   /**
-   * Queues a message, and resolves once it is durable. Returns false if a message with the same id and different data is pending.
+   * Queues a message, and resolves once it is durable. Returns false if a message with the same id and user, but different data, is pending.
    * A rejected message with the same id is replaced.
    */
   async add(message: QueuedMessage): Promise<boolean> {
-    const [table, hash] = [this.#table, sha256Hex(message.id)];
+    const [table, hash] = [this.#table, idHash(message.id, message.user)];
     const body = await this.#database.seal(JSON.stringify(message));
     await this.#query(`DELETE FROM ${table} WHERE fleet = $1 AND id_hash = $2 AND state <> 'pending'`, hash);
     const added = await this.#query(
@@ -79,7 +80,7 @@ export class Backlog {
       body,
     );
     if (added.length > 0) return true;
-    const existing = await (await this.find(message.id))?.message();
+    const existing = await (await this.findExact(message.id, message.user))?.message();
     if (existing !== undefined) return hasSameContent(existing, message);
     const [countRow] = await this.#query<{ total: number | string }>(`SELECT count(*) AS total FROM ${table} WHERE fleet = $1`);
     // Nothing was inserted, yet there is no duplicate and the table is not full. So the fleet has just removed the row that
@@ -88,9 +89,22 @@ export class Backlog {
     throw new OverloadedError(`${MESSAGES_MAX} messages are queued for the fleet ${this.#fleet}: start it with skein up`);
   }
 
+  /** Up to two messages of any users with this id, pending ones first. */
+  async findAny(id: string): Promise<BacklogRow[]> {
+    if (!this.exists) return [];
+    const query = `SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash BETWEEN $2 AND $3 ORDER BY state <> 'pending', position DESC LIMIT 2`;
+    return this.#queryRows(query, idHash(id), `${idHash(id)}z`);
+  }
+
+  /** A message of any user with this id: the last pending one, if there is one. */
   async find(id: string): Promise<BacklogRow | null> {
+    return (await this.findAny(id))[0] ?? null;
+  }
+
+  /** The message with this id that was queued under `user`, a `userKey`. */
+  async findExact(id: string, user: string | undefined): Promise<BacklogRow | null> {
     if (!this.exists) return null;
-    const [row] = await this.#queryRows(`SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`, sha256Hex(id));
+    const [row] = await this.#queryRows(`SELECT * FROM ${this.#table} WHERE fleet = $1 AND id_hash = $2`, idHash(id, user));
     return row ?? null;
   }
 
@@ -163,6 +177,10 @@ export class Backlog {
   #query<Row>(text: string, ...values: readonly (string | number)[]): Promise<Row[]> {
     return this.#database.query<Row>(text, [this.#fleet, ...values]);
   }
+}
+
+function idHash(id: string, user?: string): string {
+  return sha256Hex(id) + (user === undefined ? '' : userHash(user));
 }
 
 /**

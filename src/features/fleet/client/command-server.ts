@@ -159,7 +159,21 @@ export class CommandServer {
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
     // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
     // client's.
-    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request;
+    const {
+      type,
+      data,
+      key,
+      id,
+      attributes,
+      delayMs,
+      at,
+      priority,
+      person,
+      user,
+      isUserFixed,
+      traceparent = '',
+      tracestate,
+    } = request;
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -171,7 +185,18 @@ export class CommandServer {
     // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.
     // - Any other message gets the client's `defaultKey`, or else the request's token.
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
+    const options = {
+      id,
+      attributes,
+      delayMs,
+      at,
+      priority,
+      traceparent,
+      tracestate,
+      person,
+      isUserFixed,
+      ...(user !== undefined && { user }),
+    };
     const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
     return flow.send(contract, data, sendOptions);
   }

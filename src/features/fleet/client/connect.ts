@@ -10,12 +10,14 @@ import {
   TIMER_MS_MAX,
 } from '../../../core/kernel/index.ts';
 import { aContract, type Contract, isContract } from '../../../core/protocol/index.ts';
-import type { FlowStatus } from '../../flow/core/index.ts';
+import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import type { MessageId, Receipt, ResultOptions } from '../../flow/flow.ts';
-import { warnOfConflict } from '../../flow/key-conflict.ts';
+import { calledId, warnOfConflict } from '../../flow/key-conflict.ts';
 import { type MessageMethods, messageMethods } from '../../flow/message-methods.ts';
-import { acceptSendOptions, aMessageId, type SendOptions, toSendOptions } from '../../flow/send-options.ts';
+import { acceptSendOptions, aMessageId, type OnBehalf, type SendOptions, toSendOptions } from '../../flow/send-options.ts';
+import { requireUser } from '../../flow/user-addresses.ts';
+import { type UserMethodName, userView } from '../../flow/user-view.ts';
 import { encodeValue } from '../../flow/values.ts';
 import type { ClientReceipt, QueueingConnection } from '../backlog/client.ts';
 import { CLUSTER_RULES, type ClusterOptions } from '../cluster/options.ts';
@@ -81,6 +83,8 @@ export interface FleetClient extends FlagControl, MessageMethods, UserMethods {
   signal(id: string, signal: string, data?: unknown, key?: string): Promise<boolean>;
   /** Cancels a message. False if it has ended or is unknown. */
   cancel(id: string): Promise<boolean>;
+  /** The methods for the messages of one end user. */
+  forUser(id: string): Pick<FleetClient, UserMethodName>;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /** Queue lengths, counts and latencies for each agent. */
@@ -150,10 +154,19 @@ export function createFleetClient(
     mayQueue: boolean,
   ): Promise<ClientReceipt> => {
     checkArgument('send', 'contract', contract, aContract);
-    const { key, trace, options } = acceptSendOptions(callOptions);
+    const { key, trace, options, isUserFixed } = acceptSendOptions(callOptions);
     const [{ type }, data] = [contract, copyJson(given, contract.type)];
-    const request: SendRequest = { op: 'send', type, data, key, token: randomUUID(), ...trace, ...toSendOptions(options) };
-    const receipt = await (queueing?.send(request, { field: idempotencyField(contract, data), mayQueue }) ??
+    const request: SendRequest = {
+      op: 'send',
+      type,
+      data,
+      key,
+      token: randomUUID(),
+      isUserFixed,
+      ...trace,
+      ...toSendOptions(options),
+    };
+    const receipt = await (queueing?.send(request, { ...readFields(contract, data, request), mayQueue }) ??
       connection.request<Receipt>(request));
     if (receipt.conflict === true) warnOfConflict(type, receipt.id);
     return receipt;
@@ -167,7 +180,11 @@ export function createFleetClient(
     approvals: () => access.approvals(null),
     send: (contract, data, callOptions) => send(contract, data, callOptions, true) as never,
     // A call is never queued (`mayQueue` is false), because its caller waits for the result anyway.
-    call: async (contract, data, callOptions) => client.result<never>((await send(contract, data, callOptions, false)).id),
+    call: async (contract, data, callOptions) => {
+      const receipt = await send(contract, data, callOptions, false);
+      return client.result<never>(calledId(contract.type, receipt, callOptions));
+    },
+    forUser: (id) => userView(client, id),
     async result(id, callOptions = {}) {
       checkArgument('result', 'id', id, aMessageId);
       const aSignal = is.rule('an AbortSignal', (value) => value instanceof AbortSignal);
@@ -180,7 +197,7 @@ export function createFleetClient(
           : error;
       });
     },
-    async signal(id: string, signal: Contract | string, data?: unknown, key: string = randomUUID()) {
+    async signal(id: string, signal: Contract | string, data?: unknown, key: string = randomUUID(), by: OnBehalf = {}) {
       checkArgument('signal', 'key', key, is.string);
       checkArgument('signal', 'id', id, aMessageId);
       checkArgument(
@@ -193,7 +210,8 @@ export function createFleetClient(
         typeof signal === 'string'
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
           : { name: signal.type, data: signal.parse(data) };
-      return connection.request<boolean>({ op: 'signal', id, ...sent, token: key });
+      const user = by.user ?? (typeof signal === 'string' ? undefined : namedUser(signal, sent.data));
+      return connection.request<boolean>({ op: 'signal', id, ...sent, token: key, user, isUserFixed: by.isUserFixed });
     },
     async cancel(id) {
       checkArgument('cancel', 'id', id, aMessageId);
@@ -209,10 +227,18 @@ export function createFleetClient(
 }
 
 /**
- * Returns the value of the contract's idempotency field, if it has one. Also validates the data, because the fleet may be down
+ * Returns the value of the contract's idempotency field and the message's user, if it has them. Also validates the data, because the fleet may be down
  * and unable to reject it.
  */
-function idempotencyField(contract: Contract, data: unknown): unknown {
+function readFields(
+  contract: Contract,
+  data: unknown,
+  { user, isUserFixed }: SendRequest,
+): { readonly field: unknown; readonly user: string | undefined } {
   const value = contract.parse(data) as Readonly<Record<string, unknown>>;
-  return contract.idempotency === 'id' ? undefined : value[contract.idempotency];
+  if (isUserFixed === true) requireUser(contract, value, user);
+  return {
+    field: contract.idempotency === 'id' ? undefined : value[contract.idempotency],
+    user: namedUser(contract, value) ?? user,
+  };
 }

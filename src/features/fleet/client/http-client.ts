@@ -2,7 +2,7 @@
 import { copyJson } from '../../../core/kernel/copy.ts';
 import { InvalidOptionError, SkeinError, TimeoutError } from '../../../core/kernel/errors.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
-import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions } from '../../flow/index.ts';
+import type { MessageId, MessageInfo, MessageMethods, ResultOptions, SendOptions, UserMethodName } from '../../flow/index.ts';
 import { messageStream, type StreamEvent, type StreamOptions } from '../../flow/stream-events.ts';
 import { type Call, type ClientOptions, messageFailureError, Transport } from './http-transport.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -26,6 +26,8 @@ export interface PendingApproval {
   readonly reason: string;
   /** The type of its contract. */
   readonly type: string;
+  /** Its end user, if it has one. */
+  readonly user?: string;
   /** Its data, unless that is large. */
   readonly data?: unknown;
 }
@@ -60,6 +62,8 @@ export interface HttpClient<C extends Contract = Contract> extends Pick<MessageM
   cancel(id: string): Promise<boolean>;
   /** What waits for approval, oldest first. */
   approvals(): Promise<readonly PendingApproval[]>;
+  /** The methods for the messages of one end user. */
+  forUser(id: string): Pick<HttpClient<C>, UserMethodName>;
   /** Approves a pending request, in the name of the token's holder. */
   approve(approvalId: string, options?: { readonly comment?: string }): Promise<void>;
   /** Rejects a pending request, with a reason. */
@@ -93,8 +97,16 @@ export function createClient<F extends Pick<FleetDefinition, 'offers'> = FleetDe
 ): HttpClient<F['offers'][number]>;
 export function createClient(options: ClientOptions): HttpClient {
   checkClientOptions(options);
-  const http = new Transport(options);
-  const { fleet } = options;
+  return buildClient(new Transport(options), options.fleet);
+}
+
+/** With a `user`, every request is limited to that end user. */
+function buildClient(transport: Transport, fleet: string, user?: string): HttpClient {
+  const limited = (call: Call): Call => (user === undefined ? call : { ...call, query: { ...call.query, user } });
+  const http = {
+    json: <T>(call: Call): Promise<T> => transport.json<T>(limited(call)),
+    events: <T>(call: Call): AsyncIterable<T> => transport.events<T>(limited(call)),
+  };
   const base = `/fleets/${segment(fleet)}`;
   const messagePath = (id: string, rest = ''): string => `${base}/messages/${segment(id)}${rest}`;
   // Makes a call about a message. Resolves with false if the server answers `not-open`, which means that the message has ended or
@@ -119,6 +131,7 @@ export function createClient(options: ClientOptions): HttpClient {
   const client: HttpClient = {
     async send(contract, data, how = {}) {
       const { key, traceparent, tracestate, at: time, ...others } = typeof how === 'string' ? ({ key: how } as SendOptions) : how;
+      if ('user' in others) throw new InvalidOptionError('send: unknown option "user": use forUser()');
       // Unknown options are passed on, and the server rejects them.
       const rest = copyJson({ ...others, at: time === undefined ? time : Number(time) }, 'the options of send') as object;
       // The server uses `defaultKey` if the message has no other idempotency key, so that a retried request is not sent twice.
@@ -150,6 +163,7 @@ export function createClient(options: ClientOptions): HttpClient {
     cancel: async (id) => callIfMessageOpen({ path: messagePath(id, '/cancel'), body: {} }),
     describe: async (id) => http.json({ path: messagePath(id) }),
     async find({ attributes, ...query }) {
+      if ('user' in query) throw new InvalidOptionError('find: unknown option "user": use forUser()');
       // An attribute that is `undefined` by mistake must not widen the search, so it is sent as null, which the server rejects.
       const json = JSON.stringify(attributes, (_, value: unknown) => value ?? null);
       const { items, next } = await http.json<Page<MessageInfo>>({
@@ -178,6 +192,13 @@ export function createClient(options: ClientOptions): HttpClient {
         if (next === null) return all;
         cursor = next;
       }
+    },
+    forUser(id) {
+      // A URL cannot carry a lone surrogate, and its replacement would name another user.
+      if (typeof id !== 'string' || id === '' || !id.isWellFormed())
+        throw new InvalidOptionError('forUser: "id" must be a non-empty, well-formed string');
+      const { forUser: _forUser, approve: _approve, reject: _reject, ...view } = buildClient(transport, fleet, id);
+      return view;
     },
     approve: (id, how) => decide(id, 'approve', how),
     reject: (id, how) => decide(id, 'reject', how),

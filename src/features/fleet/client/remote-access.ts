@@ -35,6 +35,8 @@ export function remoteAccess(request: Request): MessageAccess {
   const forwarded = FORWARDED_METHODS.map((method) => [method, (...args: unknown[]) => request({ op: 'message', method, args })]);
   return {
     ...(Object.fromEntries(forwarded) as Pick<MessageAccess, SingleRequest>),
+    // In JSON, a missing user would become null.
+    parts: (id, user) => request({ op: 'message', method: 'parts', args: user === undefined ? [id] : [id, user] }),
     read: (cursor, stop) => polls.read(cursor, stop),
   };
 }

@@ -15,7 +15,7 @@ import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
-import { isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
+import { FEATURES, isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
 import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
 
@@ -334,6 +334,7 @@ export function initialNodeEntry(
     nats,
     // Tells other nodes that this release supports partitions that are added after the fleet was created.
     seesAddedPartitions: true,
+    features: FEATURES,
     accepts: [],
     refuses: {},
   };

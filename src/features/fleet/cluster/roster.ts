@@ -8,6 +8,9 @@ import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts
 
 const DEAD_NODE_RETENTION = "interval '1 hour'";
 
+/** What a node of this release announces. `user-addresses`: idempotency keys and chosen ids per end user. */
+export const FEATURES = ['user-addresses'] as const;
+
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
 
@@ -61,6 +64,11 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
 
 export function isLive({ state }: NodeInfo): boolean {
   return state !== 'dead';
+}
+
+/** Whether a format that older releases would misread may be written. During a rolling upgrade it may not. */
+export function everyNodeSupports({ nodes }: Pick<ClusterView, 'nodes'>, feature: (typeof FEATURES)[number]): boolean {
+  return nodes.every((node) => !isLive(node) || node.features?.includes(feature) === true);
 }
 
 /** Adds the node or renews its lease. Returns false if another live node has its name. */

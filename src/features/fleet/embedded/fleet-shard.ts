@@ -141,11 +141,12 @@ export class FleetShard implements RemoteCalls {
       // Record the caller's correlation id as the message's cause, so that `skein explain` can trace the message back to the
       // caller.
       const cause = correlation !== null && isId(correlation) ? correlation : null;
+      const user = userOfCaller(caller);
       ({ id } = await flow.send(
         contract,
         request,
         // An empty `traceparent` starts a new trace instead of continuing the active span.
-        { key: `shard/${idempotencyKey}`, traceparent: '', user: userOfCaller(caller) },
+        { key: `shard/${idempotencyKey}`, traceparent: '', ...(user !== undefined && { user }) },
         cause,
       ));
       return await flow.result(id, signal);

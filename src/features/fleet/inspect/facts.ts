@@ -13,8 +13,10 @@ import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import { handlerRequests, type LedgerEntry, type Outcome } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
+import { splitScopedKey } from '../../../core/protocol/user-key.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { commitWrites } from '../../../runtime/embedded/store/history-mentions.ts';
+import { ambiguousId } from '../../flow/chosen-ids.ts';
 import { idempotencyKeyForName } from '../../flow/client.ts';
 import * as flow from '../../flow/core/index.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
@@ -116,16 +118,24 @@ export class Facts {
 
   async #findCorrelations(subject: string, agents: readonly string[]): Promise<void> {
     const keys = [subject, idempotencyKeyForName(subject)!].map(boundedKey);
+    // The correlation of the message with this own id, and those of the messages with this key, each with the hash of its user.
+    const [own, scopes] = [new Set<string>(), new Map<string, string>()];
     await this.#lookUp(keys, (_, { inputs, entries }) => {
-      for (const { input } of inputs)
-        if (input.kind === 'message' && keys.some((key) => [input.envelope.id, input.envelope.idempotencyKey].includes(key)))
-          this.correlations.add(input.envelope.correlation);
+      for (const { input } of inputs) {
+        if (input.kind !== 'message') continue;
+        const { scope, key } = splitScopedKey(input.envelope.idempotencyKey);
+        if (input.envelope.id === subject) own.add(input.envelope.correlation);
+        else if (keys.includes(key)) scopes.set(input.envelope.correlation, scope);
+      }
       for (const { header } of entries) {
         const { kind, causation } = decodeLedgerHeader(header) ?? {};
         // This entry marks the start of a handler run, and its `causation` is the message's correlation id.
         if (kind === 'activity.intent' && causation != null) this.correlations.add(causation);
       }
     });
+    if (own.size === 0 && new Set(scopes.values()).size > 1) throw ambiguousId(subject);
+    for (const correlation of own) this.correlations.add(correlation);
+    for (const [correlation, scope] of scopes) if (own.size === 0 || scope === '') this.correlations.add(correlation);
     if (!isId(subject)) return;
     // A message that is still queued is in no ledger yet, so look for it among the stored items too.
     const query = { room: flow.FLOW_ACTOR, table: flow.ITEM_TABLE, keys: agents.map((agent) => `${agent}/${subject}`) };
@@ -183,7 +193,8 @@ export class Facts {
     }
   }
 
-  #addItem(id: string, { caller, orderingKey, view, remote }: flow.ItemRecord): void {
+  #addItem(id: string, { caller, orderingKey: lane, view, remote }: flow.ItemRecord): void {
+    const orderingKey = flow.orderingKeyOfLane(lane);
     if (caller !== undefined) this.callers.set(id, caller);
     // An item with `remote` only stands in for the real item, which is in another partition.
     if (remote === undefined)

@@ -2,6 +2,7 @@
  * Assembles the timeline and the current state of one input message and everything that it caused, for `skein explain` and the
  * console. An item (one message at one agent) has the key `<agent>/<message id>`, and a message id has 32 characters.
  */
+import { splitScopedKey } from '../../../core/protocol/user-key.ts';
 import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/contracts/host.ts';
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
@@ -136,7 +137,7 @@ export async function readHistory(source: FleetSource, outline: StoredOutline, s
     [...facts.letters.keys()].some((key) => !resumed.has(key) && !facts.messages.has(key.slice(-32))) || deadLetters.length > 0;
   const fallbackState = isInProgress ? 'running' : hasFailed ? 'failed' : isCancelled ? 'cancelled' : 'completed';
   const correlation = input ?? [...facts.correlations][0]!;
-  const key = facts.envelopes.get(correlation)?.idempotencyKey ?? correlation;
+  const { key } = splitScopedKey(facts.envelopes.get(correlation)?.idempotencyKey ?? correlation);
   const traced = [...facts.entries.values()].find(({ body }) => 'trace_id' in body && facts.ids.has(String(body['message'])));
   return {
     correlation,

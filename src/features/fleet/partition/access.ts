@@ -5,25 +5,33 @@
  * - A message can go to several agents, and a *part* (`MessagePart`) is its state at one of them.
  * - `home`, in this file, is the number of the partition at which a message entered the fleet.
  * - Besides its internal id, a message may have a `name`, which is an id that its sender chose.
+ * - With a `user`, only that user's message is found. `scope` is the user in whose namespace a name is looked up.
  */
 import { isId, SkeinError } from '../../../core/kernel/index.ts';
+import { findByChosenId, type IdLookup } from '../../flow/chosen-ids.ts';
 import { approvalId, type Layout, hashToPartition } from '../../flow/core/index.ts';
 import type { MessageAccess, MessagePart } from '../../flow/message-access.ts';
 import { deriveMessageId } from '../../flow/send-options.ts';
+import { notUpgraded } from '../../flow/user-addresses.ts';
 import { remoteAccess } from '../client/remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
 
-export function clusterAccess(link: PartitionLink, layout: Layout): MessageAccess {
+export function clusterAccess(
+  link: PartitionLink,
+  layout: Layout,
+  hasUsers: boolean,
+  hasUserAddresses: () => boolean,
+): MessageAccess {
   const opened: MessageAccess[] = [];
   // A stream read waits for as long as a partition has no owner. Other requests time out.
   const partitionAccess = (partition: number): MessageAccess =>
     (opened[partition] ??= remoteAccess((request) =>
       request.method === 'read' ? link.requestUntilAnswered(partition, request) : link.request(partition, request),
     ));
-  const partsAt = async (partition: number, id: string): Promise<MessagePart[]> =>
+  const partsAt = async (partition: number, id: string, user?: string): Promise<MessagePart[]> =>
     // A partition also matches `id` against sender-chosen names. Drop those matches, since `byName` handles names.
-    (await partitionAccess(partition).parts(id)).flatMap((part) =>
+    (await partitionAccess(partition).parts(id, user)).flatMap((part) =>
       part.id === id ? [{ ...part, partition: part.partition ?? partition }] : [],
     );
 
@@ -34,44 +42,50 @@ export function clusterAccess(link: PartitionLink, layout: Layout): MessageAcces
    *
    * The caller must read the home partition first, because it is the last to learn that a part has ended.
    */
-  const collectParts = async (id: string, home: number, own: readonly MessagePart[]): Promise<MessagePart[]> => {
+  const collectParts = async (id: string, home: number, own: readonly MessagePart[], user?: string): Promise<MessagePart[]> => {
     const pointers = new Set(own.flatMap(({ isComplete, partition }) => (isComplete ? [] : [partition!])));
     const others = own.length > 0 ? pointers : link.all.filter((one) => one !== home);
     const parts = new Map(own.map((part) => [part.agent, part]));
-    for (const part of (await Promise.all([...others].map((one) => partsAt(one, id)))).flat())
+    for (const part of (await Promise.all([...others].map((one) => partsAt(one, id, user)))).flat())
       if (part.isComplete || !parts.has(part.agent)) parts.set(part.agent, part);
     return [...parts.values()];
   };
-  const byId = async (id: string): Promise<MessagePart[]> => {
+  const byId = async (id: string, user?: string): Promise<MessagePart[]> => {
     const home = link.all.includes(partitionOfInput(id)) ? partitionOfInput(id) : 0;
-    return collectParts(id, home, await partsAt(home, id));
+    return collectParts(id, home, await partsAt(home, id, user), user);
   };
   /**
    * Finds a message by its name. It first tries the `likely` homes, the partitions that the name hashes to. There is one among
    * the general partitions (the agent `''`), and one for each agent that is restricted to certain nodes (`layout.placed`). It
    * then tries all other partitions, because a contract with an idempotency field is routed differently.
    */
-  const byName = async (name: string): Promise<MessagePart[]> => {
+  const byName = async (name: string, scope: string | undefined, user: string | undefined): Promise<MessagePart[]> => {
     const likely = new Set(
       ['', ...layout.placed.keys()].map((agent) => hashToPartition(layout, { name: agent, order: 'key' }, name)),
     );
     for (const homes of [[...likely], link.all.filter((one) => !likely.has(one))]) {
-      const found = await Promise.all(homes.map((home) => partsAt(home, deriveMessageId(name, home))));
+      const found = await Promise.all(homes.map((home) => partsAt(home, deriveMessageId(name, home, scope), user)));
       const index = found.findIndex((parts) => parts.length > 0);
-      if (index >= 0) return collectParts(found[index]![0]!.id, homes[index]!, found[index]!);
+      if (index >= 0) return collectParts(found[index]![0]!.id, homes[index]!, found[index]!, user);
     }
     // A dead letter in another partition can outlive the records in the home partition.
-    return (await Promise.all([...likely].map((home) => collectParts(deriveMessageId(name, home), home, [])))).flat();
+    return (
+      await Promise.all([...likely].map((home) => collectParts(deriveMessageId(name, home, scope), home, [], user)))
+    ).flat();
   };
   const askAll = async <T>(ask: (access: MessageAccess) => Promise<readonly T[]>): Promise<T[]> =>
     (await Promise.all(link.all.map((one) => ask(partitionAccess(one))))).flat();
+  const search: MessageAccess['search'] = async (query) =>
+    (await askAll((one) => one.search(query))).toSorted().slice(0, query.limit);
+  const ids: IdLookup = { byId, byName, search, hasUsers };
 
   return {
-    async parts(id) {
-      const parts = isId(id) ? await byId(id) : [];
-      return parts.length > 0 ? parts : byName(id);
+    async parts(id, user) {
+      if (user !== undefined && !hasUserAddresses()) throw notUpgraded('messages cannot be looked up by user yet');
+      const parts = isId(id) ? await byId(id, user) : [];
+      return parts.length > 0 ? parts : findByChosenId(ids, id, user);
     },
-    search: async (query) => (await askAll((one) => one.search(query))).toSorted().slice(0, query.limit),
+    search,
     read: (cursor, stop) => partitionAccess(cursor.partition!).read(cursor, stop),
     deliver: (to, name, data, key) => partitionAccess(to.partition!).deliver(to, name, data, key),
     approvals: (id) => askAll((one) => one.approvals(id)),

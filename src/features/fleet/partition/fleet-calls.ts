@@ -52,7 +52,15 @@ export class FleetCalls {
   async #call(type: string, data: unknown, caller: Caller, signal: AbortSignal): ReturnType<RemoteCalls['call']> {
     const fleet = await this.#find(type, signal);
     const key = `shard/${caller.idempotencyKey}`;
-    const send = { op: 'send', type, data, key, token: key, user: caller.userKey, ...activeTrace() } as const;
+    const send = {
+      op: 'send',
+      type,
+      data,
+      key,
+      token: key,
+      ...(caller.userKey !== undefined && { user: caller.userKey }),
+      ...activeTrace(),
+    } as const;
     let id: string | undefined;
     try {
       ({ id } = await this.#request<Receipt>(fleet, send, signal));

@@ -17,6 +17,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
+import { findRecipient } from '../../flow/chosen-ids.ts';
 import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client.ts';
 import {
   FLOW_ACTOR,
@@ -24,12 +25,14 @@ import {
   type FlowPlan,
   type FlowStatus,
   type Layout,
+  namedUser,
+  namesUsers,
   OUTPUT_PARTITION,
   owningPartition,
   stateOwner,
 } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
-import { warnOfConflict } from '../../flow/key-conflict.ts';
+import { calledId, warnOfConflict } from '../../flow/key-conflict.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import { messageMethods, withMessageId } from '../../flow/message-methods.ts';
 import { aName } from '../../flow/operations.ts';
@@ -37,6 +40,7 @@ import { acceptPayload } from '../../flow/payloads.ts';
 import { newId, resultWithin } from '../../flow/real-time.ts';
 import { aMessageId, deriveMessageId } from '../../flow/send-options.ts';
 import { openSigner } from '../../flow/signer.ts';
+import { notUpgraded } from '../../flow/user-addresses.ts';
 import { encodeValue } from '../../flow/values.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
@@ -51,7 +55,7 @@ import type { AgentCalls } from '../mesh/gather-agents.ts';
 const OUTPUTS_LIMIT = 100;
 const DEAD_LETTERS_MAX = 100;
 
-export type RoutedMethods = Omit<Flow, 'host' | 'tell' | 'said' | 'drain' | 'close'>;
+export type RoutedMethods = Omit<Flow, 'host' | 'tell' | 'said' | 'drain' | 'close' | 'forUser'>;
 
 export interface RouterOptions {
   readonly link: PartitionLink;
@@ -63,6 +67,8 @@ export interface RouterOptions {
   readonly home?: string;
   /** Once it is aborted, no more inputs are accepted. */
   readonly stopping: AbortSignal;
+  /** Whether every node supports keys and ids per user. */
+  readonly hasUserAddresses: () => boolean;
 }
 
 export class FleetRouter {
@@ -83,12 +89,14 @@ export class FleetRouter {
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #sender: Sender;
   readonly #layout: Layout;
+  readonly #hasUserAddresses: () => boolean;
   readonly #pollers: ResultPoller[] = [];
   /** The last signal in flight for each message id, so that the next signal does not overtake it. */
   readonly #signals = new Map<string, Promise<boolean>>();
 
-  constructor({ link, layout, plan, claim, stopping, home }: RouterOptions) {
-    this.access = clusterAccess(link, layout);
+  constructor({ link, layout, plan, claim, stopping, home, hasUserAddresses }: RouterOptions) {
+    this.access = clusterAccess(link, layout, namesUsers(plan), hasUserAddresses);
+    this.#hasUserAddresses = hasUserAddresses;
     this.#link = link;
     this.#stopping = stopping;
     this.#inputs = inputContracts(plan);
@@ -98,8 +106,10 @@ export class FleetRouter {
     const methods: Record<keyof RoutedMethods, unknown> = {
       ...messageMethods(this.access, (file) => openSigner(file, home ?? null)),
       send: (contract: Contract, data: unknown, how?: string | SendOptions) => this.#send(contract, data, how, false),
-      call: async (contract: Contract, data: unknown, how?: string | SendOptions) =>
-        this.#result((await this.#send(contract, data, how, true)).id),
+      call: async (contract: Contract, data: unknown, how?: string | SendOptions) => {
+        const receipt = await this.#send(contract, data, how, true);
+        return this.#result(calledId(contract.type, receipt, how));
+      },
       result: (id: string, options?: ResultOptions) =>
         resultWithin(
           { result: (given, signal) => this.#withResolvedId('result', given, (one) => this.#result(one, signal)) },
@@ -107,7 +117,7 @@ export class FleetRouter {
           options,
         ),
       signal: (id: string, signal: Contract | string, data?: unknown, key?: string, by?: OnBehalf) =>
-        this.#signal(id, signal, data, key, by?.person),
+        this.#signal(id, signal, data, key, by),
       cancel: (id: string, by?: OnBehalf) => this.#withResolvedId('cancel', id, (one) => this.#cancel(one, by?.person)),
       settled: () => this.#settled(),
       status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
@@ -146,6 +156,8 @@ export class FleetRouter {
     this.#link.closed.throwIfAborted();
     if (this.#stopping.aborted) throw new ClosedError('the node is stopping and accepts no more inputs');
     const [, input] = acceptInput(this.#inputs, given, data, how, newId());
+    if (typeof how === 'object' && how.isUserFixed === true && !this.#hasUserAddresses())
+      throw notUpgraded('forUser cannot send yet');
     const receipt = await this.#sender.send(
       requireInputContract(this.#inputs, input.type),
       isCall ? { ...input, isCall } : input,
@@ -154,12 +166,12 @@ export class FleetRouter {
     return receipt;
   }
 
-  /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. */
-  async #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>): Promise<T> {
+  /** Resolves `given`, which may be a sender-chosen id, to the message's internal id, and calls `use` with that. `sender` is the user who sends a signal. */
+  async #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>, sender?: string): Promise<T> {
     checkArgument(owner, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
-      const [part] = await this.access.parts(name);
-      return part === undefined || part.id === name ? null : part.id;
+      const id = await findRecipient(this.access, name, this.#hasUserAddresses() ? sender : undefined);
+      return id === name ? null : id;
     };
     return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? deriveMessageId(given));
   }
@@ -187,7 +199,7 @@ export class FleetRouter {
     signal: Contract | string,
     data: unknown = true,
     key: string = randomUUID(),
-    person?: string,
+    { person, user: givenUser, isUserFixed }: OnBehalf = {},
   ): Promise<boolean> {
     const name = isContract(signal) ? signal.type : signal;
     checkArgument('signal', 'id', id, aMessageId);
@@ -195,9 +207,13 @@ export class FleetRouter {
     checkArgument('signal', 'key', key, is.string);
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
+    const user = givenUser ?? (isContract(signal) ? namedUser(signal, data) : undefined);
     const send = (): Promise<boolean> =>
-      this.#withResolvedId('signal', id, (own) =>
-        this.#sendWhereOpen(own, { op: 'signal', id: own, name, data: value, key, person }),
+      this.#withResolvedId(
+        'signal',
+        id,
+        (own) => this.#sendWhereOpen(own, { op: 'signal', id: own, name, data: value, key, person, user, isUserFixed }),
+        user,
       );
     const sent = this.#signals.get(id)?.then(send, send) ?? send();
     this.#signals.set(id, sent);

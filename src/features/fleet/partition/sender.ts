@@ -6,14 +6,15 @@
  * its `order` is `'all'`.
  *
  * A partition recognises only the duplicates of inputs that it has received itself. A *claim* therefore records, for the whole
- * cluster, the partition that an idempotency key was first sent to.
+ * cluster, the partition that an idempotency key was first sent to. Users with the same key or chosen id share that partition, which
+ * tells their messages apart.
  */
 import { boundedKey, type Id } from '../../../core/kernel/index.ts';
-import type { Contract } from '../../../core/protocol/index.ts';
+import { type Contract, scopeKey } from '../../../core/protocol/index.ts';
 import {
   type FlowAgent,
   type Layout,
-  readOrderingKey,
+  readLane,
   owningPartition,
   placementAgent,
   receivedTypes,
@@ -21,6 +22,7 @@ import {
 } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { idempotencyKeyForName } from '../../flow/client.ts';
+import { userOfInput } from '../../flow/user-addresses.ts';
 import { decodeError } from '../client/wire.ts';
 import type { PartitionLink } from './link.ts';
 import { takeBatch, type Outcome, type SentInput } from './requests.ts';
@@ -48,6 +50,7 @@ interface PendingInput extends PromiseWithResolvers<Receipt> {
    * duplicate with a different ordering key would otherwise go to a different partition.
    */
   readonly needsClaim: boolean;
+  readonly claimKey: string;
   /** For each receiving agent that keeps an order: the lane's name, and the partition that owns the lane. */
   readonly lanes: readonly (readonly [lane: string, owner: number])[];
   /** Set while the input waits for an earlier one in its lane. Resolves when the input has been queued. */
@@ -96,7 +99,10 @@ export class Sender {
         input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
       )
       .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
-    const key = readOrderingKey(contract, input.value);
+    const user = userOfInput(contract, input);
+    const key = readLane(contract, input.value, user);
+    // If the data chooses the region, another user's claim must not draw the input into a different one.
+    const isRegional = this.#receivers.get(input.type)!.some(({ regions }) => regions?.[input.type] !== undefined);
     // If the sender chose the message's id and that id also serves as the idempotency key, `name` is that id. The partition is
     // then derived from the name. So the message can be found by its name alone, and a duplicate goes to the same partition.
     const name =
@@ -110,6 +116,7 @@ export class Sender {
       partition: owner ?? hashToPartition(layout, receivers[0]!, name ?? input.idempotencyKey),
       chars: JSON.stringify(input).length,
       needsClaim: name === undefined && layout.count > 1 && contract.orderingKey !== null && input.idempotencyKey !== input.id,
+      claimKey: isRegional ? scopeKey(input.idempotencyKey, user) : input.idempotencyKey,
       lanes: receivers.flatMap((agent) => {
         const laneOwner = owningPartition(layout, agent, key);
         return laneOwner === undefined ? [] : [[agent.order === 'all' ? agent.name : `${agent.name}/${key}`, laneOwner] as const];
@@ -126,7 +133,7 @@ export class Sender {
     while (this.#unclaimed.length > 0) {
       const batch = this.#unclaimed.slice(0, 4 * BATCH_MAX);
       const claiming = batch.filter(({ needsClaim }) => needsClaim);
-      const claims = claiming.map(({ input, partition }) => ({ type: input.type, key: input.idempotencyKey, partition }));
+      const claims = claiming.map(({ input, claimKey, partition }) => ({ type: input.type, key: claimKey, partition }));
       try {
         const partitions = claims.length === 0 ? [] : await this.#claim(claims);
         for (const [i, send] of claiming.entries()) send.partition = partitions[i]!;

@@ -111,7 +111,7 @@ export class PartitionServer {
       case 'blob':
         return receiveBlob(this.#served.blobs, request.value);
       case 'signal':
-        return client.signal(request.id, request.name, decodeValue(request.data), request.key, request.person);
+        return client.signal(request.id, request.name, decodeValue(request.data), request.key, request);
       case 'cancel':
         return client.cancel(request.id, request.key, request.person);
       case 'advance-canary':
@@ -157,7 +157,8 @@ export class PartitionServer {
     const outcomes = await Promise.all(
       inputs.map((input): Promise<Outcome<Receipt>> => {
         const sent = client.submit(input);
-        if (input.isCall === true) this.#results.expect(input.id, sent);
+        // The partition may give an input with a chosen id another id, in the namespace of its user.
+        if (input.isCall === true && input.options?.name === undefined) this.#results.expect(input.id, sent);
         return sent.then(
           (value) => ({ value }),
           (error: unknown) => ({ error: encodeError(error) }),

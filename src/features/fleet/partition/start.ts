@@ -11,6 +11,7 @@ import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
+import { everyNodeSupports } from '../cluster/roster.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
@@ -124,7 +125,9 @@ export async function startPartitions(
       mesh: services.mesh,
       partition,
     });
+  const hasUserAddresses = (): boolean => everyNodeSupports(node.view, 'user-addresses');
   const router = new FleetRouter({
+    hasUserAddresses,
     link,
     layout,
     plan: toFlowPlan(compose(stopping)),
@@ -175,6 +178,7 @@ export async function startPartitions(
       internals: {
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
+        cluster: { hasUserAddresses, parts: (id, user) => router.access.parts(id, user) },
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),

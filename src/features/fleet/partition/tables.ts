@@ -33,12 +33,13 @@ const MIGRATIONS = [
 ];
 
 // Inserts claims, and returns the partition of each. An existing claim wins unless it has expired. A partition remembers an
-// idempotency key for a day after the message arrived, so a claim lasts 25 hours to outlive that.
+// idempotency key for a day after the message arrived, so a claim lasts 25 hours to outlive that. Each use renews it, because the
+// messages of several users may have the key.
 const CLAIM = `INSERT INTO skein.fleet_key AS k SELECT hash, partition, now() + interval '25 hours'
   FROM unnest($1::uuid[], $2::smallint[]) AS claim (hash, partition) ORDER BY hash
   ON CONFLICT (hash) DO UPDATE SET
     partition = CASE WHEN k.expires_at < now() THEN excluded.partition ELSE k.partition END,
-    expires_at = CASE WHEN k.expires_at < now() OR k.partition = excluded.partition THEN excluded.expires_at ELSE k.expires_at END
+    expires_at = excluded.expires_at
   RETURNING replace(hash::text, '-', '') AS hash, partition`;
 const EXPIRE_MAX = 10_000;
 const EXPIRE = `DELETE FROM skein.fleet_key WHERE hash IN

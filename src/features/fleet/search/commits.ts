@@ -2,6 +2,8 @@
  * Extracts from a journaled commit the changes to messages and dead letters, for the message search index. It understands the
  * journals of every release, and does no I/O.
  */
+import { splitScopedKey } from '../../../core/protocol/user-key.ts';
+import { orderingKeyOfLane } from '../../flow/core/layout.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { type Json, errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -86,7 +88,8 @@ export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMa
   const idempotencyKey = idempotencyKeys.get(id) === `id/${view?.name}` ? undefined : idempotencyKeys.get(id);
   // There is no row if the message was forwarded to another partition.
   if (row === null) return { agent, type, state: 'completed', idempotencyKey, isForwarded: true };
-  const key = orderingKey === undefined ? undefined : unquoted(orderingKey);
+  const keyJson = orderingKeyOfLane(orderingKey);
+  const key = keyJson === undefined ? undefined : unquoted(keyJson);
   return {
     agent,
     type: row.type,
@@ -108,7 +111,8 @@ export function itemEntry(item: string, value: Json, idempotencyKeys: ReadonlyMa
  * - A key from the contract's idempotency field is stored as `<type>/<JSON value>`, and gives that value.
  * - A key that the sender passed is returned as it is.
  */
-function chosenKey({ id, idempotencyKey: key, type, data }: Envelope): string | undefined {
+function chosenKey({ id, idempotencyKey, type, data }: Envelope): string | undefined {
+  const { key } = splitScopedKey(idempotencyKey);
   if (key === id || key.startsWith(`again ${id}`)) return undefined;
   // If the envelope only wraps the message, the message's own contract type is in `data.type`.
   const wrapped = (data as { readonly type?: unknown } | null)?.type;

@@ -7,7 +7,8 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { flagValueRule } from '../../flow/flag.ts';
 import { acceptSendOptions, toSendOptions } from '../../flow/send-options.ts';
 import { messageMethods } from '../../flow/message-methods.ts';
-import type { MessageAccess, RetryOptions, SendOptions } from '../../flow/index.ts';
+import type { MessageAccess, OnBehalf, RetryOptions, SendOptions } from '../../flow/index.ts';
+import { userView } from '../../flow/user-view.ts';
 import { isFleet } from '../brand.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { SimulatedProcess } from './process.ts';
@@ -91,15 +92,16 @@ function createSimulatedFleet(world: World): SimulatedFleet {
   const newKey = (): string => `simulated/${(keys += 1)}`;
   /** Adds an idempotency key, since the simulation may repeat the call. A contract with an idempotency field needs none. */
   const keyFor = (contract: Contract, how: string | SendOptions | undefined): SendOptions => {
-    const { key, trace, options } = acceptSendOptions(how, false);
+    const { key, trace, options, isUserFixed } = acceptSendOptions(how, false);
     const needsKey = contract?.idempotency === 'id' && options?.name === undefined;
-    return { key: key ?? (needsKey ? newKey() : undefined), ...trace, ...toSendOptions(options) };
+    const onConflict = typeof how === 'object' ? how.onConflict : undefined;
+    return { isUserFixed, onConflict, key: key ?? (needsKey ? newKey() : undefined), ...trace, ...toSendOptions(options) };
   };
   const rejectUnsupported = (): never => {
     throw new SkeinError('unsupported', 'a simulation signs its own approvals');
   };
   const access: MessageAccess = {
-    parts: (id) => callFleet('describe', (client) => client.access.parts(id)),
+    parts: (id, user) => callFleet('describe', (client) => client.access.parts(id, user)),
     search: (query) => callFleet('find', (client) => client.access.search(query)),
     read: (cursor, stop) => callFleet('stream', (client) => client.access.read(cursor, stop)),
     deliver(to, name, data) {
@@ -122,8 +124,9 @@ function createSimulatedFleet(world: World): SimulatedFleet {
       const [data, sendOptions] = [contract.parse(given), keyFor(contract, key)];
       return deliver('call', (client) => client.call(contract, data, sendOptions));
     },
-    signal: (id: string, signal: string, data?: unknown, key = newKey()) =>
-      deliver('signal', (client) => client.signal(id, signal, data, key)),
+    signal: (id: string, signal: string, data?: unknown, key = newKey(), by?: OnBehalf) =>
+      deliver('signal', (client) => client.signal(id, signal, data, key, by)),
+    forUser: (id: string) => userView(handle, id),
     result: (id: string) => callFleet('result', (client) => client.result(id)),
     isPending: (id: string) => callFleet('isPending', (client) => client.isPending(id)),
     cancel: (id: string) => callFleet('cancel', (client) => client.cancel(id)),

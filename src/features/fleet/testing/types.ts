@@ -1,4 +1,5 @@
 /** The options and the handle of a simulated fleet. */
+import type { UserMethodName } from '../../flow/user-view.ts';
 import type { FlagValue, Flow } from '../../flow/index.ts';
 
 /** Which faults a simulation injects. */
@@ -72,6 +73,8 @@ export interface SimulatedFleet extends Pick<Flow, Shared> {
   readonly now: number;
   /** The result of an input, as `Flow.result` but without a timeout. */
   result<R = unknown>(id: string): Promise<R>;
+  /** The methods for the messages of one end user. */
+  forUser(id: string): Pick<SimulatedFleet, UserMethodName>;
   /** Whether an input is still open, so that `result` would wait. */
   isPending(id: string): Promise<boolean>;
   /** Lets this many virtual milliseconds pass. */

@@ -189,7 +189,8 @@ async function collectSubject(
  * name its contract by the short name, which is the third part of the type.
  */
 async function findBackloggedMessages({ backlogs, fields }: Holders, user: string): Promise<Map<Backlog, BacklogRow[]>> {
-  const isOwn = ({ id, type, data }: QueuedMessage): boolean =>
+  const isOwn = ({ id, type, data, user: sender }: QueuedMessage): boolean =>
+    (sender !== undefined && userHash(sender) === user) ||
     Object.entries(fields).some(([known, field]) => {
       const named =
         known === type || known.split('.')[2] === type

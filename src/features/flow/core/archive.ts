@@ -65,6 +65,8 @@ export interface ResultRecord extends Ending {
    * the new result.
    */
   readonly remote?: number;
+  /** The input's end user. Absent in records of Skein 0.3.0. */
+  readonly user?: string;
 }
 
 export const NO_OUTPUTS: OutputRange = { first: 1, last: 0 };
@@ -132,8 +134,15 @@ export class Archive {
   /** Schedules the deletion of a finished item's view, which is kept as long as a result. `item` is `<agent>/<message id>`. */
   expireView(item: string, view: View | undefined, now: Millis, out: ColdEffects): void {
     if (view === undefined) return;
-    const { time, attributes = {}, batches = 0 } = view;
-    out.put(RESULT_AGE_TABLE, `${String(now).padStart(TIME_DIGITS, '0')}view/${item}`, { item, time, attributes, batches });
+    const { time, attributes = {}, batches = 0, name, isNameIndexed } = view;
+    const indexed = isNameIndexed === true && { name: name!, isNameIndexed };
+    out.put(RESULT_AGE_TABLE, `${String(now).padStart(TIME_DIGITS, '0')}view/${item}`, {
+      item,
+      time,
+      attributes,
+      batches,
+      ...indexed,
+    });
     if (!this.#isSweeping) this.#sweepAfter(now, now, out);
   }
 

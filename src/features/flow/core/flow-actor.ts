@@ -97,6 +97,8 @@ export type FlowQuestion =
   | { readonly ask: 'running' }
   /** Whether the result of this input is still to come. */
   | { readonly ask: 'pending'; readonly id: string }
+  /** The receipt of the open input with this `messageIdentityKey`, or null. */
+  | { readonly ask: 'receipt'; readonly key: string }
   | { readonly ask: 'reservation'; readonly key: string }
   | { readonly ask: 'signals' | 'takes-signal' | 'parts'; readonly id: string }
   /** In a cluster: the next transfers that this partition has for the partition `to`. */
@@ -111,6 +113,7 @@ type FlowAnswer =
   | Reservation
   | readonly OpenPart[]
   | readonly string[]
+  | string
   | number
   | boolean
   | null;
@@ -216,6 +219,8 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
         return this.#runs.count;
       case 'reservation':
         return this.#runs.budgets.firstReservation(question.key);
+      case 'receipt':
+        return openReceipt(items.withInputKey(keyDigest(question.key)));
       case 'pending':
         return [...items.causedBy(question.id)].some(({ record }) => record.resultId === question.id);
       case 'signals':
@@ -414,7 +419,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
-    if (first !== undefined) return out.answer(`${first.id} ${first.record.inputKey!.split(' ')[1]}`);
+    if (first !== undefined) return out.answer(openReceipt(first));
     // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
@@ -451,7 +456,15 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
 
 /** A short hash of the input's idempotency key, or null if it has none. */
 function idempotencyKeyDigest(contract: Contract, envelope: Envelope): string | null {
-  return envelope.idempotencyKey === envelope.id ? null : sha256Hex(messageIdentityKey(contract, envelope)).slice(0, 24);
+  return envelope.idempotencyKey === envelope.id ? null : keyDigest(messageIdentityKey(contract, envelope));
+}
+
+function keyDigest(identityKey: string): string {
+  return sha256Hex(identityKey).slice(0, 24);
+}
+
+function openReceipt(item: Item | undefined): string | null {
+  return item === undefined ? null : `${item.id} ${item.record.inputKey!.split(' ')[1]}`;
 }
 
 /**

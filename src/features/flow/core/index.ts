@@ -69,6 +69,8 @@ export {
 export {
   readLabel,
   type Layout,
+  orderingKeyOfLane,
+  readLane,
   readOrderingKey,
   OUTPUT_PARTITION,
   owningPartition,
@@ -136,6 +138,8 @@ export {
 } from './steps.ts';
 export type { FlowActorOptions } from './workload.ts';
 export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
+export { namesUsers } from './plan.ts';
+export { namedUser } from './users.ts';
 export { receiptAnswer, isReceiptForOther } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { personSession } from './person.ts';

@@ -14,7 +14,7 @@ export interface InputOptions {
   /** When the message joins its queue, in milliseconds since the epoch. */
   readonly at?: number;
   readonly priority?: number;
-  /** The end user of the message in another fleet that has called this one. */
+  /** The end user, unless the data names one: that of `forUser`, or of the message in another fleet that has called this one. */
   readonly user?: string;
   /** For a request of `ctx.gather`: the agent that asks (`from`), and the only agent that receives it (`to`). */
   readonly from?: string;

@@ -17,7 +17,7 @@ import {
 import { referencedBlob, type Contract, type Refusal } from '../../../core/protocol/index.ts';
 import type { Amount, Spend } from './budgets.ts';
 import type { Attributes } from './input-options.ts';
-import { readOrderingKey } from './layout.ts';
+import { readLane } from './layout.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { type Failure, STEP_TABLE, type StepEntry, stepKey } from './steps.ts';
 
@@ -53,6 +53,8 @@ export interface View {
   /** When the message was sent. */
   readonly time: Millis;
   name?: string;
+  /** Set if the attribute index lists its chosen id, so that it is found without its user. */
+  isNameIndexed?: true;
   /** The checksum of the message's data, which reveals when its chosen id (`name`) is reused with other data. */
   checksum?: string;
   attributes?: Attributes;
@@ -70,7 +72,7 @@ export class ItemRecord {
   /** The item's position in the order of arrival of all items. `at` is its arrival time. */
   order = 0;
   at: Millis = 0;
-  /** The message's ordering key, as canonical JSON. */
+  /** The message's ordering key, as `readLane` returns it. */
   orderingKey: string | undefined = undefined;
   /** Whether its activity was started, so that the host will deliver an outcome. */
   running = false;
@@ -361,7 +363,7 @@ export class Items {
     record.type = message.type;
     record.correlation = message.correlation;
     if (message.user !== undefined) record.user = message.user;
-    record.orderingKey = readOrderingKey(contract, message.data, message.id);
+    record.orderingKey = readLane(contract, message.data, message.user, message.id);
     item.message = message;
     out.put(PAYLOAD_TABLE, item.key, encodeMessageRecord(message));
     this.save(item);

@@ -5,6 +5,7 @@
  */
 import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import { hashKey } from '../../../core/structures/index.ts';
 import type { FlowAgent } from './plan.ts';
 
@@ -35,6 +36,27 @@ export function readOrderingKey(
   const given = field === null ? undefined : getField(data, field);
   const key = given === undefined && field === 'id' ? id : given;
   return key === undefined ? undefined : canonicalJson(key);
+}
+
+/**
+ * The key under which a message is ordered and its state is stored: its ordering key and, with `statePerUser`, the hash of its user.
+ * The latter form is JSON too, but its space keeps it apart from every ordering key, because canonical JSON has none there.
+ */
+export function readLane(
+  contract: Pick<Contract, 'orderingKey' | 'statePerUser'>,
+  data: Json,
+  user: string | undefined,
+  id?: string,
+): string | undefined {
+  const key = readOrderingKey(contract, data, id);
+  return contract.statePerUser === true && user !== undefined
+    ? `[ "${userHash(user)}"${key === undefined ? '' : `,${key}`}]`
+    : key;
+}
+
+/** The ordering key in a result of `readLane`. */
+export function orderingKeyOfLane(lane: string | undefined): string | undefined {
+  return lane?.startsWith('[ ') === true ? /,(.*)\]$/s.exec(lane)?.[1] : lane;
 }
 
 /**

@@ -227,9 +227,10 @@ function searchFor({ record: { user } }: Item, request: Delivery): Search {
 }
 
 /** The ids that the target may have. That of a chosen id ends with the partition at which the message has entered. */
-function candidateIds({ id, stem }: MessageTarget, partitions: number): Id[] {
-  const suffixes = stem === undefined ? [] : Array.from({ length: partitions }, (_, one) => one.toString(16).padStart(2, '0'));
-  return [...(id === undefined ? [] : [id]), ...suffixes.map((suffix) => `${stem}${suffix}` as Id)];
+function candidateIds({ id, stem, userStem }: MessageTarget, partitions: number): Id[] {
+  const complete = (start: string | undefined): Id[] =>
+    start === undefined ? [] : Array.from({ length: partitions }, (_, one) => (start + one.toString(16).padStart(2, '0')) as Id);
+  return [...(id === undefined ? [] : [id]), ...complete(userStem), ...complete(stem)];
 }
 
 function homePartition(id: Id): number {

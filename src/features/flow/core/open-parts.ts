@@ -18,11 +18,12 @@ export interface OpenPart {
   readonly remote?: number | undefined;
   /** Whether it is a retried dead letter whose handler has not started again. */
   readonly isResuming: boolean;
+  readonly user?: string | undefined;
 }
 
 export function openParts(work: Lifecycle, id: string): OpenPart[] {
   return work.items.forMessage(id).map((item) => {
-    const { agent, type, view, remote, delayed, running, wait, awaitsCallees } = item.record;
+    const { agent, type, view, remote, delayed, running, wait, awaitsCallees, user } = item.record;
     const isWaiting = wait === 'suspended' || wait === 'approval';
     return {
       agent,
@@ -32,6 +33,7 @@ export function openParts(work: Lifecycle, id: string): OpenPart[] {
       waitsFor: describeWaits(work, item),
       view: view && { ...view },
       remote,
+      user,
       isResuming: awaitsCallees === true,
     };
   });

@@ -168,7 +168,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
   if (agents.length === 0 || count > AGENTS_MAX) problems.push(`a flow must have 1 to ${AGENTS_MAX} agents, not ${count}`);
   const offerers = offerersByType(agents);
   const names = new Set<string>();
-  for (const { name, takes: inputs, next, actions } of agents) {
+  for (const { name, takes: inputs, next, actions, order } of agents) {
     if (next !== undefined && !(Number.isInteger(next.share) && next.share >= 1 && next.share <= 50))
       problems.push(`the canary share of ${name} is ${next.share}: it must be a whole percentage from 1 to 50`);
     if (!NAME.test(name) || name === WHOLE)
@@ -178,6 +178,8 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
     if (names.has(name)) problems.push(`two agents are called ${name}`);
     if (inputs.length === 0 && actions === undefined && !isSystemAgent(name))
       problems.push(`${name} has no inputs, so it would never run`);
+    for (const { type } of order === 'all' ? inputs.filter(({ statePerUser }) => statePerUser === true) : [])
+      problems.push(`${type} has statePerUser, but ${name} has order: 'all', and so one state for all users: remove either`);
     names.add(name);
   }
   // The outside world emits the flow's inputs and receives its outputs.
@@ -189,7 +191,7 @@ export function findPlanProblems({ agents, takes, says }: FlowPlan): readonly st
     const { type, hash } = contract;
     const first = known.get(type);
     if (first === undefined) known.set(type, contract);
-    else if (first.hash !== hash)
+    else if (first.hash !== hash || first.statePerUser !== contract.statePerUser)
       problems.push(`${type} has two different definitions: use the same contract wherever it is an input or output`);
   }
   for (const type of known.keys()) {
@@ -249,3 +251,8 @@ export interface Budget {
 
 /** The name that stands for the whole flow wherever counts and budgets are kept by agent. */
 export const WHOLE = 'flow';
+
+/** Whether any contract of the flow has a `user` field. */
+export function namesUsers({ agents }: FlowPlan): boolean {
+  return agents.some(({ takes, says }) => [...takes, ...says].some(({ user }) => user !== undefined));
+}

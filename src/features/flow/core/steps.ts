@@ -184,6 +184,8 @@ export interface Leftovers {
 export interface MessageTarget {
   readonly id?: Id;
   readonly stem?: string;
+  /** The stem of that id in the namespace of the handler's user, which takes precedence over `stem`. */
+  readonly userStem?: string;
 }
 
 /** What a handler asks of another message. `barred` are the agents that the policies do not let receive the signal. */

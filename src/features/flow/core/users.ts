@@ -1,5 +1,5 @@
 /** The end user of a message: named by a field of its contract, or else inherited from the message that caused it. */
-import { canonicalJson, getField } from '../../../core/kernel/index.ts';
+import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
 import { type Contract, type Envelope, userKey } from '../../../core/protocol/index.ts';
 import type { FlowMessage } from './run-payload.ts';
 
@@ -14,9 +14,13 @@ export function withUser<M extends Pick<FlowMessage, 'data' | 'correlation' | 'u
   { user: field }: Pick<Contract, 'user'>,
 ): M & Pick<FlowMessage, 'user'> {
   if (field === undefined) return message;
-  const given = getField(message.data, field) ?? '';
-  if (given === '') return { ...message, user: message.user ?? `anonymous-${message.correlation}` };
-  return { ...message, user: userKey(typeof given === 'string' ? given : canonicalJson(given)) };
+  return { ...message, user: namedUser({ user: field }, message.data) ?? message.user ?? `anonymous-${message.correlation}` };
+}
+
+/** The user that the data names, as a `userKey`. Undefined if the contract has no `user` field, or the field is empty. */
+export function namedUser({ user: field }: Pick<Contract, 'user'>, data: unknown): string | undefined {
+  const given = field === undefined ? '' : (getField(data as Json, field) ?? '');
+  return given === '' ? undefined : userKey(typeof given === 'string' ? given : canonicalJson(given));
 }
 
 export function pickUser({ user }: { readonly user?: string | undefined }): Pick<FlowMessage, 'user'> {

@@ -24,6 +24,8 @@ export const ATTRIBUTE_TABLE = 'attribute';
 
 export const STATUS_SUFFIX = '/status';
 export const ATTRIBUTES_MAX = 64;
+/** The attribute under which the chosen ids of users' messages are indexed. No other attribute can have this name. */
+export const NAME_ATTRIBUTE = '';
 
 const TIME_MAX = 2 ** 48;
 const NUMBER_DIGITS = 10;
@@ -41,10 +43,12 @@ export interface EndedView extends View {
   /** The partition that handled the message, if that is another one. */
   readonly remote?: number;
   readonly error?: Ending['error'];
+  /** The message's end user, or null if it has none. Absent in records of Skein 0.3.0. */
+  readonly user?: string | null;
 }
 
 /** What remains to be deleted of a view that has expired. */
-export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches'> {
+export interface ExpiredView extends Pick<View, 'time' | 'attributes' | 'batches' | 'name' | 'isNameIndexed'> {
   readonly item: string;
 }
 
@@ -92,6 +96,13 @@ export function setAttributes({ key, record }: Item, attributes: Attributes, out
   view.attributes = attributes;
 }
 
+/** Indexes the chosen id of a user's message. Its own id cannot be derived from that alone. */
+export function indexName({ key, record: { view, user } }: Item, out: Effects): void {
+  if (user === undefined || view?.name === undefined || view.isNameIndexed === true) return;
+  view.isNameIndexed = true;
+  for (const one of indexKeys(key, { ...view, attributes: {} })) out.put(ATTRIBUTE_TABLE, one, true);
+}
+
 /**
  * Tells readers to discard all chunks. Call it when the handler restarts without its step log, and will write everything again.
  */
@@ -100,9 +111,16 @@ export function discardStream(item: Item, out: Effects): void {
 }
 
 export function storeEndedView({ key, record }: Item, { error }: Ending, isOffered: boolean, out: Effects): void {
-  const { view, type, remote } = record;
+  const { view, type, remote, user = null } = record;
   if (view === undefined) return;
-  const ended: EndedView = { ...view, type, isOffered, ...(remote === undefined ? {} : { remote }), ...(error && { error }) };
+  const ended: EndedView = {
+    ...view,
+    type,
+    isOffered,
+    user,
+    ...(remote === undefined ? {} : { remote }),
+    ...(error && { error }),
+  };
   out.put(VIEW_TABLE, viewKey(key), ended as unknown as Json);
 }
 
@@ -128,7 +146,11 @@ function viewKey(itemKey: string): string {
   return `${id}/${agent}`;
 }
 
-function indexKeys(itemKey: string, { time, attributes = {} }: Pick<View, 'time' | 'attributes'>): string[] {
+function indexKeys(
+  itemKey: string,
+  { time, attributes = {}, name: chosenId, isNameIndexed }: Omit<ExpiredView, 'item'>,
+): string[] {
   const keySuffix = `${(TIME_MAX - time).toString(16).padStart(13, '0')}/${viewKey(itemKey)}`;
-  return Object.entries(attributes).map(([name, value]) => attributePrefix(name, value) + keySuffix);
+  const indexed = isNameIndexed === true ? { ...attributes, [NAME_ATTRIBUTE]: chosenId! } : attributes;
+  return Object.entries(indexed).map(([name, value]) => attributePrefix(name, value) + keySuffix);
 }

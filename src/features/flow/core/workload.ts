@@ -26,13 +26,13 @@ import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './even
 import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
 import { KeyLimits, hashLimitKey } from './key-limits.ts';
-import { destinationPartition, readOrderingKey, placementAgent } from './layout.ts';
+import { destinationPartition, readLane, placementAgent } from './layout.ts';
 import { reportDropped } from './leftovers.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, offerersByType, receivedTypes } from './plan.ts';
+import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, namesUsers, offerersByType, receivedTypes } from './plan.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
 import type { FlowMessage } from './run-payload.ts';
@@ -50,7 +50,7 @@ import type { TrackedInput } from './streams.ts';
 import { Suspects } from './suspects.ts';
 import { linkToUser, linkMessage } from './user-index.ts';
 import { pickUser, withUser } from './users.ts';
-import { setAttributes, storeEndedView } from './views.ts';
+import { indexName, setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
 
 const LOOPED_MAX = 10_000; // the most messages that one input may send around a cycle of agents without a timer in between
@@ -121,7 +121,7 @@ export class Workload implements Lifecycle {
     this.options = options;
     const used = agents.flatMap(({ takes, says }) => [...takes, ...says]);
     this.contracts = new Map(used.map((one) => [one.type, carryingBlobs(one)]));
-    this.hasUsers = used.some(({ user }) => user !== undefined);
+    this.hasUsers = namesUsers(options);
     this.lines = new Map(agents.map((agent) => [agent.name, new AgentQueue(agent, options.partition?.limits)]));
     this.partition = options.partition === undefined ? undefined : new Partition(options.partition, options.address);
     this.consumers = consumersByAgent(agents);
@@ -234,6 +234,7 @@ export class Workload implements Lifecycle {
       if (options?.name === undefined) continue;
       // Store the chosen id with the data's checksum, which reveals when the id is reused with other data.
       item.record.view = { time: message.time, ...item.record.view, name: options.name, checksum: inputKey!.split(' ')[1]! };
+      indexName(item, out);
     }
     if (only !== undefined || !this.options.says.some(({ type }) => type === message.type)) return;
     if (route.isHeld === true || isHeld(message)) this.enqueueNew(OUTPUT_AGENT, message, context.now, out);
@@ -256,6 +257,7 @@ export class Workload implements Lifecycle {
     if (priority !== undefined) item.record.priority = priority;
     if (name !== undefined || attributes !== undefined) item.record.view = { time: message.time, ...(name && { name }) };
     if (attributes !== undefined) setAttributes(item, attributes, out);
+    indexName(item, out);
     // An id that the sender chose (`name`) can be reused once its message has expired. Give the item a new salt for its
     // idempotency keys (`restart`), so that its steps do not share keys with the old message's.
     if (name !== undefined) item.record.restart = sha256Hex(context.nextId()).slice(0, 12);
@@ -360,7 +362,7 @@ export class Workload implements Lifecycle {
     const { type, data, id } = message;
     // A request for a shard must stay in its region. `place` is then the agent whose placement it follows.
     const place = placementAgent(this.lines.get(agent)!.agent, type, data);
-    const to = this.#remotePartition(agent, readOrderingKey(this.contracts.get(type)!, data), id, place);
+    const to = this.#remotePartition(agent, readLane(this.contracts.get(type)!, data, message.user), id, place);
     if (to === undefined) return false;
     if (resultId === undefined)
       this.partition.forward(to, message, { agent, ...this.#trackingFields(message), ...(options && { options }) }, out);
@@ -647,7 +649,14 @@ export class Workload implements Lifecycle {
     const isLast = isOnly || receivers.every((one) => this.items.get(`${one}/${item.id}`)?.record.resultId === undefined);
     const isOffered = this.offers(agent, type);
     const place = record.remote === undefined ? null : { remote: record.remote };
-    this.archive.putResult(resultId, agent, { ...ending, isOffered, isLast, isOnly, ...place }, context.now, out, parent);
+    this.archive.putResult(
+      resultId,
+      agent,
+      { ...ending, isOffered, isLast, isOnly, ...place, ...pickUser(record) },
+      context.now,
+      out,
+      parent,
+    );
     if (parent !== undefined && isOffered) this.requests.childEnded(item, ending, origin === undefined, out);
   }
 

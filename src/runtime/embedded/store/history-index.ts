@@ -6,6 +6,7 @@
  * (key hash, block id) pairs to the `RECENT` bucket. Once there are 64 such rows, their pairs are redistributed over 256 buckets
  * by hash. A lookup reads one bucket and the recent rows. Hashes can collide, so callers must check the results.
  */
+import { splitScopedKey } from '../../../core/protocol/user-key.ts';
 import type { DatabaseSync } from 'node:sqlite';
 import { canonicalJson } from '../../../core/kernel/index.ts';
 import { handlerRequests } from '../../../core/ports/history.ts';
@@ -35,6 +36,7 @@ export function addInputKeys({ input, causation }: JournalInput, keys: Set<strin
   if (input.kind === 'message') {
     const { id, correlation, causation: cause, idempotencyKey } = input.envelope;
     for (const key of [id, correlation, cause, idempotencyKey]) if (typeof key === 'string') keys.add(key);
+    if (typeof idempotencyKey === 'string') keys.add(splitScopedKey(idempotencyKey).key);
     if (input.envelope.type === 'flow.intent.transfer.v1') addTransferKeys(input.envelope.data, keys);
   } else if ('key' in input) addIds(input.key, keys);
 }

@@ -22,7 +22,7 @@ export async function explainCommand(flags: Parsed, surface: Surface): Promise<R
       'skein explain 3',
     );
   const explained = await operateOnHistory(flags, surface, explainTarget(subject, named), (one) =>
-    explainSubject(one, subject, named),
+    explainSubject(one, subject, named, flags.text('user')),
   );
   const { run, lines, left } = explained;
   const [isHalt, start] = [subject.startsWith('halt/'), lines[0]!.at];

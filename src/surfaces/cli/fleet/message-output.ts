@@ -1,15 +1,33 @@
 /** Prints one message of a running fleet: its present state, or its stream as it is written. */
+import { userKey } from '../../../core/protocol/user-key.ts';
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../../features/fleet/client/remote-access.ts';
-import { type MessageMethods, messageMethods } from '../../../features/flow/message-methods.ts';
+import { type DescribesForUser, type MessageMethods, messageMethods } from '../../../features/flow/message-methods.ts';
 import type { EndEvent } from '../../../features/flow/stream-events.ts';
+import { requireOwnMessage } from '../../../features/flow/user-view.ts';
+import { failure } from '../../../platform/problem.ts';
+import type { Parsed } from '../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
+
+/** The `userKey` of the end user that `--user` names. */
+export function flagUser(flags: Parsed): string | undefined {
+  const id = flags.text('user');
+  if (id === '') throw failure('usage', '--user is empty', 'pass the id of an end user');
+  return id === null ? undefined : userKey(id);
+}
+
+/** With `--user`, resolves an id to that of the user's message, and throws if they have none. */
+export async function addressedId(connection: FleetConnection, id: string, flags: Parsed): Promise<string> {
+  const user = flagUser(flags);
+  return user === undefined ? id : requireOwnMessage(remoteMessageMethods(connection), id, user);
+}
 
 export async function printMessage(connection: FleetConnection, id: string, surface: Surface, json: boolean): Promise<ExitCode> {
   const info = await remoteMessageMethods(connection).describe(id);
   const rows: (readonly [label: string, text: string | null | undefined])[] = [
     ['id', info.name === undefined || info.name === info.id ? info.id : `${info.name} (${info.id})`],
+    ['user', info.user],
     ['type', info.type],
     ['state', info.state],
     ['error', info.error],
@@ -48,7 +66,7 @@ export async function printStream(connection: FleetConnection, id: string, surfa
   throw new Error('a stream ended without its last event');
 }
 
-function remoteMessageMethods(connection: FleetConnection): Pick<MessageMethods, 'describe' | 'stream'> {
+function remoteMessageMethods(connection: FleetConnection): DescribesForUser & Pick<MessageMethods, 'stream'> {
   const access = remoteAccess((request) => connection.request(request));
   return messageMethods(access, () => Promise.reject(new Error('it signs nothing')));
 }

@@ -11,7 +11,8 @@ const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet
 // A contract names a message and gives its schema. Zod, Valibot and ArkType schemas work too.
 const schema = Type.Object({ user: Type.Optional(Type.String()), question: Type.String({ minLength: 1, maxLength: 4096 }) });
 const Ask = defineContract('ask', schema, {
-  user: 'user', // each user has a memory of their own
+  user: 'user', // each user has their own memory, ids and idempotency keys
+  statePerUser: true, // and their own state, so their questions are answered in order
   result: Type.Object({ answer: Type.String(), remembered: Type.Array(Type.String()) }),
 });
 

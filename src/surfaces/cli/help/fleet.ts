@@ -161,6 +161,7 @@ export const FLEET: Commands = {
       'Prints the id of the message once it is durable. The contract is its full type, or its name if that is unique. The data is JSON, or `-` for standard input; the default is `{}`.',
     ],
     flags: {
+      user: { type: 'string', value: 'ID', help: 'Send as this end user, and refuse data that names another' },
       key: { type: 'string', value: 'KEY', help: 'Idempotency key: a repeat returns the first message' },
       id: {
         type: 'string',
@@ -219,6 +220,7 @@ export const FLEET: Commands = {
       'Resolves `ctx.waitForSignal` in the handler of the message. The name is that of the signal, or the name or type of its contract. A signal that nothing waits for yet is kept, with a warning that names what the message waits for.',
     ],
     flags: {
+      user: { type: 'string', value: 'ID', help: 'The end user whose message it is' },
       key: { type: 'string', value: 'KEY', help: 'Idempotency key: a repeat is ignored' },
       status: {
         type: 'boolean',

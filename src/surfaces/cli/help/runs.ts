@@ -550,6 +550,7 @@ export const INSPECT: Commands = {
     description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
     flags: {
       run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
+      user: { type: 'string', value: 'ID', help: 'The end user whose message it is' },
       ...ON_CLUSTER_FLEET,
       ...HOME,
     },

@@ -10,6 +10,7 @@ import { decideApprovals, filterApprovals, type StoredApprovals } from '../../..
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
+import { requestUser, USER } from '../fleet-requests.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { explainMissingKey } from './halts-key.ts';
@@ -23,6 +24,7 @@ export const Approval = Type.Object(
     reason: Type.String({ description: "The text of the policy's `@approval` annotation" }),
     type: Type.String(),
     data: Type.Optional(Type.Unknown({ description: 'A list leaves out the data of a large message' })),
+    user: Type.Optional(Type.String({ description: 'The end user of the message' })),
     messageId: Type.String(),
     correlation: Type.String(),
     hash: Type.String(),
@@ -71,11 +73,12 @@ export const APPROVAL_ROUTES: readonly Route[] = [
     summary: 'List the messages that wait for approval, oldest first',
     role: 'viewer',
     live: 1000,
-    query: Type.Object({ ...PAGE, fleet: Type.Optional(Type.String()) }),
+    query: Type.Object({ ...PAGE, ...USER, fleet: Type.Optional(Type.String()) }),
     response: Type.Object({ ...Page(Approval).properties, unreadable: Unreadable }),
     async handle({ context, query }) {
       const { items, unreadable } = await APPROVALS.read(context);
-      const chosen = items.filter(({ fleet }) => fleet === (query.fleet ?? fleet));
+      const wanted = requestUser(query);
+      const chosen = items.filter(({ fleet, user }) => fleet === (query.fleet ?? fleet) && user === (wanted ?? user));
       return { ...paginate(chosen, query, ({ requestedAt, id }) => [requestedAt, id]), unreadable };
     },
   }),

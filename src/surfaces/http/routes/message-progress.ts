@@ -10,7 +10,7 @@ import { openStream } from '../../../features/flow/stream-reader.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { parseJsonOrNull } from '../../shared/calls.ts';
 import type { ServerEvent } from '../events.ts';
-import { accessTo, FleetParams, fleetMessageMethods, MessageParams } from '../fleet-requests.ts';
+import { accessTo, FleetParams, fleetMessageMethods, MessageParams, requestUser, USER } from '../fleet-requests.ts';
 import { PAGE, Page } from '../pagination.ts';
 import { type Route, route, streamRoute } from '../route.ts';
 
@@ -18,6 +18,7 @@ const Phase = Type.Enum(['delayed', 'queued', 'running', 'waiting', 'completed',
 const Message = Type.Object({
   id: Type.String(),
   name: Type.Optional(Type.String({ description: 'The id that its sender chose' })),
+  user: Type.Optional(Type.String({ description: 'Its end user' })),
   type: Type.Union([Type.String(), Type.Null()]),
   state: Phase,
   status: Type.Unknown({ description: 'The last value of `ctx.setStatus`, or null' }),
@@ -53,9 +54,10 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     summary: 'Read the state, status and attributes of a message, also while its handler runs or waits',
     role: 'viewer',
     params: MessageParams,
+    query: Type.Object(USER),
     response: Message,
-    handle: async ({ context, params, signal }) =>
-      fleetMessageMethods(await context.fleet(params.fleet), signal).describe(params.id),
+    handle: async ({ context, params, query, signal }) =>
+      fleetMessageMethods(await context.fleet(params.fleet), signal).describe(params.id, { userKey: requestUser(query) }),
   }),
   route({
     id: 'findMessages',
@@ -66,17 +68,19 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     params: FleetParams,
     query: Type.Object({
       attributes: Type.String({ description: 'A JSON object of the values that a message must all have, the rarest first' }),
+      ...USER,
       state: Type.Optional(Phase),
       cursor: PAGE.cursor,
       limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 1_000, default: 50 })),
     }),
     response: Page(Message),
-    async handle({ context, params, query, signal }) {
+    async handle({ context, params, query: { user, ...query }, signal }) {
       // Text that is not JSON is passed on as it is, and `find` rejects it.
       const attributes = (parseJsonOrNull(query.attributes) ?? query.attributes) as FindOptions['attributes'];
       const { messages, next } = await fleetMessageMethods(await context.fleet(params.fleet), signal).find({
         ...query,
         attributes,
+        userKey: requestUser({ user }),
       });
       return { items: messages, next };
     },
@@ -89,13 +93,19 @@ export const MESSAGE_PROGRESS_ROUTES: readonly Route[] = [
     role: 'viewer',
     params: MessageParams,
     query: Type.Object({
+      ...USER,
       after: Type.Optional(Type.String({ description: 'The cursor of the last event that the client has' })),
       agent: Type.Optional(Type.String({ description: 'Whose stream to read, if several agents receive the message' })),
     }),
     headers: Type.Object({ 'last-event-id': Type.Optional(Type.String({ description: 'Overrides `after`' })) }),
     response: Event,
-    async handle({ context, params, query: { after, agent }, headers, signal }) {
-      return follow(await context.fleet(params.fleet), params.id, { after: headers['last-event-id'] || after, agent }, signal);
+    async handle({ context, params, query: { after, agent, user }, headers, signal }) {
+      return follow(
+        await context.fleet(params.fleet),
+        params.id,
+        { after: headers['last-event-id'] || after, agent, userKey: requestUser({ user }) },
+        signal,
+      );
     },
   }),
 ];

@@ -5,6 +5,7 @@ import type { FleetConnection } from '../../../features/fleet/client/connection.
 import { CONTRACT_ROLES, type ListedContract } from '../../../features/fleet/catalog/contract-list.ts';
 import { decodeError, type SignalState } from '../../../features/fleet/client/wire.ts';
 import type { Attributes } from '../../../features/flow/index.ts';
+import { findOwnMessage, requireOwnMessage } from '../../../features/flow/user-view.ts';
 import { copyJson, PAYLOAD_BYTES_MAX, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError } from '../errors.ts';
@@ -13,12 +14,15 @@ import {
   ContractName,
   IDEMPOTENCY,
   FleetParams,
+  fleetMessageMethods,
   idempotencyKeyHeader,
   MessageId,
   MessageParams,
+  requestUser,
   sendMessage,
   TRACE,
   resultWaiters,
+  USER,
 } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
@@ -50,6 +54,7 @@ const SendBody = Type.Object(
   { additionalProperties: false },
 );
 const Wait = Type.Object({
+  ...USER,
   wait: Type.Optional(Type.Number({ minimum: 0, maximum: 300, description: 'Seconds to wait for the result' })),
 });
 const Result = Type.Object({
@@ -105,6 +110,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       const { traceparent, tracestate } = headers;
       const at = typeof body.at === 'string' ? Date.parse(body.at) : body.at;
       if (Number.isNaN(at)) throw new ApiError(422, 'invalid-request', `the request body is invalid: /at is not a valid time`);
+      const user = requestUser(query);
       const sent = await sendMessage(
         fleet,
         {
@@ -112,6 +118,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
           attributes: body.attributes as Attributes | undefined,
           at,
           person: person.name,
+          ...(user !== undefined && { user, isUserFixed: true as const }),
           key: idempotencyKeyHeader(headers),
           traceparent,
           tracestate,
@@ -138,8 +145,12 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     query: Wait,
     statuses: [202, 200],
     response: Result,
-    handle: async (request) =>
-      awaitResult(await request.context.fleet(request.params.fleet), request.params.id, request.query.wait ?? 0, request),
+    async handle(request) {
+      const { context, params, query, signal } = request;
+      const [fleet, user] = [await context.fleet(params.fleet), requestUser(query)];
+      const own = user === undefined ? params.id : await requireOwnMessage(fleetMessageMethods(fleet, signal), params.id, user);
+      return { ...(await awaitResult(fleet, own, query.wait ?? 0, request)), id: params.id };
+    },
   }),
   route({
     id: 'signalMessage',
@@ -148,6 +159,7 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     summary: "Answer a handler's waitForSignal",
     role: 'operator',
     params: Type.Object({ ...MessageParams.properties, name: Type.String() }),
+    query: Type.Object(USER),
     headers: Type.Object(IDEMPOTENCY),
     body: Type.Object({ data: Type.Optional(Type.Unknown({ default: {} })) }, { additionalProperties: false }),
     bodyBytesMax: PAYLOAD_BYTES_MAX,
@@ -155,18 +167,20 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       received: Type.Boolean({ description: 'False if the signal is kept, because nothing waits for it yet' }),
       awaited: Type.Array(Type.String(), { description: 'The signals that the message waits for now' }),
     }),
-    async handle({ context, person, params: { fleet: name, ...target }, headers, body, signal }) {
-      const fleet = await context.fleet(name);
+    async handle({ context, person, params: { fleet: name, ...target }, query, headers, body, signal }) {
+      const [fleet, user] = [await context.fleet(name), requestUser(query)];
+      const own = await addressedId(fleet, target.id, user, signal);
+      const by = { person: person.name, ...(user !== undefined && { user, isUserFixed: true as const }) };
       // The default is `{}` rather than null, because a handler would read null as a timeout of its wait.
       const data = copyJson(body.data === undefined ? {} : body.data, `the signal ${target.name}`);
       const key = idempotencyKeyHeader(headers);
       // The fleet ignores a repeated signal with the same `token`. So if the request has an idempotency key, the token is derived
       // from it.
       const token = key === undefined ? randomUUID() : sha256Hex(JSON.stringify([key, target.name, data]));
-      if (!(await askFleet(fleet, { op: 'signal', ...target, data, token, person: person.name }, signal)))
+      if (!(await askFleet(fleet, { op: 'signal', id: own, name: target.name, data, token, ...by }, signal)))
         throw notOpenError(name, target.id);
       // `kept` names the signals that were sent but that no handler has received yet.
-      const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: target.id }, signal);
+      const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: own }, signal);
       return { received: !kept.includes(target.name), awaited };
     },
   }),
@@ -177,13 +191,12 @@ export const MESSAGE_ROUTES: readonly Route[] = [
     summary: 'Cancel a message and the work that it has caused',
     role: 'operator',
     params: MessageParams,
+    query: Type.Object(USER),
     response: Type.Object({ id }),
-    async handle({ context, person, params, signal }) {
-      const wasOpen = await askFleet(
-        await context.fleet(params.fleet),
-        { op: 'cancel', id: params.id, person: person.name },
-        signal,
-      );
+    async handle({ context, person, params, query, signal }) {
+      const fleet = await context.fleet(params.fleet);
+      const own = await addressedId(fleet, params.id, requestUser(query), signal);
+      const wasOpen = await askFleet(fleet, { op: 'cancel', id: own, person: person.name }, signal);
       if (wasOpen !== true) throw notOpenError(params.fleet, params.id);
       return { id: params.id };
     },
@@ -204,6 +217,18 @@ async function awaitResult(
   if ('value' in outcome) return { id: message, state: 'completed', result: outcome.value };
   const { code, reason = null } = outcome.error;
   return { id: message, state: code === 'cancelled' ? code : 'failed', error: { message: outcome.error.message, reason } };
+}
+
+/** The id to signal or cancel. Throws 409 if a user is given and has no such message. */
+async function addressedId(
+  fleet: FleetConnection,
+  given: string,
+  user: string | undefined,
+  signal: AbortSignal,
+): Promise<string> {
+  const own = user === undefined ? given : await findOwnMessage(fleetMessageMethods(fleet, signal), given, user);
+  if (own === null) throw notOpenError(fleet.fleet.name, given);
+  return own;
 }
 
 function notOpenError(fleet: string, message: string): ApiError {

@@ -6,7 +6,7 @@ import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { printStream } from '../message-output.ts';
+import { addressedId, flagUser, printStream } from '../message-output.ts';
 import { jsonArgument, typeNamed, withFleet } from '../running-fleet.ts';
 import { sendOptions } from '../send-flags.ts';
 
@@ -25,8 +25,10 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
         ? typeNamed(contractName!, accepts, `an input of the fleet ${fleet}`)
         : ({ ok: true, value: contractName! } as const);
     if (!type.ok) return type.problem;
-    const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options } as const;
-    const { id, conflict, queued } = await (queueing?.send(request, { mayQueue: true }) ??
+    const user = flagUser(flags);
+    const sender = user === undefined ? {} : ({ user, isUserFixed: true } as const);
+    const request = { op: 'send', type: type.value, data, token: randomUUID(), ...options, ...sender } as const;
+    const { id, conflict, queued } = await (queueing?.send(request, { user, mayQueue: true }) ??
       connection.request<ClientReceipt>(request));
     if (conflict === true) {
       const [name, flag] = options.id === undefined ? ['idempotency key', '--key'] : ['id', '--id'];
@@ -41,14 +43,15 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
       return 0;
     }
     if (surface.stderr.isTTY) surface.stderr.write(`waiting for ${id}\n`);
+    const own = queued === true ? await addressedId(connection, id, flags) : id;
     if (streams) {
       if (json) surface.stdout.write(`${JSON.stringify(sent)}\n`);
-      const { state, error = state } = await printStream(connection, id, surface, json);
+      const { state, error = state } = await printStream(connection, own, surface, json);
       if (state !== 'completed')
         return json ? 1 : { kind: 'refused', what: error, details: [], next: state === 'failed' ? 'skein dlq' : '' };
       if (!waits) return 0;
     }
-    const result = await connection.request({ op: 'result', id });
+    const result = await connection.request({ op: 'result', id: own });
     if (streams && json) surface.stdout.write(`${JSON.stringify({ type: 'result', result })}\n`);
     else
       emit(surface, json, { ...sent, result }, () =>

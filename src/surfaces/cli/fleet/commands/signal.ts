@@ -6,7 +6,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { hint } from '../../../shared/nearest.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { printMessage } from '../message-output.ts';
+import { addressedId, printMessage } from '../message-output.ts';
 import { jsonArgument, messageId, contractShortName, messageNotOpenProblem, withFleet } from '../running-fleet.ts';
 
 export async function signalCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
@@ -16,16 +16,19 @@ export async function signalCommand(flags: Parsed, surface: Surface): Promise<Ex
   const id = unwrap(messageId(word, 'signal'));
   if (flags.on('status')) {
     if (name !== undefined) throw failure('usage', '--status sends no signal, so it takes only the id', 'skein help signal');
-    return withFleet('signal', flags, surface, (connection) => printMessage(connection, id, surface, json));
+    return withFleet('signal', flags, surface, async (connection) =>
+      printMessage(connection, await addressedId(connection, id, flags), surface, json),
+    );
   }
   if (name === undefined) throw failure('usage', 'skein signal needs the name of a signal', 'skein help signal');
   const data = unwrap(await jsonArgument(text));
   return withFleet('signal', flags, surface, async (connection) => {
     const fleet = connection.fleet.name;
-    const isOpen = await connection.request({ op: 'signal', id, name, data, token: flags.text('key') ?? randomUUID() });
+    const own = await addressedId(connection, id, flags);
+    const isOpen = await connection.request({ op: 'signal', id: own, name, data, token: flags.text('key') ?? randomUUID() });
     if (isOpen !== true) return messageNotOpenProblem(id, fleet);
     // `kept` has the signals that no handler has received yet, and `awaited` those that handlers wait for.
-    const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id });
+    const { kept, awaited } = await connection.request<SignalState>({ op: 'signals', id: own });
     const warning = kept.includes(name) ? notAwaitedWarning(name, awaited) : null;
     const document = { schema: 'skein.signalled.v1', fleet, id, name, received: warning === null, awaited };
     emit(surface, json, document, () => [`stored the signal ${clean(name)} for ${clean(id)}`]);

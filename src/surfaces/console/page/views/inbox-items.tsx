@@ -112,7 +112,7 @@ function timelineLink(fleet: string | null, correlation: string | null): Content
  * can be approved. The decision includes the item's `hash`, so that it applies to the message that was shown.
  */
 function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
-  const { id, hash, fleet, agents, reason, type } = item;
+  const { id, hash, fleet, agents, reason, type, user } = item;
   const [isDataRequested, setDataRequested] = useState(false);
   const details = useData(isDataRequested ? endpoint('/approvals/{approval}', { approval: id }) : null);
   const { data } = details.data ?? item;
@@ -167,6 +167,11 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
       <span>
         <code>{type}</code> for {receivers}
       </span>
+      {user !== undefined && (
+        <span>
+          user <code>{escapeInvisible(user)}</code>
+        </span>
+      )}
       {timelineLink(fleet, item.correlation)}
     </>
   );

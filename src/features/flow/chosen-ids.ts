@@ -1,0 +1,60 @@
+/**
+ * Finds the message that a chosen id means. Each end user has their own ids, and messages without a user share a common namespace.
+ * That one also has the messages of users that Skein 0.3.0 stored.
+ */
+import { SkeinError } from '../../core/kernel/index.ts';
+import { NAME_ATTRIBUTE } from './core/views.ts';
+import type { MessageAccess, MessagePart } from './message-access.ts';
+
+const PAGE = 200;
+
+/** How an embedded flow or a cluster reads messages. Users are given as `userKey`s. */
+export interface IdLookup extends Pick<MessageAccess, 'search'> {
+  /** The parts of the message with this id of its own. */
+  byId(id: string): Promise<readonly MessagePart[]>;
+  /** The parts of the message with this chosen id in the namespace of the user `scope`. With `owner`, only if it is theirs. */
+  byName(name: string, scope: string | undefined, owner: string | undefined): Promise<readonly MessagePart[]>;
+  /** Whether messages can be in the namespace of a user. */
+  readonly hasUsers: boolean;
+}
+
+/** The parts of the user's message with this chosen id or, without a user, of the only message that has it. */
+export async function findByChosenId(lookup: IdLookup, name: string, user: string | undefined): Promise<readonly MessagePart[]> {
+  if (user !== undefined) {
+    const own = await lookup.byName(name, user, user);
+    return own.length > 0 ? own : lookup.byName(name, undefined, user);
+  }
+  let found = await lookup.byName(name, undefined, undefined);
+  /* oxlint-disable no-await-in-loop -- it ends at the second message */
+  for (let after = lookup.hasUsers ? '' : undefined; after !== undefined;) {
+    const positions = await lookup.search({ name: NAME_ATTRIBUTE, value: name, after, limit: PAGE });
+    for (const id of new Set(positions.map((position) => position.split('/')[1]!))) {
+      const parts = id === found[0]?.id ? [] : await lookup.byId(id);
+      if (parts.length > 0 && found.length > 0) throw ambiguousId(name);
+      if (parts.length > 0) found = parts;
+    }
+    after = positions[PAGE - 1];
+  }
+  /* oxlint-enable no-await-in-loop */
+  return found;
+}
+
+/**
+ * The own id of the message that receives a signal, or null if none has the id `given`. If the signal is from a user, their own
+ * message takes precedence.
+ */
+export async function findRecipient(
+  access: Pick<MessageAccess, 'parts'>,
+  given: string,
+  from: string | undefined,
+): Promise<string | null> {
+  const own = from === undefined ? [] : await access.parts(given, from);
+  return (own[0] ?? (await access.parts(given))[0])?.id ?? null;
+}
+
+export function ambiguousId(name: string): SkeinError {
+  return new SkeinError(
+    'ambiguous',
+    `messages of several users have the id ${JSON.stringify(name)}: name the user with forUser(), --user or ?user=, or pass the id that send returned`,
+  );
+}

@@ -1,0 +1,79 @@
+import { describe, expect, it } from 'vitest';
+import { agent, connectFleet, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { newHome, opened } from './running-fleets.ts';
+import { Echo, Hold, Reply, shop, userNamespaceTests } from './user-namespaces.ts';
+
+const fields = Type.Object({ from: Type.String(), text: Type.Optional(Type.String()) });
+
+describe('an embedded fleet', () => {
+  userNamespaceTests(async (definition, scenario) => scenario(await opened(definition)));
+
+  it('keeps the order of a send and of signals that are not awaited', async () => {
+    const app = await opened(shop());
+    await app.call(Echo, {});
+    const sent = [
+      app.send(Hold, { from: 'ann' }, { id: 'x' }),
+      app.signal('x', Reply, { from: 'a' }),
+      app.signal('x', Reply, { from: 'ann' }),
+    ];
+    expect((await Promise.all(sent)).slice(1)).toEqual([true, true]);
+    expect(await app.result('x')).toEqual(['a', 'ann']);
+  });
+
+  it("exports and erases a user's state, and frees their ids", async () => {
+    const Note = defineContract('note', fields, { user: 'from', statePerUser: true, result: Type.Any() });
+    const notes = agent('notes', { offers: [Note], state: '' }, ({ text = '' }, ctx) => {
+      const all = ctx.state + text;
+      ctx.setState(all);
+      return all;
+    });
+    const app = await opened(fleet({ name: 'notes', agents: [notes] }));
+    for (const from of ['ann', 'bob']) await app.call(Note, { from, text: `secret of ${from}` }, { id: 'x' });
+    expect(JSON.stringify(await app.exportUser('ann'))).not.toContain('secret of bob');
+    expect((await app.forgetUser('ann')).unreached).toEqual([]);
+    expect(await app.result('x')).toBe('secret of bob');
+    expect([await app.call(Note, { from: 'ann' }), await app.call(Note, { from: 'bob' })]).toEqual(['', 'secret of bob']);
+  });
+
+  it('recognises a repeat of a message from before its contract named a user', async () => {
+    const home = newHome();
+    const sendAll = async (terms, users) => {
+      const Ask = defineContract('ask', fields, terms);
+      const app = await fleet({ name: 'desk', agents: [agent('desk', { offers: [Ask] }, () => {})] }).open({ home });
+      const receipts = await Promise.all(
+        users.flatMap((from) => ['key', { id: 'x' }].map((how) => app.send(Ask, { from }, how))),
+      );
+      await app.close();
+      return receipts.map(({ id, conflict }) => conflict ?? id);
+    };
+    const [before, after] = [await sendAll({}, ['ann']), await sendAll({ user: 'from' }, ['ann', 'bob'])];
+    expect(after.slice(0, 2)).toEqual(before);
+    expect(new Set(after).size).toBe(4);
+    expect(after).not.toContain(true);
+  });
+
+  it('takes the queued messages of two users with one id and one key', async () => {
+    const home = newHome();
+    const client = await connectFleet({ home, name: 'shop', queueWhenDown: true });
+    const queued = [];
+    for (const from of ['ann', 'bob'])
+      for (const how of [{ id: 'x' }, 'key']) queued.push(await client.send(Echo, { from }, how));
+    expect(queued.map((receipt) => receipt.queued)).toEqual([true, true, true, true]);
+    const app = await shop().open({ home });
+    const results = [
+      app.forUser('ann').result('x'),
+      app.result(queued[1].id),
+      app.forUser('bob').result('x'),
+      app.result(queued[3].id),
+    ];
+    expect(await Promise.all(results).finally(() => app.close())).toEqual(['ann', 'ann', 'bob', 'bob']);
+  });
+});
+
+describe('a client of the command socket', () => {
+  userNamespaceTests(async (definition, scenario) => scenario(await connectFleet({ home: (await opened(definition)).home })));
+});
+
+describe('a simulation with faults', () => {
+  userNamespaceTests((definition, scenario) => simulateFleet(definition, { seeds: 3 }, scenario));
+});
