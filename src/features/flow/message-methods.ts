@@ -31,8 +31,8 @@ export interface MessageInfo {
   /** Its end user, as in `ctx.message.user`, if it has one. */
   readonly user?: string;
   /**
-   * The type of its contract. After the message has ended, the type is kept only if the message has a chosen id, attributes, a
-   * status or a stream. Otherwise it is null.
+   * The type of its contract. After the message has ended, the type is kept only if the message has a user, a chosen id,
+   * attributes, a status or a stream. Otherwise it is null.
    */
   readonly type: string | null;
   /** `failed`: it became a dead letter. */

@@ -51,7 +51,10 @@ export async function readParts(port: FlowPort, id: string, user?: string): Prom
     partition: remote,
     user: owner ?? undefined,
   });
-  for (const [agent, result] of results) add(agent, { ...endedFields(result as unknown as ResultRecord), type: null });
+  for (const [agent, value] of results) {
+    const result = value as unknown as ResultRecord;
+    add(agent, { ...endedFields(result), type: result.type ?? null });
+  }
   for (const [agent, value] of views) {
     const view = value as unknown as EndedView;
     if (!agent.includes('/')) add(agent, { ...endedFields(view), type: view.type }, view);

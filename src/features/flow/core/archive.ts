@@ -67,6 +67,8 @@ export interface ResultRecord extends Ending {
   readonly remote?: number;
   /** The input's end user. Absent in records of Skein 0.3.0. */
   readonly user?: string;
+  /** The input's contract, if it has an end user. A user token needs it. */
+  readonly type?: string;
 }
 
 export const NO_OUTPUTS: OutputRange = { first: 1, last: 0 };

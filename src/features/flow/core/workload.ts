@@ -652,7 +652,7 @@ export class Workload implements Lifecycle {
     this.archive.putResult(
       resultId,
       agent,
-      { ...ending, isOffered, isLast, isOnly, ...place, ...pickUser(record) },
+      { ...ending, isOffered, isLast, isOnly, ...place, ...(record.user !== undefined && { user: record.user, type }) },
       context.now,
       out,
       parent,
