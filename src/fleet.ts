@@ -16,7 +16,6 @@ export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/clus
 export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
 export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from './features/fleet/flags/control.ts';
-export type { UserToken, UserTokenMethods, UserTokenOptions } from './features/fleet/users/token-types.ts';
 export type { ForgetUserOptions } from './features/memory/index.ts';
 export type { ExportedRecord, UserErasure, UserExport, UserMethods } from './features/fleet/users/types.ts';
 export type { Schedule } from './features/fleet/schedules/schedules.ts';

@@ -64,8 +64,8 @@ const notificationTerms = { durability: 'ephemeral', journal: 'window' } as cons
 /** Names one conversation or process of an agent. Memories in the scope `instance` are visible only to it. */
 const instance = Type.Optional(Key);
 /** The actor validates the content of both. */
-const metadata = Type.Optional(Type.Unsafe<Metadata>(Type.Record(Type.String(), Type.Unknown())));
-const filter = Type.Optional(Type.Unsafe<MetadataFilter>(Type.Record(Type.String(), Type.Unknown())));
+const metadata = Type.Optional(Type.Unsafe<Metadata>({ type: 'object' }));
+const filter = Type.Optional(Type.Unsafe<MetadataFilter>({ type: 'object' }));
 const optionalArray = <S extends TSchema>(of: S, maxItems: number) => Type.Optional(Type.Array(of, { maxItems }));
 const nullable = <S extends TSchema>(of: S) => Type.Union([of, Type.Null()]);
 

@@ -157,16 +157,17 @@ export class FlowGate implements Gate {
     // A tool call can ask for approval by itself, with the option `approval` of `ctx.authorize`.
     const why = agent === TOOL_AGENT ? (data() as { readonly approval?: string }).approval : undefined;
     if (why !== undefined) others.push({ verdict: 'ask', id: first.id, policy: first.policy, reason: 'needs-approval', why });
-    const decision = strictest(first, others);
+    let decision = strictest(first, others);
+    // The end user may answer a request whose reason is just the tool's own, so a policy's must differ from that.
+    if (isAskedByPolicy && decision.verdict === 'ask' && decision.why === why)
+      decision = { ...decision, why: `${decision.why} (required by a policy)` };
     // Once approval was requested, or the message was marked as held when it was sent, it needs approval whatever the policy now
     // says.
     if (decision.verdict === 'deny' || (approval === undefined && !isHeld(message))) return decision;
     const { id, policy } = first;
     if (approval?.decision?.decision !== 'approve') {
       const reason = decision.verdict === 'ask' ? decision.why : `a policy requires approval for ${message.type}`;
-      // A request whose reason is just the tool's own may be answered by the end user, so a policy's must differ from that.
-      const suffix = isAskedByPolicy && reason === why ? ' (required by a policy)' : '';
-      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason + suffix };
+      return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
     }
     // The policy was activated after the user was asked.
     if (isAskedByPolicy && approval.decision.by.startsWith(USER_TOKEN_PERSON))

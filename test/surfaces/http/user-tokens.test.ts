@@ -278,7 +278,7 @@ describe('confirmations', () => {
     ["a tool that asks in the policy's words", { text: 'tool refund', approval: 'same' }],
     ['a message whose data imitates a tool', { text: 'held', tool: 'refund', approval: 'same' }],
   ])('never what a policy holds: %s', async (_, data) => {
-    const dee = await signIn('dee', { confirms: ['refund'] });
+    const dee = await signIn(crypto.randomUUID(), { confirms: ['refund'] });
     const { id } = await dee.send('ask', data);
     const request = await requestOf(app, id);
     expect(await dee.approvals()).toEqual([]);
@@ -343,7 +343,10 @@ describe('the end of a token', () => {
     const { id } = await gone.send('ask', { text: 'wait both' });
     await gone.signal(id, 'answer');
     await gone.cancel(id);
+    const stream = api.events(`/fleets/desk/messages/${(await gone.send('ask', { text: 'wait' })).id}/stream`, gone.how);
+    await stream.next();
     expect((await app.forgetUser('erased-user')).unreached).toEqual([]);
+    expect((await Array.fromAsync(stream)).at(-1).event).toBeOneOf(['end', 'problem']);
     await expect(gone.send('ask', { text: 'hi' })).rejects.toMatchObject({ code: 'unauthenticated' });
     const files = readdirSync(api.home, { recursive: true, withFileTypes: true }).filter((one) => one.isFile());
     expect(files.filter(({ parentPath, name }) => readFileSync(join(parentPath, name)).includes('erased-user'))).toEqual([]);

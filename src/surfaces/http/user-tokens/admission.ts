@@ -1,6 +1,6 @@
 /** Authenticates requests by their user token, ends them with it, and keeps the operator's details out of their errors. */
 import { fleetOfUserToken, REQUEST_ENDED, type UserGrant } from '../../../features/fleet/index.ts';
-import { USER_TOKEN_PERSON } from '../../../features/flow/core/index.ts';
+import { USER_TOKEN_PERSON } from '../../../features/flow/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, notFound, type ProblemDetails, toProblemDetails } from '../errors.ts';
@@ -93,5 +93,9 @@ export function toUserProblem(error: unknown, report: (error: unknown) => void):
   // 501 comes from a node that runs an earlier version during an upgrade.
   if (status > 500) return new ApiError(503, 'unavailable', 'the service is unavailable: repeat the request').problem;
   report(error);
-  return new ApiError(500, 'internal', "the request failed; the server's standard error has the cause").problem;
+  return new ApiError(
+    status,
+    status === 500 ? 'internal' : 'refused',
+    "the request failed; the server's standard error has the cause",
+  ).problem;
 }

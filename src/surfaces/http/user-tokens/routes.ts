@@ -70,7 +70,7 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
   limited('listApprovals', { query: ['fleet', 'cursor', 'limit'] }, async (request) => {
     const all = await (await TokenView.open(request)).confirmations();
     const items = all.map((one) => ({ ...one, requestedAt: iso(one.requestedAt) }));
-    return { ...paginate(items, request.query, ({ requestedAt, id }) => [requestedAt, id]), unreadable: [] };
+    return { ...paginate(items, request.query as object, ({ requestedAt, id }) => [requestedAt, id]), unreadable: [] };
   }),
   decisionRoute('approveMessage', 'approve'),
   decisionRoute('rejectMessage', 'reject'),

@@ -1,7 +1,14 @@
 /** What the holder of a user token sees of a fleet: the user's view, narrowed to the token's contracts, signals and tools. */
 import { createFleetClient, type FleetClient } from '../../../features/fleet/index.ts';
-import { CALLBACK_PREFIX, matchesSignal, TOOL_TYPE } from '../../../features/flow/core/index.ts';
-import type { ApprovalRequest, MessageInfo, StreamEvent, UserView } from '../../../features/flow/index.ts';
+import {
+  type ApprovalRequest,
+  CALLBACK_PREFIX,
+  matchesSignal,
+  type MessageInfo,
+  type StreamEvent,
+  TOOL_TYPE,
+  type UserView,
+} from '../../../features/flow/index.ts';
 import { isPlainObject, SkeinError } from '../../../core/kernel/index.ts';
 import type { Person } from '../person.ts';
 import type { ApiRequest } from '../route.ts';
