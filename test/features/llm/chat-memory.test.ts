@@ -2,7 +2,8 @@ import * as openai from '@openai/agents';
 import { fleet } from 'skein/fleet';
 import { chatAgent } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
-import { opened } from '../fleet/running-fleets.ts';
+import { newHome, opened } from '../fleet/running-fleets.ts';
+import { eventually } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { openaiRunner, SDKS } from './sdks.ts';
 
@@ -20,7 +21,13 @@ async function setUp(define, extraction = FACTS) {
     return { id, text };
   };
   const stored = async () => (await app.memory()).engrams().map(({ text }) => text);
-  return { app, requests, say, stored, lastPrompt: () => JSON.stringify(requests.findLast((one) => !isExtraction(one)).messages) };
+  return {
+    app,
+    requests,
+    say,
+    stored,
+    lastPrompt: () => JSON.stringify(requests.findLast((one) => !isExtraction(one)).messages),
+  };
 }
 
 describe.each(SDKS)('$name', (sdk) => {
@@ -39,6 +46,19 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(requests.length - before).toBe(1);
   });
 
+  it('a turn that began without the option continues without memory', async () => {
+    const { url, requests } = await modelServer();
+    const tools = { refund: { needsApproval: true, execute: () => 'done' } };
+    const [home, support] = [newHome(), sdk.chatAgent(url, tools, {})];
+    const before = await opened(fleet({ name: 'shop', agents: [support] }), { home });
+    const { id } = await before.send(support.contract, { chat: 'a', user: 'ann', text: 'refund A' });
+    await eventually(() => before.approvals()).toHaveLength(1);
+    await before.close();
+    const app = await opened(fleet({ name: 'shop', agents: [sdk.chatAgent(url, tools, { memory: true })] }), { home });
+    await app.approve((await app.approvals())[0].id);
+    expect([await app.result(id), requests.length]).toEqual([expect.stringContaining('done'), 2]);
+  });
+
   it.each([
     ['is rejected', { status: 400 }, {}],
     ['returns no JSON', { text: 'Sorry.' }, {}],
@@ -55,7 +75,9 @@ describe.each(SDKS)('$name', (sdk) => {
 it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches nothing', async (kind) => {
   const guardrail = { name: 'never', execute: async () => ({ tripwireTriggered: true, outputInfo: null }) };
   const agent = new openai.Agent({ name: 'support', model: 'small', [kind]: [guardrail] });
-  const { say, stored, requests } = await setUp((url) => chatAgent('support', agent, { runner: openaiRunner(url), memory: true }));
+  const { say, stored, requests } = await setUp((url) =>
+    chatAgent('support', agent, { runner: openaiRunner(url), memory: true }),
+  );
   const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
   expect([text, await stored(), requests.filter(isExtraction)]).toEqual(['This request was refused.', [], []]);
 });

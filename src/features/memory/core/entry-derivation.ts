@@ -13,6 +13,7 @@
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { base64, canonicalJson, hex, sha256Hex, utf8 } from '../../../core/kernel/index.ts';
 import { baseScopeName } from './access.ts';
+import type { Succession } from './fact-order.ts';
 import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
 import { FIELD_DELETED } from './operation.ts';
 import type { Scope } from './scope.ts';
@@ -70,10 +71,15 @@ export const ENTRY_FIELDS: readonly FieldTerms[] = [
   /** `read` means that the memory was shared read-only. */
   { name: 'permission', kind: 'lww' },
   { name: 'document', kind: { custom: YJS } },
-  /** `[key, at, author]` of an imported entry: its identifying key, and its time and author according to the imported file. */
+  /**
+   * `[key, at, author, ...holders]` of an imported entry: its identifying key, its time and author according to the imported
+   * file, and the further notes that have it.
+   */
   { name: 'imported', kind: 'lww' },
   /** The id of the end user who owns the memory, as JSON text, which can hold any string. It is erased with the memory. */
   { name: 'user', kind: 'lww' },
+  /** Which earlier values a fact may end: a `Succession`, with a timestamp as `[ms, count]`. */
+  { name: 'succession', kind: 'lww' },
   /** JSON text. A replica that does not know a field stores and forwards it. */
   { name: 'metadata', kind: 'lww' },
 ];
@@ -105,7 +111,8 @@ export interface EntryDraft {
   readonly events?: readonly memory.EpisodeEvent[];
   readonly document?: Uint8Array;
   readonly metadata?: memoryMetadata.Metadata;
-  readonly imported?: readonly [key: string, at: number | null, author: string | null];
+  readonly imported?: readonly [key: string, at: number | null, author: string | null, ...holders: string[]];
+  readonly succession?: boolean | readonly [ms: number, count: number];
   readonly user?: string;
 }
 
@@ -120,6 +127,7 @@ const EXTRA_FIELDS = [
   'document',
   'imported',
   'user',
+  'succession',
 ] as const;
 export const CHANGES_PER_WRITE = 28; // an operation can hold at most 32 changes; further changes go into further operations
 
@@ -325,7 +333,15 @@ export function deriveEntry(scope: Scope, record: LocalDot, choice: Choices, rul
     expires: timeOrNull(fieldValue(view, 'expires')),
     document,
     ...(metadata === null ? {} : { metadata }),
-    ...(imported === null ? {} : { imported: { key: imported.key, author: imported.author } }),
+    ...(imported === null
+      ? {}
+      : {
+          imported: {
+            key: imported.key,
+            author: imported.author,
+            ...(imported.holders.length > 0 && { holders: imported.holders }),
+          },
+        }),
     ...readUser(view),
   };
   // A consensus group signs a hash of the whole entry, so `proposed` can only be computed once the entry exists.
@@ -367,11 +383,21 @@ export function parseMetadata(value: Value): memoryMetadata.Metadata | null {
   }
 }
 
-function readImportInfo(
-  view: RecordView,
-): { readonly key: string; readonly at: number | null; readonly author: string | null } | null {
-  const [key, at = null, author = null] = fieldElements(view, 'imported');
-  return typeof key === 'string' ? { key, at: timeOrNull(at), author: stringOrNull(author) } : null;
+function readImportInfo(view: RecordView): {
+  readonly key: string;
+  readonly at: number | null;
+  readonly author: string | null;
+  readonly holders: readonly string[];
+} | null {
+  const [key, at = null, author = null, ...holders] = fieldElements(view, 'imported');
+  return typeof key === 'string' ? { key, at: timeOrNull(at), author: stringOrNull(author), holders: holders.map(asText) } : null;
+}
+
+export function readSuccession(view: RecordView): Succession {
+  const value = fieldValue(view, 'succession');
+  if (value === null || typeof value === 'boolean') return value;
+  const [ms = 0, count = 0] = fieldElements(view, 'succession').map((each) => clampInteger(each, Number.MAX_SAFE_INTEGER));
+  return { ms, count };
 }
 
 /**

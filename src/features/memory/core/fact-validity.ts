@@ -1,7 +1,7 @@
 /**
- * Derives when a fact stops being valid. A fact gives a value (`object`) for a subject and relation, and a different value with a
- * later `validFrom` ends the earlier values. The end date is derived instead of stored, so that all replicas agree on it, and so
- * that erasing the later value makes the earlier one valid again.
+ * The rule by which the facts of earlier releases end each other: for a functional relation, a different value (`object`) with a
+ * later `validFrom` ends the earlier values. It stays as it was, so that those facts keep their status. `fact-periods.ts` has the
+ * rules for all other facts.
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { isInstanceScope } from './access.ts';

@@ -3,7 +3,15 @@
  * stored memory.
  */
 import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
-import { canonicalJson, describeValue, is, nearest, type OptionRule, type OptionRules, sha256Hex } from '../../../core/kernel/index.ts';
+import {
+  canonicalJson,
+  describeValue,
+  is,
+  nearest,
+  type OptionRule,
+  type OptionRules,
+  sha256Hex,
+} from '../../../core/kernel/index.ts';
 
 /** One memory in an export, and one line of its JSON Lines. Only `text` is required. Times are ISO 8601, or milliseconds. */
 export interface MemoryEntry {
@@ -71,6 +79,8 @@ export interface CheckedEntry {
   /** Its id in the file, if that is a memory id. */
   readonly id: string | null;
   readonly request: memory.ImportRequest;
+  /** For the paragraph `request.into`: the keys of the notes that now have it, and of those that no longer do. */
+  readonly holders?: { readonly added: readonly string[]; readonly removed: readonly string[] };
 }
 
 const MEMORY_ID = /^[0-9a-f]{16}\.[0-9a-z]{1,7}$/;
@@ -179,7 +189,9 @@ export function checkEntry(value: unknown, warn: (message: string) => void): rea
   ];
 }
 
-type Content = Partial<Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'>>;
+type Content = Partial<
+  Pick<memory.EngramRecord, 'type' | 'text' | 'subject' | 'relation' | 'object' | 'validFrom' | 'validTo' | 'metadata'>
+>;
 
 /** Returns a hash that is equal for memories with the same content. */
 export function contentKey({

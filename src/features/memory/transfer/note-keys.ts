@@ -31,3 +31,19 @@ export function sourcesIn(key: string): readonly string[] {
 export function duplicateKey(key: string, validTo: number | null | undefined): string {
   return key.replace(SOURCES, validTo == null ? '' : `/${validTo}`);
 }
+
+/**
+ * Compares the keys under which a paragraph is stored with those under which an import has read it. `searched` has the source
+ * hashes of what the import has read completely. Only a note among those can have lost the paragraph.
+ */
+export function compareHolders(
+  stored: readonly string[],
+  current: readonly string[],
+  searched: ReadonlySet<string>,
+): { readonly added: readonly string[]; readonly removed: readonly string[] } {
+  const files = new Set(current.map((key) => sourcesIn(key)[1]));
+  return {
+    added: current.filter((key) => !stored.includes(key)),
+    removed: stored.filter((key) => !files.has(sourcesIn(key)[1]) && sourcesIn(key).some((source) => searched.has(source))),
+  };
+}

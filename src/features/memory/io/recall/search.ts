@@ -148,7 +148,8 @@ class Search {
 
   *#records(entries: readonly Entry[]): Generator<memory.EngramRecord | null, void> {
     for (const { id } of entries) {
-      if (this.#recordsRead++ >= READ_MAX) return;
+      // A metadata filter must miss no match, so it has no limit.
+      if (this.#search.request.filter === undefined && this.#recordsRead++ >= READ_MAX) return;
       yield this.#readIfTagged(id);
     }
   }

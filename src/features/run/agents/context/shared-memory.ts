@@ -1,12 +1,12 @@
 /**
- * Connects a live run to the memory store. It answers the agents' recall requests, and stores ("learns") two kinds of entries:
- * notes that agents propose, and reviewers' reasons for rejecting or holding a change. An entry first waits in a file as
+ * Connects a live run to the memory store. It answers the agents' recall requests, and stores ("learns") three kinds of entries:
+ * notes that agents propose, lessons from failed checks, and reviewers' reasons for rejecting or holding a change. An entry first waits in a file as
  * "pending", until the outcome of its attempt is known (pending-memories.ts). `fence` is an attempt's number.
  *
  * The run's actor is not involved. If the store fails or hangs, the run's summary gets a note, and no task fails.
  */
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
-import type { work } from '../../../../core/contracts/index.ts';
+import type { memory as contract, work } from '../../../../core/contracts/index.ts';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import type { ActivityFunction, ControlAnswer, ControlRequest, Places } from '../../../../runtime/embedded/index.ts';
 import { taskText } from '../io/command.ts';
@@ -17,6 +17,7 @@ import { redactedNote } from '../../history/skills/redaction.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
 import { reviewerObjection } from '../../verdict/reviewer.ts';
 import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
+import { findLesson, generalLessons } from './lessons.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
@@ -150,6 +151,7 @@ export class SharedMemory {
     if (payload.continues === false && before !== undefined && before.change !== null && isContinued(before))
       for (const { kind, task: id, fence, path } of readPending(places, run))
         if (kind === 'proposal' && id === payload.task.id && fence < payload.fence) rmSync(path, { force: true });
+    if (before !== undefined && payload.role === undefined) await this.#saveLesson(before, payload);
     // `learnLeftovers` processes the pending entries that other runs left behind. It runs once.
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
@@ -166,8 +168,13 @@ export class SharedMemory {
     // The store reports a failed search in `gaps`, its notes on what it could not supply.
     const failure = gaps.find((gap) => gap.startsWith('the memory search failed'));
     if (failure !== undefined) throw new Error(failure);
+    const general = bounds === PROMPT_LIMITS ? await this.#generalLessons(agent) : [];
+    const matches = [
+      ...found.filter(({ id }) => !general.some((one) => one.id === id)).slice(0, bounds.limit - general.length),
+      ...general,
+    ];
     let charsLeft = bounds.all;
-    const notes = found.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
+    const notes = matches.flatMap(({ id, text: fullText, author, from = author, at }): MemoryNote[] => {
       const [name, masked] = [from.slice(from.indexOf('/') + 1).replaceAll(/[^!-~]/g, '-'), mask(fullText)];
       const shown = masked.length <= bounds.each ? masked : `${clip(masked, bounds.each)} [cut: recall returns all of it]`;
       // Skip an entry that does not fit. Also hide the coding agents' proposals from the reviewer agent. Nobody has checked them,
@@ -199,6 +206,21 @@ export class SharedMemory {
       });
     }
     return { ok: true, text: 'Proposed. It is remembered if your change lands.' };
+  }
+
+  async #generalLessons(agent: work.AgentSpec): Promise<readonly contract.Remembered[]> {
+    const { repository, supplied } = this.#options;
+    return (await (supplied ?? this.#repositoryMemory).recall(generalLessons(repository), memoryIdentity('coding', agent.name)))
+      .found;
+  }
+
+  /** Saves why a check rejected the attempt `failed`. Its author is that attempt's agent, whose code influences the output. */
+  async #saveLesson(failed: work.AttemptRecord, { task, fence }: work.AgentPayload): Promise<void> {
+    const { places, repository, run, mask } = this.#options;
+    const lesson = findLesson(failed, task, repository, mask);
+    if (lesson === null || readPending(places, run).some((one) => one.task === task.id && one.text === lesson.text)) return;
+    const pending = { kind: 'lesson', task: task.id, fence, author: memoryIdentity('coding', failed.agent), ...lesson } as const;
+    await this.#tolerate('a lesson from a failed check was not kept', addPending(places, run, pending));
   }
 
   async #saveReviewReason(
