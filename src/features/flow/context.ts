@@ -59,6 +59,8 @@ export interface StepOptions {
   readonly timeoutMs?: number;
   /** The most that the step is expected to spend. The step starts only when its budgets cover that and all other reservations. */
   readonly reserve?: Spend;
+  /** @internal The step fails instead of waiting for a budget. */
+  readonly isOptional?: boolean;
   /** Records the result in the ledger, where it cannot be erased. A result over 4,096 characters is left out. Default: false. */
   readonly ledger?: boolean;
 }
@@ -261,9 +263,10 @@ export interface AgentContext<M = unknown, O extends Contract = Contract, G exte
   readonly cancel: (id: MessageId) => Promise<boolean>;
   /**
    * Sends a signal to another message exactly once, like `app.signal`. `id` is that message's own id, or the one that its sender
-   * chose. Resolves with false if no such message is open.
+   * chose. In a message with a user, it is that user's id. Resolves with false if no such message is open.
    *
-   * @throws MessageFailedError if a policy objects, or if this message has a user and the other one has not the same.
+   * @throws MessageFailedError if a policy objects, or if this message has a user and the other one has not the same. Also
+   * if this message has no user, and messages of several users have the id, unless the signal's contract names one of them.
    * @example
    * await ctx.sendSignal(`order-${order}`, Paid, { amount });
    */

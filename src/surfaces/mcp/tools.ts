@@ -8,7 +8,7 @@ import { haltScope, orderHalt } from '../../operations/halts.ts';
 import type { Deployment, Location, Target } from '../../operations/index.ts';
 import { learnIn } from '../../operations/memory/learn.ts';
 import { recallFrom } from '../../operations/memory/recall.ts';
-import { chooseMemory, learnFromRuns, selectMemories } from '../../operations/memory/targets.ts';
+import { chooseMemory, learnFromRuns, selectMemories, selectWritableMemories } from '../../operations/memory/targets.ts';
 import { namesMesh } from '../../operations/mesh-targets.ts';
 import { explainTarget, haltTarget, hostTarget, ledgerTarget } from '../../operations/targets.ts';
 import { explainSubject } from '../../operations/timelines.ts';
@@ -133,9 +133,12 @@ export const TOOLS: readonly Tool[] = [
     'explain',
     true,
     'Lists every recorded step of a task or message and who decided it. Use it to find out why a task landed, was rejected or is still open.',
-    Type.Object({ what: text('Id of a task or a message'), run }, closed),
-    async ({ what, run: of = null }, context) =>
-      explanationDocument(what, await withTarget(context, explainTarget(what, of), (one) => explainSubject(one, what, of))),
+    Type.Object(
+      { what: text('Id of a task or a message'), run, user: Type.Optional(text('The end user whose message it is')) },
+      closed,
+    ),
+    async ({ what, run: of = null, user = null }, context) =>
+      explanationDocument(what, await withTarget(context, explainTarget(what, of), (one) => explainSubject(one, what, of, user))),
   ),
   tool(
     'review',
@@ -184,9 +187,11 @@ export const TOOLS: readonly Tool[] = [
       closed,
     ),
     async (statement, { location }) => {
-      const { home, targets } = await findMemories(location);
+      const { home } = await findMemories(location);
       // With `true`, `chooseMemory` skips the named stores that programs opened for their own use.
-      return learnedDocument(await learnIn(chooseMemory(home, targets, 'learn', true), statement));
+      return learnedDocument(
+        await learnIn(chooseMemory(home, await selectWritableMemories(home, null), 'learn', true), statement),
+      );
     },
   ),
   tool(

@@ -101,12 +101,12 @@ describe('erasing', () => {
 
       const fact = { subject: 'payer', relation: 'is' };
       const side = await opened.learn({ text, ...fact, object: WORD });
-      await opened.learn({ text: 'somebody else pays', ...fact, object: 'other' });
+      await opened.learn({ text: 'somebody else pays', ...fact, object: 'other', tags: ['other'] });
       expect(await opened.conflicts()).toHaveLength(1);
       await erases(side, 0);
 
       const loser = await opened.learn({ text, ...fact, object: WORD });
-      await opened.learn({ text: 'a third one pays', ...fact, object: 'third' });
+      await opened.learn({ text: 'a third one pays', ...fact, object: 'third', tags: ['third'] });
       await opened.resolve((await opened.conflicts())[0]!.id, { take: 'merge' });
       await opened.forget([loser]);
       expect(holding(home)).toEqual([]);

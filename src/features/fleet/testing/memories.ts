@@ -2,9 +2,10 @@
  * An in-memory stand-in for a fleet's memory (`ctx.recall`, `ctx.learn`) in simulations. It survives simulated crashes, and ranks
  * by the number of shared words instead of using the real index.
  */
-import type { memory } from '../../../core/contracts/index.ts';
+import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
-import { isUserScope, userScope } from '../../memory/core/access.ts';
+import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
+import { FactPeriods } from '../../memory/core/fact-periods.ts';
 
 const LIMIT = 10;
 
@@ -13,16 +14,27 @@ export class SimulatedMemories implements RecallStore {
   readonly #idsByKey = new Map<string, string>();
   readonly #changes = new Set<string>();
   readonly #pending = new Map<string, memory.LearnRequest>();
+  readonly #periods = new FactPeriods(new Set(['is']));
+  readonly #now: () => number;
   readonly pending: RecallStore['pending'] = {
     put: async (key, request) => void this.#pending.set(key, request),
     get: async (key) => this.#pending.get(key) ?? Promise.reject(new Error(`the text to learn is gone: ${key}`)),
     remove: async (key) => void this.#pending.delete(key),
   };
 
-  async search({ text = '', limit = LIMIT }: memory.RecallRequest, { userKey }: Caller): Promise<readonly string[]> {
+  constructor(now: () => number) {
+    this.#now = now;
+  }
+
+  async search(
+    { text = '', limit = LIMIT, filter = {}, validAt = this.#now() }: memory.RecallRequest,
+    caller: Caller,
+  ): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
-      .filter((record) => isVisible(record, userKey))
+      .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
+      .map((record) => this.#periods.apply(record))
+      .filter(({ validFrom, validTo }) => (validFrom ?? 0) <= validAt && validAt <= (validTo ?? Infinity))
       .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
       .filter(({ shared }) => shared > 0 || wanted.length === 0)
       .toSorted((a, b) => b.shared - a.shared)
@@ -31,55 +43,72 @@ export class SimulatedMemories implements RecallStore {
   }
 
   read(id: string): memory.EngramRecord | null {
-    return structuredClone(this.#records.get(id) ?? null);
+    const record = this.#records.get(id);
+    return record === undefined ? null : structuredClone(this.#periods.apply(record));
   }
 
-  async change(id: string, revision: memory.Revision | null, { userKey, idempotencyKey }: Caller): Promise<boolean> {
+  async change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean> {
+    const { idempotencyKey } = caller;
     if (this.#changes.has(idempotencyKey)) return true;
     const record = this.#records.get(id);
-    if (record === undefined || !isVisible(record, userKey)) return false;
+    if (record === undefined || !isVisible(record, caller)) return false;
     this.#changes.add(idempotencyKey);
-    if (revision === null) this.#records.delete(id);
-    else this.#records.set(id, { ...record, ...revision });
+    this.#put(id, revision === null ? null : { ...record, ...revision }, caller);
     return true;
   }
 
   async learn(given: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string> {
-    const { agent, userKey, idempotencyKey } = caller;
+    const { agent, idempotencyKey } = caller;
     const request = await given;
     const known = this.#idsByKey.get(idempotencyKey);
     if (known !== undefined) return known;
     const id = `${(this.#idsByKey.size + 1).toString(16).padStart(16, '0')}.0`;
     const { text, type = 'semantic', scope = 'collective', subject = null, relation = null, object = null, tags = [] } = request;
     this.#idsByKey.set(idempotencyKey, id);
-    this.#records.set(id, {
+    const record: memory.EngramRecord = {
       ...UNSET,
+      validFrom: request.validFrom ?? null,
+      validTo: request.validTo ?? null,
+      links: request.links ?? [],
       id,
       text,
       type,
-      scope: userKey !== undefined && (request.scope ?? 'instance') === 'instance' ? userScope(userKey) : scope,
+      scope: userScopeFor(request.scope, caller) ?? scope,
       subject,
       relation,
       object,
       tags,
+      ...(request.metadata && { metadata: request.metadata }),
       author: agent,
       confidence: request.confidence ?? 1000,
       at: since,
       changed: since,
-    });
+    };
+    this.#put(id, record, caller);
     return id;
+  }
+
+  #put(id: string, record: memory.EngramRecord | null, { userKey }: Caller): void {
+    if (record === null) {
+      this.#records.delete(id);
+      this.#periods.delete(id);
+    } else {
+      // Ids count up, so they give the order of the writes. A user's message ends nothing that is common.
+      const stamp = { ms: Number.parseInt(id, 16), count: 0 };
+      const mayEnd = userKey === undefined || isUserScope(record.scope);
+      this.#records.set(id, record);
+      this.#periods.set(mayEnd ? record : { ...record, links: [] }, stamp, mayEnd && stamp);
+    }
+    this.#periods.update();
   }
 }
 
 const UNSET = {
   status: 'observed',
   authority: 1000,
-  validFrom: null,
-  validTo: null,
   origin: null,
   document: null,
   expires: null,
-  links: [],
   sources: [],
   values: [],
   events: [],
@@ -90,8 +119,8 @@ const UNSET = {
   proposed: false,
 } as const;
 
-function isVisible({ scope }: memory.EngramRecord, userKey: string | undefined): boolean {
-  return !isUserScope(scope) || (userKey !== undefined && scope === userScope(userKey));
+function isVisible({ scope }: memory.EngramRecord, caller: Caller): boolean {
+  return !isUserScope(scope) || ['instance', 'agent'].some((name) => scope === userScopeFor(name, caller));
 }
 
 function wordsIn(text: string): readonly string[] {

@@ -184,6 +184,8 @@ export interface Leftovers {
 export interface MessageTarget {
   readonly id?: Id;
   readonly stem?: string;
+  /** The stem of that id in the namespace of the handler's user, which takes precedence over `stem`. */
+  readonly userStem?: string;
 }
 
 /** What a handler asks of another message. `barred` are the agents that the policies do not let receive the signal. */
@@ -232,7 +234,7 @@ export type StepRequest =
       readonly reserve?: Spend;
     })
   /** Asks whether the budgets allow the operation. If not, it is paused. */
-  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
+  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend; readonly isOptional?: boolean })
   | (Operation & {
       readonly do: 'pause';
       readonly ms: number;
