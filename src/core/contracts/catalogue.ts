@@ -200,6 +200,8 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'da06425116b170ed64e8605416de626aac50c5bb3db032b60ffa08a07ceb0902', // memory.intent.recall.v1, minor 0
   'dc89836a2e31f7551436dfd1b534fed8b67d77de9dd9f3dc4ee9f30058dfc58c', // memory.intent.context.v1, minor 0
   '9112ba647e1d965dca4e324173cafc7e8a9f9f4a9b661dfc4bc71714b25192dc', // memory.event.context.v1, minor 0
+  '54b8f45636ce6bb29c7fe5a9e42f2215b603badbe9ae6d430a877b362574288f', // memory.intent.revise.v1, minor 0
+  'b210130ffce0f71d7a8adc5ea02312d6f3c8aef265be15846c561723171455f1', // memory.intent.recall.v1, minor 1
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

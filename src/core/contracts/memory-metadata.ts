@@ -60,11 +60,11 @@ export function matches(filter: Readonly<Record<string, unknown>>, metadata: Met
     if (key === '$or') return (condition as unknown[]).some(passes);
     if (key === '$not') return !passes(condition);
     const values = valuesAt(metadata, key);
-    return isObject(condition) ? satisfies(values, condition) : values.includes(condition);
+    return isObject(condition) ? compare(values, condition as MetadataComparison) : values.includes(condition);
   });
 }
 
-function satisfies(values: readonly unknown[], comparison: MetadataComparison): boolean {
+function compare(values: readonly unknown[], comparison: MetadataComparison): boolean {
   const { $eq, $ne, $in, $nin, $gt, $gte, $lt, $lte } = comparison;
   if (values.some((value) => value === $ne || $nin?.includes(value as Scalar) === true)) return false;
   if (Object.keys(comparison).every((operator) => operator === '$ne' || operator === '$nin')) return true;

@@ -18,6 +18,7 @@ import {
   storedGroup,
 } from '../../features/memory/index.ts';
 import { failure, ProblemError } from '../../platform/problem.ts';
+import { listHosts } from '../../platform/stored-hosts.ts';
 
 /** The memory that a write went to, as its result reports it. */
 export interface Destination {
@@ -56,7 +57,7 @@ export async function selectWritableMemories(home: string, named: string | null)
   const { fleets, unreadable } = await findFleets(home);
   const unused = fleets.map((fleet) => `fleet-${fleet}`).filter((host) => !has(host));
   const all = [...stored, ...unused.map((host) => ({ options: { home, host }, stored: null }))];
-  if (unreadable.length > 0 && !has(undefined) && !all.some(isFleetMemory))
+  if (unreadable.length > 0 && all.length === 0)
     throw failure('missing', `cannot tell whether ${home} has a fleet whose memory to use: ${unreadable[0]}`, '');
   return selectMemories(home, named, all);
 }
@@ -64,6 +65,8 @@ export async function selectWritableMemories(home: string, named: string | null)
 /** The embedded fleets and those with a cluster node here, running or stopped. */
 async function findFleets(home: string): Promise<{ readonly fleets: string[]; readonly unreadable: readonly string[] }> {
   const nodes = recordPaths(home).map((path) => basename(dirname(path)));
+  const { hosts, unreadable: damaged } = listHosts(home);
+  if (damaged.length === 0 && hosts.every(({ realm }) => realm !== 'flow')) return { fleets: nodes, unreadable: [] };
   const { readFlows } = await import('../../features/flow/inspect.ts');
   const { embeddedSource, readOutline } = await import('../../features/fleet/inspect/source.ts');
   const { flows, unreadable } = readFlows(home);

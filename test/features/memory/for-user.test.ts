@@ -1,6 +1,9 @@
+import { execFile } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { connectMemory, openMemory } from 'skein/memory';
 import { expect, it, onTestFinished } from 'vitest';
@@ -142,7 +145,8 @@ it('a model extracts facts, which end earlier ones, unless there is a halt', asy
   expect((await ann.history(lyon.id)).map(({ event }) => event)).toEqual(['added', 'ended']);
   await ann.update(ghent.id, 'Lives in Bruges');
   expect(texts(await ann.search('Ghent'))).toEqual([]);
-  expect(await skein(['halt', 'global', '--home', home], { tty: 'none' }).done).toMatchObject({ code: 0 });
+  const bin = fileURLToPath(new URL('../../../src/surfaces/cli/bin.ts', import.meta.url));
+  await promisify(execFile)(process.execPath, ['--conditions=skein-source', bin, 'halt', '--home', home]);
   await expect(ann.add('I moved again', options)).rejects.toThrow('the model was not called');
   expect(requests).toHaveLength(2);
 });
