@@ -20,7 +20,7 @@ import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Jobs } from '../users/jobs.ts';
-import type { ServedUsers } from '../users/methods.ts';
+import type { AnswerToken, ServedUsers } from '../users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
@@ -38,6 +38,7 @@ interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send'
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
   readonly sendAfterBacklog: SendWithChosenId;
+  readonly answerToken: AnswerToken;
 }
 
 export class CommandServer {
@@ -124,6 +125,10 @@ export class CommandServer {
         );
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
+      case 'create-token':
+      case 'check-token':
+      case 'user-memories':
+        return flow.answerToken(request);
       // This case and the next two serve a named subscription to the fleet's outputs.
       case 'start':
         return log.start(request.name, request.from);
@@ -161,7 +166,21 @@ export class CommandServer {
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
     // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
     // client's.
-    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request;
+    const {
+      type,
+      data,
+      key,
+      id,
+      attributes,
+      delayMs,
+      at,
+      priority,
+      person,
+      user,
+      isUserFixed,
+      traceparent = '',
+      tracestate,
+    } = request;
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -173,7 +192,18 @@ export class CommandServer {
     // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.
     // - Any other message gets the client's `defaultKey`, or else the request's token.
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
+    const options = {
+      id,
+      attributes,
+      delayMs,
+      at,
+      priority,
+      traceparent,
+      tracestate,
+      person,
+      isUserFixed,
+      ...(user !== undefined && { user }),
+    };
     const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
     return flow.send(contract, data, sendOptions);
   }
