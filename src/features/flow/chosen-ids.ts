@@ -3,7 +3,7 @@
  * That one also has the messages of users that Skein 0.3.0 stored.
  */
 import { SkeinError } from '../../core/kernel/index.ts';
-import { NAME_ATTRIBUTE } from './core/views.ts';
+import { NAME_ATTRIBUTE } from './core/index.ts';
 import type { MessageAccess, MessagePart } from './message-access.ts';
 
 const PAGE = 200;

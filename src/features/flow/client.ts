@@ -284,7 +284,8 @@ export class FlowClient {
   }
 
   signal(given: string, signal: Contract | string, data: unknown = true, key?: string, by: OnBehalf = {}): Promise<boolean> {
-    const sender = (): string | undefined => by.user ?? (isContract(signal) ? namedUser(signal, data) : undefined);
+    const sender = (): string | undefined =>
+      by.user ?? (isContract(signal) && signal.user !== undefined ? namedUser(signal, signal.parse(data)) : undefined);
     const send = async (id: string): Promise<boolean> => {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'signal', name, aName);

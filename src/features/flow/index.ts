@@ -107,7 +107,7 @@ export {
 } from './client.ts';
 export { calledId, warnOfConflict } from './key-conflict.ts';
 export { ambiguousId, findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
-export { notUpgraded, userOfInput } from './user-addresses.ts';
+export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
 export { findOwnMessage, requireOwnMessage, type UserMethodName, type UserView, userView } from './user-view.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';

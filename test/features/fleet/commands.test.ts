@@ -39,7 +39,7 @@ test.each([
   expect(warn).not.toHaveBeenCalled();
 
   expect(await app.send(Ask, { n: 1, text: `${text}y` }, 'key')).toEqual({ id, conflict: true });
-  expect(await app.call(Ask, { n: 2, text }, 'key')).toBe(1);
+  await expect(app.call(Ask, { n: 2, text }, 'key')).rejects.toMatchObject({ code: 'idempotency-conflict' });
   expect(warn.mock.calls.filter(([message]) => message.includes(id))).toHaveLength(2);
   const { code, document } = await skein(app, ['send', 'ask', '{"n":3}', '--key', 'key']);
   expect([code, document.what]).toEqual([1, expect.stringContaining('different data')]);

@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { openPartitions } from './partition/partitions.ts';
+import { runCli } from './places.ts';
 import { newHome, opened } from './running-fleets.ts';
 import { Echo, Hold, Reply, shop, userNamespaceTests } from './user-namespaces.ts';
 
@@ -68,6 +70,42 @@ describe('an embedded fleet', () => {
     ];
     expect(await Promise.all(results).finally(() => app.close())).toEqual(['ann', 'ann', 'bob', 'bob']);
   });
+});
+
+it('a rolling upgrade keeps the common addresses, and recognises repeats in both directions', async () => {
+  let isUpgraded = false;
+  const app = await openPartitions(shop(), { hasUserAddresses: () => isUpgraded });
+  const send = (from) => Promise.all(['key', { id: 'x' }].map((how) => app.send(Echo, { from }, how)));
+  const ann = await send('ann');
+  await expect(send('bob')).rejects.toMatchObject({ code: 'unavailable', retryable: true });
+  isUpgraded = true;
+  const bob = await send('bob');
+  expect(await Promise.all([...ann, ...bob].map(({ id }) => app.result(id)))).toEqual(['ann', 'ann', 'bob', 'bob']);
+  for (isUpgraded of [true, false]) expect([await send('ann'), await send('bob')]).toEqual([ann, bob]);
+});
+
+it('the CLI refuses an ambiguous id, and takes --user', async () => {
+  const app = await opened(shop());
+  const skein = async (...args) => {
+    const { code, out } = await runCli([...args, '--home', app.home], false);
+    return { code, out };
+  };
+  const [ann, bob] = await Promise.all(['ann', 'bob'].map((from) => app.send(Hold, { from }, { id: 'x' })));
+  for (const args of [
+    ['explain', 'x'],
+    ['signal', 'x', 'n'],
+    ['cancel', 'x'],
+  ])
+    expect(await skein(...args)).toEqual({ code: 1, out: expect.stringContaining('--user') });
+  const { out } = await skein('explain', 'x', '--user', 'bob');
+  expect([out.includes(bob.id), out.includes(ann.id)]).toEqual([true, false]);
+  expect((await skein('send', 'echo', '{"from":"ann"}', '--user', 'bob')).out).toContain('another user');
+  expect((await skein('signal', 'x', 'n', '--user', 'ann')).code).toBe(0);
+  expect((await skein('cancel', ann.id, '--user', 'bob')).code).toBe(1);
+  expect((await skein('cancel', 'x', '--user', 'bob')).code).toBe(0);
+  expect(JSON.parse((await skein('signal', 'x', '--status', '--user', 'ann')).out)).toMatchObject({ id: ann.id, user: 'ann' });
+  await app.call(Echo, { from: 'ann' }, 'only');
+  expect((await skein('explain', 'only')).code).toBe(0);
 });
 
 describe('a client of the command socket', () => {

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { CancelledError, createClient, InvalidDataError, SkeinError, TimeoutError } from '../../../src/client.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
+import { shop } from '../../features/fleet/user-namespaces.ts';
 import { type Api, startApi } from './fixture.ts';
 import { runs, studio } from './studio.ts';
 
@@ -9,7 +10,7 @@ const payments = [];
 const bank = fleet({ name: 'bank', agents: [agent('teller', { offers: [Pay] }, ({ order }) => payments.push(order))] });
 
 let api: Api;
-beforeAll(async () => void (api = await startApi({ fleets: [studio(), bank] })));
+beforeAll(async () => void (api = await startApi({ fleets: [studio(), bank, shop()] })));
 afterAll(() => api.close());
 
 const connect = (options = {}) => createClient({ url: api.origin, fleet: 'studio', token: api.token, ...options });
@@ -39,6 +40,29 @@ test('finds, signals and cancels a message by its chosen id', async () => {
     false,
   ]);
   await expect(client.result('order 2')).rejects.toThrow(CancelledError);
+});
+
+test('forUser reaches only the messages of that user', async () => {
+  const client = connect({ fleet: 'shop' });
+  const [ann, bob, eve] = ['ann', 'bob', 'eve'].map((user) => client.forUser(user));
+  const codeOf = (promise) => promise.then(String, ({ code }) => code);
+  expect([await ann.call('echo', { from: 'ann' }, 'key'), await client.call('echo', { from: 'bob' }, 'key')]).toEqual([
+    'ann',
+    'bob',
+  ]);
+  expect(await codeOf(eve.send('echo', { from: 'ann' }))).toBe('invalid-data');
+  const [{ id }] = await Promise.all([ann, bob].map((user) => user.send('hold', {}, { id: 'x', attributes: { kind: 'a' } })));
+  expect(await Promise.all([client.describe('x'), client.result('x'), client.cancel('x')].map(codeOf))).toEqual(
+    Array(3).fill('ambiguous'),
+  );
+  const tries = [eve.describe(id), eve.result(id), Array.fromAsync(eve.stream(id)), eve.signal(id, 'reply'), eve.cancel(id)];
+  expect(await Promise.all(tries.map(codeOf))).toEqual(['not-found', 'not-found', 'not-found', 'false', 'false']);
+  expect((await ann.find({ attributes: { kind: 'a' } })).messages).toMatchObject([{ id, user: 'ann' }]);
+  for (const key of ['1', '2']) await ann.signal('x', 'reply', { from: 'ann' }, key);
+  expect([await ann.result('x'), await bob.cancel('x')]).toEqual([['ann', 'ann'], true]);
+  await ann.send('refund', {});
+  await expect.poll(() => ann.approvals(), { timeout: 30_000 }).toMatchObject([{ user: 'ann' }]);
+  expect(await bob.approvals()).toEqual([]);
 });
 
 test('a send whose response is lost is handled once', async () => {

@@ -207,7 +207,8 @@ export class FleetRouter {
     checkArgument('signal', 'key', key, is.string);
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
-    const user = givenUser ?? (isContract(signal) ? namedUser(signal, data) : undefined);
+    const user =
+      givenUser ?? (isContract(signal) && signal.user !== undefined ? namedUser(signal, signal.parse(data)) : undefined);
     const send = (): Promise<boolean> =>
       this.#withResolvedId(
         'signal',

@@ -139,6 +139,7 @@ export {
 export type { FlowActorOptions } from './workload.ts';
 export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
 export { namesUsers } from './plan.ts';
+export { NAME_ATTRIBUTE } from './views.ts';
 export { namedUser } from './users.ts';
 export { receiptAnswer, isReceiptForOther } from './receipt.ts';
 export type { SignalState } from './steps.ts';

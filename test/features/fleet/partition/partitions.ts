@@ -18,7 +18,7 @@ export async function until(condition) {
 }
 
 /** `faults`: the share of requests that meet each kind of fault. */
-export async function openPartitions(definition, { count = 3, seed = 1, faults = 0 } = {}) {
+export async function openPartitions(definition, { count = 3, seed = 1, faults = 0, hasUserAddresses = () => true } = {}) {
   const home = mkdtempSync(join(tmpdir(), 'skein-partitions-'));
   const { name: fleet } = definition;
   const plans = definition.agents.map(({ plan }) => plan);
@@ -47,7 +47,14 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
   const claimed = new Map();
   const claim = async (claims) =>
     claims.map(({ type, key, partition }) => claimed.get(type + key) ?? claimed.set(type + key, partition).get(type + key));
-  const router = new FleetRouter({ link, layout, plan: toFlowPlan(compose()), claim, stopping: new AbortController().signal });
+  const router = new FleetRouter({
+    link,
+    layout,
+    plan: toFlowPlan(compose()),
+    claim,
+    hasUserAddresses,
+    stopping: new AbortController().signal,
+  });
   const backend = {
     blobs: fileBlobs(join(home, 'blobs')),
     store: ({ realm, host }) =>
@@ -65,7 +72,7 @@ export async function openPartitions(definition, { count = 3, seed = 1, faults =
       onEvent,
       previousHolder: 'died',
       options: { home },
-      internals: { backend },
+      internals: { backend, cluster: { hasUserAddresses, parts: router.access.parts } },
     };
     open.set(number, await openPartition({ ...place, compose: () => compose(code) }));
   };
