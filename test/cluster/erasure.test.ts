@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
@@ -12,7 +12,8 @@ import {
   Tell,
   visit,
 } from '../features/fleet/erasure.ts';
-import { clusterPlace } from '../features/fleet/places.ts';
+import { clusterPlace, runCli } from '../features/fleet/places.ts';
+import { newHome } from '../features/fleet/running-fleets.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const PATIENTLY = { interval: 1000, timeout: 90_000 };
@@ -113,6 +114,41 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await expect.poll(() => app.exportUser('ann'), PATIENTLY).toMatchObject({ messages: [], memories: [] });
     await expect.poll(() => place.holders('Quixobar'), PATIENTLY).toEqual([]);
     expect(await app.call(Tell, { who: 'bob', text: '', how: 'recall' })).toContain('note Zanzubar');
+  });
+
+  it.each(['empty', 'old'])('a restore into a new database with %s state directories keeps the erasures', async (homes) => {
+    const [place, restored] = [await newPlace(), await newPlace()];
+    const first = await place.open(shop());
+    await Promise.all([visit(first, 'ann', 'Quixobar'), visit(first, 'bob', 'Zanzubar')]);
+    await servers.postgres.program('pg_dump', place.cluster.store, '-f', `${homes}.sql`);
+    expect((await first.forgetUser('ann')).unreached).toEqual([]);
+    await first.call(Tell, { who: 'bob', text: 'Laterbar' });
+    await first.settled();
+    await first.close();
+    await servers.postgres.program('psql', restored.cluster.store, '-Xqv', 'ON_ERROR_STOP=1', '-f', `${homes}.sql`);
+    expect(await restored.holders('Quixobar')).toContain('record');
+
+    if (homes === 'empty') {
+      const [file, elsewhere] = [join(newHome(), 'erasures.json'), ['--home', newHome()]];
+      const { out } = await runCli(['forget', '--list', '--store', place.cluster.store, ...elsewhere]);
+      expect(JSON.parse(out).erasures).toEqual([
+        { fleet: 'shop', user: expect.stringMatching(/^[0-9a-f]{40}$/), at: expect.any(Number) },
+      ]);
+      const apply = (text) => (
+        writeFileSync(file, text),
+        runCli(['forget', '--apply', file, '--store', restored.cluster.store, ...elsewhere])
+      );
+      expect((await apply(out.slice(0, -9))).code).toBe(2);
+      expect((await apply(out.replace('"shop"', '"other"'))).code).toBe(1);
+      const applied = await apply(out);
+      expect([applied.code, JSON.parse(applied.out).fleets], applied.out).toMatchObject([0, [{ pending: true }]]);
+    } else rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
+    const app = await restored.open(shop(), homes === 'old' ? { home: place.home } : {});
+    if (homes === 'old') await expect.poll(() => restored.holders('Quixobar'), PATIENTLY).toEqual([]);
+    expect(await restored.holders('Quixobar')).toEqual([]);
+    const recalled = await app.call(Tell, { who: 'bob', text: '', how: 'recall' });
+    expect([recalled.includes('note Zanzubar'), recalled.includes('note Laterbar')]).toEqual([true, false]);
+    await expectVerified(restored);
   });
 
   it('an encrypted cluster erases, proves and verifies', async () => {

@@ -208,7 +208,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           activities.onCommitted(writes, loaded);
           client.onCommitted(writes, loaded);
           for (const { room: actor, table, value } of writes)
-            if (actor === FLOW_ACTOR && table === EVENT_TABLE) report(JSON.parse(value!));
+            if (actor === FLOW_ACTOR && table === EVENT_TABLE && value !== null) report(JSON.parse(value));
         },
         onRefused: (error, input) => activities.onRefused(error, input),
         end(error) {

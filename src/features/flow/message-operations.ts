@@ -40,7 +40,8 @@ export class MessageOperations {
     const sent = this.#start(`signal ${name}`, { to, value }, () => {
       const { flow, blobs } = this.#environment();
       const barred = flow?.findBarred(name, value) ?? [];
-      const request = (stored: Json): MessageRequest => ({ is: 'signal', target, name, data: stored, barred });
+      const user = contract?.user === undefined ? {} : { userField: contract.user };
+      const request = (stored: Json): MessageRequest => ({ is: 'signal', target, name, data: stored, barred, ...user });
       return staysInline(value) ? request(value) : storePayload(blobs, value, description).then(request);
     });
     return this.#execution.markRequest(sent);

@@ -208,7 +208,7 @@ export class Operations {
     const group = this.#waitGroup(groupKey, (item ?? this.#options.execution).deliveries);
     const timing = (): WaitTiming => {
       const { rank } = this.#waitGroups.get(groupKey)!;
-      return rank === 0 ? { ms } : { ms, rank };
+      return { ms, ...(rank !== 0 && { rank }), ...(contract !== null && { userField: contract.user ?? '' }) };
     };
     const promise = this.#wait('signal', name, timing, ({ value }) =>
       value === undefined ? null : this.#load(value, description, check),

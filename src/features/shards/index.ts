@@ -1,5 +1,5 @@
 /** Shards: long-lived processes that find each other by capability and negotiate work. */
-export type { AccessRequirement, HealthNode, HealthStatus, PeerGrant } from './core/index.ts';
+export type { AccessRequirement, HealthNode, HealthStatus, PeerGrant, Redaction } from './core/index.ts';
 export { rankBids } from './core/index.ts';
 export { readShards, retireShard, type ShardReading, type ShardsReading } from './inspect.ts';
 export { capabilityOf, offer } from './offer.ts';

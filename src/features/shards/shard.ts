@@ -102,9 +102,8 @@ export class OpenShard implements Shard {
     void parts.retired.then(() => this.#drainAndClose());
   }
 
-  /** Removes the remains of deleted records from the host's files, as the last step of an erasure. */
-  async scrub(): Promise<void> {
-    await (await this.#parts.host.erasable!()).scrub();
+  hostForErasure(): OpenHost {
+    return this.#parts.host;
   }
 
   get active(): boolean {

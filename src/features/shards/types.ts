@@ -2,6 +2,7 @@
  * The public options and results of shards: long-lived processes that offer capabilities to each other and negotiate work. Here a
  * "fleet" is a group of shards that work together.
  */
+import type { OpenHost } from '../../platform/open-host.ts';
 import type { fleet } from '../../core/contracts/index.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import type { HostOptions } from '../../platform/open-host.ts';
@@ -260,6 +261,6 @@ export interface Shard {
    * resume when it is reopened.
    */
   close(): Promise<void>;
-  /** @internal Resolves once deleted data is gone from the files of its store. */
-  scrub?(): Promise<void>;
+  /** @internal The shard's host, for erasing an end user's requests. */
+  hostForErasure?(): Pick<OpenHost, 'erasable' | 'submit' | 'say'>;
 }

@@ -4,13 +4,14 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { zstdDecompressSync } from 'node:zlib';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { runCli } from './places.ts';
 import { newHome } from './running-fleets.ts';
-import { hostId } from '../../../src/platform/host-address.ts';
+import { checkMessageProof } from '../../../src/features/fleet/inspect/proof-check.ts';
+import { summarizeFacts } from '../../../src/surfaces/cli/commands/proof-summary.ts';
 
 const text = Type.Object({ who: Type.String(), text: Type.String(), how: Type.Optional(Type.String()) });
 export const Tell = defineContract('tell', text, { user: 'who', orderingKey: 'who' });
@@ -290,24 +291,202 @@ export function erasureTests(newPlace) {
     await expect(ask('one', 'ann', 'forget', await learn({ sources }))).rejects.toThrow(`copies were kept: ${sources[0]}`);
   });
 
-  it('the user follows a call to another fleet, which an erasure reports', async () => {
+  it('an erasure follows calls into other fleets, and into no others', async () => {
     const place = await newPlace();
-    const teller = agent('teller', { offers: [Echo] }, (data, ctx) => (ctx.learn(data.text), ctx.message.user));
-    const bank = await place.open(fleet({ name: 'bank', agents: [teller] }));
+    const Store = defineContract('store', Type.Object({ text: Type.String() }));
+    const keeper = agent('keeper', { offers: [Store] }, (data, ctx) => (ctx.learn(data.text.slice(0, 50)), data.text));
+    const vault = await place.open(fleet({ name: 'vault', agents: [keeper] }));
+    const teller = agent('teller', { offers: [Echo] }, (data, ctx) => ctx.call(Store, data));
+    await place.open(fleet({ name: 'bank', agents: [teller] }));
+    const apart = await place.open(fleet({ name: 'apart', agents: [agent('hold', { offers: [Hold] }, (data) => data.text)] }));
     const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
     const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
-    expect(await app.call(Tell, { who: 'ann', text: 'Quixobar' })).toBe('ann');
-    await bank.settled();
-    expect((await app.forgetUser('ann')).unreached).toContainEqual(expect.stringContaining('called another fleet'));
-    const unreached = place.cluster === undefined ? [expect.stringContaining('skein prune host/fleet/fleet-bank')] : [];
-    expect(await bank.forgetUser('ann')).toMatchObject({ memories: 1, unreached });
-    if (place.cluster !== undefined) return expect(await place.holders('Quixobar')).toEqual([]);
-    const pruned = async () => {
-      await cli(place, 'prune', 'host/fleet/fleet-bank', '--older-than', '1s');
-      return (await bank.forgetUser('ann')).unreached;
+    const long = 'l'.repeat(300);
+    await apart.call(Hold, { who: 'ann', text: 'stays' }, { id: 'apart' });
+    for (const [who, said] of [
+      ['ann', 'Quixobar'],
+      ['ann', `Quixobar ${LARGE}`],
+      [long, 'Longobar'],
+      ['bob', 'Zanzubar'],
+    ])
+      expect(await app.call(Tell, { who, text: said })).toBe(said);
+    await vault.settled();
+    expect(await app.forgetUser('ann')).toMatchObject({
+      unreached: [],
+      called: [{ fleet: 'bank' }, { fleet: 'vault', memories: 2 }],
+    });
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect((await app.forgetUser(long)).unreached).toEqual([]);
+    expect(await place.holders('Longobar')).toEqual([]);
+    expect((await vault.exportUser('bob')).memories).toHaveLength(1);
+    expect(await apart.result('apart')).toBe('stays');
+    expect(await app.call(Tell, { who: 'ann', text: 'again' })).toBe('again');
+    if (place.cluster === undefined) await expectVerified(place);
+  });
+
+  it('a called fleet that is stopped is erased in its files, or named until it runs', async () => {
+    const place = await newPlace();
+    const define = () => fleet({ name: 'bank', agents: [agent('teller', { offers: [Echo] }, (data) => data.text)] });
+    const bank = await place.open(define());
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
+    const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
+    await app.call(Tell, { who: 'ann', text: 'Quixobar' });
+    await bank.close();
+    if (place.cluster !== undefined) {
+      expect((await app.forgetUser('ann')).unreached).toEqual([expect.stringContaining('the called fleet bank was not reached')]);
+      await place.open(define());
+    }
+    expect((await app.forgetUser('ann')).unreached).toEqual([]);
+    expect(await place.holders('Quixobar')).toEqual([]);
+    if (place.cluster !== undefined) return;
+    await expectVerified(place);
+    await place.open(define());
+    expect(await app.call(Tell, { who: 'bob', text: 'Zanzubar' })).toBe('Zanzubar');
+    await app.close();
+    const { code, fleets } = await cli(place, 'forget', '--user', 'bob');
+    expect([code, fleets.map((one) => one.fleet).toSorted(), place.holders('Zanzubar')]).toEqual([0, ['bank', 'shop'], []]);
+    await expectVerified(place);
+  });
+
+  describe("a user's signal to a message that is not theirs", () => {
+    const Reply = defineContract('reply', text, { user: 'who' });
+    const Case = defineContract('case', Type.Object({ who: Type.Optional(Type.String()), how: Type.String() }));
+    const Owned = defineContract('owned', Type.Object({ who: Type.String(), how: Type.String() }), { user: 'who' });
+    const handler = async ({ how }, ctx) => {
+      if (how === 'late') await ctx.waitForSignal('go');
+      const replies = [await ctx.waitForSignal(Reply)];
+      await ctx.step('think', () => replies[0].text);
+      if (how === 'open') replies.push(await ctx.waitForSignal(Reply));
+      if (how === 'emit') ctx.emit(Told, { text: replies[0].text });
+      return how === 'quote' || how === 'late' ? replies[0].text : undefined;
     };
-    await expect.poll(pruned, { interval: 1000 }).toEqual([]);
-    expect((await app.forgetUser('ann')).unreached).toContainEqual(expect.stringContaining('the shard of shop'));
-    expect(place.holders('Quixobar').filter((path) => !path.includes(hostId('fleet', 'fleet-shop')))).toEqual([]);
+    const cases = () => fleet({ name: 'shop', agents: [agent('desk', { offers: [Case, Owned], outputs: [Told] }, handler)] });
+
+    it('is exported and erased, whether it is read, waiting, large or refused', async () => {
+      const place = await newPlace();
+      const app = await place.open(cases());
+      const client = await place.connect({ name: 'shop' });
+      const sent = [
+        await app.send(Case, { how: 'late' }),
+        await app.send(Case, { how: '' }),
+        await app.send(Owned, { who: 'bob', how: '' }),
+      ];
+      const [late, plain, owned] = sent.map(({ id }) => id);
+      await client.signal(late, Reply, { who: 'ann', text: 'Quixobar 1' });
+      await app.signal(late, Reply, { who: 'bob', text: 'Zanzubar' });
+      await app.signal(plain, 'reply', { who: 'ann', text: `Quixobar ${LARGE}` });
+      await app.signal(owned, Reply, { who: 'ann', text: 'Quixobar 3' });
+      await Promise.all([app.result(plain), app.result(owned)]);
+      await app.signal(plain, Reply, { who: 'ann', text: 'Quixobar 4' });
+
+      const exported = await app.exportUser('ann');
+      expect(exported.report.signals.map(({ data }) => data.text)).toEqual(
+        expect.arrayContaining(['Quixobar 1', `Quixobar ${LARGE}`, 'Quixobar 3']),
+      );
+      expect(JSON.stringify(exported)).not.toContain('Zanzubar');
+      expect((await app.exportUser('bob')).report.signals.map(({ data }) => data.text)).toEqual(['Zanzubar']);
+      expect((await app.forgetUser('ann')).unreached).toEqual([]);
+      expect(await place.holders('Quixobar')).toEqual([]);
+      expect((await app.exportUser('bob')).messages).toMatchObject([{ id: owned }]);
+      await app.signal(late, 'go');
+      expect(await app.result(late)).toBe('Zanzubar');
+      await expectVerified(place);
+    });
+
+    it('is named while its reader is open, or may quote it', async () => {
+      const place = await newPlace();
+      const app = await place.open(cases());
+      const start = async (how, who, said) => {
+        const { id } = await app.send(Case, { how });
+        await app.signal(id, Reply, { who, text: said });
+        return id;
+      };
+      const open = await start('open', 'ann', 'Quixobar');
+      await expect.poll(async () => JSON.stringify((await cli(place, 'explain', open)).out)).toContain('think');
+      expect((await app.forgetUser('ann')).unreached).toEqual([
+        expect.stringContaining(`message ${open} is not theirs and needs`),
+      ]);
+      await app.signal(open, Reply, { who: 'bob', text: 'Zanzubar' });
+      await app.result(open);
+      expect((await app.forgetUser('ann')).unreached).toEqual([]);
+      expect(await place.holders('Quixobar')).toEqual([]);
+      expect((await app.exportUser('bob')).report.signals).toMatchObject([{ data: { text: 'Zanzubar' } }]);
+
+      for (const [how, note] of [
+        ['quote', 'its result or stream may quote'],
+        ['emit', 'messages that it then wrote'],
+      ]) {
+        await app.result(await start(how, how, 'hello'));
+        for (const _ of ['once', 'again']) expect((await app.forgetUser(how)).unreached).toEqual([expect.stringContaining(note)]);
+      }
+      const { id } = await app.send(Case, { how: 'late' });
+      await app.signal(id, 'comment', { author: 'cy' });
+      expect((await app.forgetUser('cy')).unreached).toEqual([expect.stringContaining('no known contract')]);
+      await expectVerified(place);
+    });
+
+    it('is theirs if their message sent it', async () => {
+      const place = await newPlace();
+      const agents = [
+        agent('start', { offers: [Case], outputs: [Hold, Owned] }, (_, ctx) => {
+          ctx.emit(Hold, { who: 'ann', text: '' });
+          ctx.emit(Owned, { who: 'bob', how: '' });
+        }),
+        agent('hold', { inputs: [Hold] }, (_, ctx) => ctx.waitForSignal('never')),
+        agent('reader', { inputs: [Owned] }, async (_, ctx) => void (await ctx.waitForSignal('note'), (isRead = true))),
+        agent('sender', { offers: [Tell] }, (data, ctx) => ctx.sendSignal(data.how, 'note', data.text)),
+      ];
+      let isRead = false;
+      const app = await place.open(fleet({ name: 'shop', agents }));
+      const { id } = await app.send(Case, { how: '' });
+      await app.result(id).catch(() => null);
+      expect(await app.call(Tell, { who: 'ann', text: 'Quixobar', how: id })).toBe(true);
+      await expect.poll(() => isRead).toBe(true);
+      await expect.poll(async () => (await app.forgetUser('ann')).unreached).toEqual([]);
+      expect(await place.holders('Quixobar')).toEqual([]);
+    });
+  });
+
+  it('an export and a proof can be read without knowing Skein', async () => {
+    const place = await newPlace();
+    const events = [];
+    const app = await place.open(shop(), { onEvent: (event) => events.push(event) });
+    await visit(app, 'ann', 'Quixobar');
+    await app.call(Tell, { who: 'ann', text: '', how: 'recall' });
+    const { code, fleets, out } = await cli(place, 'export', '--user', 'ann', '--report');
+    const time = expect.stringMatching(/^\d{4}-.*Z$/);
+    expect([code, /"is"|skein\./.test(out.replace('skein.user-report', ''))]).toEqual([0, false]);
+    expect(fleets[0]).toMatchObject({
+      searches: [{ query: { text: 'note' } }],
+      failures: [{ time, error: expect.stringContaining('cannot do Quixobar') }],
+      memories: [{ time }, { time }],
+      outputs: [{ time, data: { text: 'Quixobar' } }, { time }],
+      states: [{ agent: 'desk' }],
+      spending: { tokens: 14, usd: 0 },
+    });
+    expect(fleets[0].messages[0]).toMatchObject({
+      time,
+      data: { text: 'Quixobar' },
+      steps: [{ name: 'think', result: 'step Quixobar' }, { result: 'echo Quixobar' }],
+      stream: ['chunk Quixobar'],
+      answers: [{ result: ['step Quixobar', 'echo Quixobar'] }],
+    });
+
+    const { facts } = checkMessageProof((await cli(place, 'proof', 'of ann')).out, null);
+    expect(
+      summarizeFacts(facts)
+        .map((line) => line.replace(/^\S+ +/, ''))
+        .toSorted(),
+    ).toEqual([
+      'desk completed, and spent 7 tokens and 0 USD',
+      `desk received ${Tell.type} {"who":"ann","text":"Quixobar"}`,
+      'desk step think: "step Quixobar"',
+      'echo completed',
+      `echo received ${Echo.type} {"text":"Quixobar"}`,
+      `output ${Told.type} {"text":"Quixobar"}`,
+      'result of desk: ["step Quixobar","echo Quixobar"]',
+    ]);
+    await app.forgetUser('ann');
+    expect([events.length > 0, events.includes(null)]).toEqual([true, false]);
   });
 }

@@ -20,7 +20,7 @@ import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Jobs } from '../users/jobs.ts';
-import type { ServedUsers } from '../users/methods.ts';
+import { type UserService, withSignalContract } from '../users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
@@ -33,7 +33,7 @@ const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page alw
  * - `sendAfterBacklog` sends a message after those that were queued while the fleet was down.
  * - `by` names the person on whose behalf a request is made.
  */
-interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, UserService {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
@@ -107,19 +107,26 @@ export class CommandServer {
       case 'result':
         return flow.result(request.id, { signal });
       case 'signal':
-        return flow.signal(
-          request.id,
+        return withSignalContract(
+          flow,
           request.name,
-          request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
-          request.token,
-          request,
+          request.userField,
+          flow.signal(
+            request.id,
+            request.name,
+            request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
+            request.token,
+            request,
+          ),
         );
       case 'signals':
         return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await resolveMessageId(flow.access, request.id) });
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':
-        return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
+        return this.#jobs.answer(request, () =>
+          request.task === undefined ? flow.forgetUser(request.user, request) : flow.performUserTask(request.task),
+        );
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
       // This case and the next two serve a named subscription to the fleet's outputs.

@@ -192,7 +192,7 @@ export function createFleetClient(
       const sent =
         typeof signal === 'string'
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
-          : { name: signal.type, data: signal.parse(data) };
+          : { name: signal.type, data: signal.parse(data), ...(signal.user !== undefined && { userField: signal.user }) };
       return connection.request<boolean>({ op: 'signal', id, ...sent, token: key });
     },
     async cancel(id) {

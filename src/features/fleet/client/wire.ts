@@ -49,6 +49,8 @@ export type FleetRequest =
       readonly op: 'signal';
       /** Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must decode it. */
       readonly isEncoded?: true;
+      /** The field that names the user in the signal's contract. */
+      readonly userField?: string;
       readonly id: string;
       readonly name: string;
       readonly data: unknown;

@@ -8,7 +8,7 @@
  * - `memory_pending`: the requests of `ctx.learn` that are not yet written to the memory.
  */
 import { randomUUID } from 'node:crypto';
-import type { RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
+import type { RowsHead, RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
 import { byteaArray } from '../../../runtime/postgres/array-parameter.ts';
 import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
 import type { SharedRows } from '../../memory/shared/rows.ts';
@@ -58,6 +58,8 @@ const WRITE = `
   UPDATE skein.memory_head SET version = allowed.version + cardinality($2::text[]) FROM allowed WHERE fleet = $1 RETURNING 1`;
 
 export class PostgresRows implements SharedRows {
+  /** Called with the store's head after each read. */
+  onHead: (head: RowsHead) => void = () => {};
   readonly #database: Database;
   readonly #fleet: string;
 
@@ -80,7 +82,9 @@ export class PostgresRows implements SharedRows {
     const found = await this.#database.query<Found>(READ, [this.#fleet, after, limit]);
     if (found[0] === undefined) return createHead(this.#database, this.#fleet).then(() => this.read(after, limit));
     const rows = found.flatMap(({ key, version, bytes }) => (key === null ? [] : [{ key, version: Number(version), bytes }]));
-    return { head: { id: found[0].id, version: Number(found[0].head) }, rows };
+    const head = { id: found[0].id, version: Number(found[0].head) };
+    this.onHead(head);
+    return { head, rows };
   }
 
   write({ id, version, rows, claims }: RowsWrite): Promise<boolean> {

@@ -2,19 +2,22 @@
  * A fleet's memory on a cluster node: a local replica that syncs from PostgreSQL, and writes to PostgreSQL before it
  * acknowledges. A node in a region with its own database has a second replica, for that region's memory.
  */
+import { dirname, join } from 'node:path';
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
 import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
-import { agentAddress } from '../names.ts';
+import { agentAddress, memoryHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type PartitionMemory, SweptRequests } from '../memory/uncommitted-learns.ts';
 import type { UserMemory } from '../users/node-data.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
+import { recordPath } from './node-record.ts';
+import { trackReplicaPosition } from './replica-position.ts';
 import { regionalMemory } from './regions/memory.ts';
 import type { OwnRegion } from './regions/start.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
@@ -104,7 +107,16 @@ async function startReplica(
   const { database } = region ?? node;
   const cipher = await node.cipher();
   const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, region: region?.name };
-  const { replica, pending } = await createReplica(parts);
+  const { replica, pending, rows, name } = await createReplica(parts);
+  rows.onHead = await trackReplicaPosition(
+    database,
+    fleet.name,
+    join(dirname(recordPath(home, fleet.name)), `${name}.position`),
+    async () => {
+      (await import('../../memory/maintenance.ts')).forgetMemory({ home, host: memoryHost(name) });
+      node.report('warn', `PostgreSQL at ${database.name} was restored, so this node fetches its memory from there again`);
+    },
+  );
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
@@ -163,7 +175,12 @@ async function createReplica(parts: {
   readonly given: Partial<MemoryOptions>;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
-}): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
+}): Promise<{
+  readonly replica: FleetMemory;
+  readonly pending: PendingRows;
+  readonly rows: PostgresRows;
+  readonly name: string;
+}> {
   const { database, fleet, home, region, onProblem } = parts;
   const cipher = passphraseCipher(fleet.id) ?? toMemoryCipher(parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
@@ -174,7 +191,7 @@ async function createReplica(parts: {
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
-  return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending };
+  return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending, rows, name };
 }
 
 function toMemoryCipher(cipher: StoreCipher | null): Cipher | null {

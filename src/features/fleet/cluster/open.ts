@@ -20,7 +20,7 @@ import { systemClock } from '../mesh/alarm.ts';
 import { renderFleetMetrics, storeFailures } from '../monitoring/metrics.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
-import { userFields } from '../users/methods.ts';
+import { applicationMethods } from '../users/methods.ts';
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
@@ -110,8 +110,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         for (const host of hosts) new PolicyFiles(home).expireDecisions(Infinity, hostId('flow', host.name));
       // Offer to own the partitions. `govern` adds what their policy checks need, and `place` selects their region's database.
       await node.hold(hosts.map(control.govern).map(regions.place));
-      // If any contract identifies an end user, apply the erasures that this node has missed.
-      if (Object.keys(userFields(definition)).length > 0) void users.catchUp();
+      // Apply the erasures that this node has missed, or that a restore has undone.
+      await users.start();
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
@@ -123,7 +123,13 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
-        methods: { ...flow, ...backlog.methods, ...users.methods, ...health, memory: (options) => memory.open(options) },
+        methods: {
+          ...flow,
+          ...backlog.methods,
+          ...applicationMethods(users.methods, backlog.methods),
+          ...health,
+          memory: (options) => memory.open(options),
+        },
         log,
         flags,
         isLeader: () => node.holds(partitionHost(name, 0)),

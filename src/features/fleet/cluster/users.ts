@@ -6,7 +6,7 @@
 import { dirname } from 'node:path';
 import { ClosedError, errorMessage } from '../../../core/kernel/index.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
-import { askOwnNode, finishErasures, type ServedUsers, userFields, userMethods } from '../users/methods.ts';
+import { askOwnNode, finishErasures, userFields, userMethods, type UserService } from '../users/methods.ts';
 import { type NodeData, noteErasures, readErasures } from '../users/node-data.ts';
 import type { Holders, NodeTask } from '../users/types.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
@@ -14,6 +14,7 @@ import type { Partitions } from '../partition/start.ts';
 import type { FleetDefinition } from '../types.ts';
 import { completeErasures } from '../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../users/jobs.ts';
+import { clearPendingErasures, readPendingErasures } from './erasure-table.ts';
 import { recordPath } from './node-record.ts';
 
 const NODE_TIMEOUT_MS = 120_000;
@@ -21,9 +22,9 @@ const NODE_TIMEOUT_MS = 120_000;
 export function startUsers(
   node: ClusterNode,
   definition: FleetDefinition,
-  { users: partitions }: Partitions,
+  { users: partitions, otherFleets }: Partitions,
   { memories, backlogs }: Pick<NodeData, 'memories'> & Pick<Holders, 'backlogs'>,
-): NodePlugin & { readonly methods: ServedUsers; catchUp(): Promise<void> } {
+): NodePlugin & { readonly methods: UserService; start(): Promise<void> } {
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
   const jobs = new Jobs();
@@ -39,6 +40,8 @@ export function startUsers(
     Promise.reject(new Error('it is down, and erases its own files when it next starts'));
   // Lists the current holders. Asking a dead node fails at once.
   const holders = async (): Promise<Holders> => ({
+    fleet: definition.name,
+    others: otherFleets,
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({
       name: `the node ${name}`,
@@ -56,29 +59,38 @@ export function startUsers(
       slice: await jobs.answer(request as unknown as JobRequest, () => askOwnNode(own, request['task'] as NodeTask)),
     }),
   });
+  const warn = (detail: string): void => node.report('warn', detail);
+  /**
+   * Brings this node's erasures in line with the cluster's, in two steps:
+   * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
+   * time.
+   * 2. It repeats the erasures that this node has on record but the database has lost, as after a restore.
+   *
+   * The node's memory replica catches up by itself.
+   */
+  const catchUp = async (): Promise<void> => {
+    try {
+      const known = new Set(readErasures(directory).map(({ at, user }) => at + user));
+      const missed = (await completeErasures(partitions())).filter(({ at, user }) => !known.has(at + user));
+      if (missed.length > 0) new PolicyFiles(home).expireDecisions(Math.max(...missed.map(({ at }) => at)) + NODE_TIMEOUT_MS);
+      noteErasures(directory, missed);
+    } catch (error) {
+      if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
+      return;
+    }
+    await finishErasures(directory, holders, warn);
+  };
   return {
     close,
     methods: userMethods(holders),
-    /**
-     * Brings this node's erasures in line with the cluster's, in two steps:
-     * 1. It finds the erasures that happened while this node was down, and deletes the local log of policy decisions up to their
-     * time.
-     * 2. It repeats the erasures that this node has on record but the database has lost, as after a restore.
-     *
-     * The node's memory replica catches up by itself.
-     */
-    async catchUp() {
-      const warn = (detail: string): void => node.report('warn', detail);
-      try {
-        const known = new Set(readErasures(directory).map(({ at, user }) => at + user));
-        const missed = (await completeErasures(partitions())).filter(({ at, user }) => !known.has(at + user));
-        if (missed.length > 0) new PolicyFiles(home).expireDecisions(Math.max(...missed.map(({ at }) => at)) + NODE_TIMEOUT_MS);
-        noteErasures(directory, missed);
-      } catch (error) {
-        if (!(error instanceof ClosedError)) warn(`the fleet's erasures could not be read: ${errorMessage(error)}`);
-        return;
-      }
-      await finishErasures(directory, holders, warn);
+    /** Waits for the erasures that `skein forget --apply` has left for the nodes. Any others are repeated in the background. */
+    async start() {
+      const pending = await readPendingErasures(node.database, definition.name);
+      if (pending.length === 0) return void catchUp();
+      noteErasures(directory, pending);
+      await catchUp();
+      const complete = await completeErasures(partitions()).catch(() => []);
+      await clearPendingErasures(node.database, definition.name, complete);
     },
   };
 }

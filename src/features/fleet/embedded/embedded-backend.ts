@@ -30,7 +30,15 @@ import { memoryHost, partitionDirectory } from '../names.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
 import type { FleetDefinition, OpenFleetOptions } from '../types.ts';
-import { askOpenPartition, askOwnNode, finishErasures, userFields, userMethods } from '../users/methods.ts';
+import {
+  applicationMethods,
+  askOpenPartition,
+  askOwnNode,
+  finishErasures,
+  fleetsBeside,
+  userFields,
+  userMethods,
+} from '../users/methods.ts';
 import type { Holders } from '../users/types.ts';
 
 export async function embeddedBackend(context: BackendContext): Promise<FleetBackend> {
@@ -61,6 +69,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
       // Everything that may hold an end user's data, for erasure and export.
       const holders = async (): Promise<Holders> => ({
+        fleet: name,
+        others: fleetsBeside(home, name),
         partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
         nodes: [
           {
@@ -109,7 +119,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         methods: {
           ...methods,
           ...(await backlog).methods,
-          ...users,
+          ...applicationMethods(users, (await backlog).methods),
           memory: () => memory.open(),
           metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
           readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),

@@ -23,7 +23,8 @@ import { REMOTE_CALL_MS, type RemoteCalls } from '../calls/remote-calls.ts';
 import type { FleetDefinition } from '../types.ts';
 
 const SERVED_MAX = 256; // concurrent requests from other shards; each waits for the result of one message
-const [USER_MARK, CALLER_CHARS_MAX] = ['#user=', 256];
+export const USER_MARK = '#user=';
+const CALLER_CHARS_MAX = 256;
 const [POLL_MS, RETRY_MS_MAX] = [200, 60_000];
 
 export class FleetShard implements RemoteCalls {
@@ -166,11 +167,6 @@ function callerName(agent: string, user: string | undefined): string {
   if (user === undefined) return agent;
   const named = agent + USER_MARK + Buffer.from(JSON.stringify(user)).toString('base64url');
   return named.length <= CALLER_CHARS_MAX ? named : callerName(agent, `user-${userHash(user)}`);
-}
-
-/** Returns the end users that a stored text names in caller addresses, by searching for the marker that `callerName` adds. */
-export function usersOfCallers(text: string): string[] {
-  return (text.match(new RegExp(`${USER_MARK}[\\w-]+`, 'g')) ?? []).flatMap((caller) => userOfCaller(caller) ?? []);
 }
 
 export function userOfCaller(caller: string | null): string | undefined {

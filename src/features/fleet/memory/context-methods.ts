@@ -13,6 +13,7 @@ import { userHash } from '../../../core/protocol/user-key.ts';
 import { agent, NonRetryableError } from '../../flow/open.ts';
 import { asStorageFailure } from '../../flow/failures.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
+import { noteStepInput } from '../../flow/step-runner.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
@@ -119,7 +120,11 @@ export function memoryMethods(
       const request = parseArgument(memory.RecallIntent, query, 'the query of recall()');
       const ids = await ctx.step(
         'recall',
-        () => store.search(request, callerFromContext(ctx, address)).catch(rethrowMarkingStorage),
+        () => {
+          // A user's export lists their queries.
+          if (ctx.message.user !== undefined) noteStepInput(() => request);
+          return store.search(request, callerFromContext(ctx, address)).catch(rethrowMarkingStorage);
+        },
         {
           ledger: true,
         },

@@ -18,6 +18,7 @@ import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
 const FIND_MS = 20_000;
 const RETRY_MS = 250;
 const CANCEL_MS = 30_000;
+const BRIEF_RETRIES = 8;
 
 export class FleetCalls {
   readonly #findOfferer: (type: string) => Promise<string | undefined>;
@@ -43,6 +44,11 @@ export class FleetCalls {
           throw stopping.aborted ? new InterruptedError('the partition is closing') : error;
         }),
     };
+  }
+
+  /** Sends one request of an erasure. It gives up if the fleet has no node that answers. */
+  requestBriefly(fleet: string, request: FleetRequest): Promise<unknown> {
+    return this.#request(fleet, request, null);
   }
 
   async close(): Promise<void> {
@@ -78,13 +84,15 @@ export class FleetCalls {
     );
   }
 
-  /** Sends a request, and retries for as long as the fleet has no node that answers. */
-  async #request<T>(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<T> {
-    for (;;) {
+  /** Sends a request, and retries while the fleet has no node that answers: until `signal` aborts, or else briefly. */
+  async #request<T>(fleet: string, request: FleetRequest, given: AbortSignal | null): Promise<T> {
+    for (let failures = 0; ;) {
+      const signal = given ?? AbortSignal.timeout(CANCEL_MS);
       signal.throwIfAborted();
       const answer = await this.#exchange(fleet, request, signal);
       if (answer !== null && 'value' in answer) return answer.value as T;
       if (answer !== null && 'pending' in answer) continue;
+      if (given === null && (failures += 1) > BRIEF_RETRIES) throw new SkeinError('unreachable', 'none of its nodes answers');
       if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code))
         throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${answer.error.message}`);
       this.#nodes.delete(fleet);

@@ -22,6 +22,7 @@ import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardPr
 import type { PartitionMemory } from '../memory/uncommitted-learns.ts';
 import type { FlowInternals } from '../../flow/description.ts';
 import { runJob } from '../users/jobs.ts';
+import { askRemoteFleet } from '../users/methods.ts';
 import type { Holders } from '../users/types.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
@@ -72,6 +73,7 @@ export interface Partitions {
   readonly flags: FlagStore;
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
+  readonly otherFleets: Holders['others'];
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
 }
@@ -217,6 +219,10 @@ export async function startPartitions(
         name: `the partition ${partitionHost(fleet, number)}`,
         ask: (task) => runJob((job) => link.request(number, { op: 'user', task, ...job })),
       })),
+    otherFleets: {
+      offering: async (type) => ({ fleets: await tables.findOfferers(type), shards: [] }),
+      ask: (name, task) => askRemoteFleet((request) => calls.requestBriefly(name, request), task),
+    },
     close() {
       link.close();
       closed.abort(link.closed.reason);

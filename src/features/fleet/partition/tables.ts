@@ -151,8 +151,13 @@ export class FleetTables {
 
   /** Another fleet of the database that offers the contract. */
   async findOfferer(type: string): Promise<string | undefined> {
-    const query = 'SELECT fleet FROM skein.fleet_offer WHERE type = $1 AND fleet <> $2 ORDER BY fleet LIMIT 1';
-    return (await this.#query<{ fleet: string }>(query, [type, this.#fleet]))[0]?.fleet;
+    return (await this.findOfferers(type))[0];
+  }
+
+  /** All other fleets that offer the contract. */
+  async findOfferers(type: string): Promise<string[]> {
+    const query = 'SELECT fleet FROM skein.fleet_offer WHERE type = $1 AND fleet <> $2 ORDER BY fleet';
+    return (await this.#query<{ fleet: string }>(query, [type, this.#fleet])).map(({ fleet }) => fleet);
   }
 
   #query<Row>(text: string, values: readonly unknown[]): Promise<Row[]> {

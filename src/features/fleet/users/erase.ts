@@ -13,21 +13,28 @@ import { type Id, type Json, errorMessage } from '../../../core/kernel/index.ts'
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
+import { eraseInCalledFleets } from './called-fleets.ts';
 import type { NodeErased } from './node-data.ts';
 import type { Erased, Stopped } from './partition-eraser.ts';
 import type { PartitionExport } from './partition-export.ts';
+import { buildReport } from './report.ts';
+import { mergeTraces, NO_TRACES } from './signals.ts';
 import type {
   ErasureNote,
   ExportedRecord,
+  FleetTask,
   Holder,
   Holders,
   Links,
   NodeTask,
   PartitionTask,
   Subject,
+  Traces,
   UserErasure,
   UserExport,
 } from './types.ts';
+
+type TracedLinks = Links & { readonly traces?: Traces };
 
 const STOP_MS = 10_000;
 const POLL_MS = 50;
@@ -38,32 +45,43 @@ const OUT_OF_REACH = [
 const DATABASE_OUT_OF_REACH =
   "PostgreSQL's write-ahead log and dead rows, until it recycles and vacuums them, and the directories of former nodes and of a migrated fleet";
 
+const CALLED_ELSEWHERE = 'their messages called another fleet or shard, which keeps its own copy';
+
 export interface EraseOptions {
   /** Who requested the erasure, for the ledger. */
   readonly by: string;
   /** False if no host is running that could stop open messages. */
   readonly isRunning: boolean;
+  /** If another fleet's erasure has led here: the fleets that it has reached. */
+  readonly via?: readonly string[];
 }
 
 /**
  * Erases a user in four phases:
  * 1. Records the request on every node, so that it survives a crash.
  * 2. Stops the user's unfinished messages.
- * 3. Erases the data.
+ * 3. Erases the data, here and in the fleets that their messages called.
  * 4. Records the outcome: `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
  */
-export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, isRunning }: EraseOptions): Promise<UserErasure> {
+export async function eraseUser(holders: Holders, erasure: ErasureNote, options: EraseOptions): Promise<UserErasure> {
+  const { by, isRunning, via = [] } = options;
   const requests = new HolderRequests();
   const { partitions, nodes } = holders;
   await requests.all(nodes, { do: 'note', erasure });
   const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
-  const { subject, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
+  const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
+  const { subject, gaps } = await addTraces(requests, partitions, stopped);
+  const { reader, sender } = subject.traces ?? NO_TRACES;
   const [erased, nodeResults] = await Promise.all([
     requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
-    requests.all<NodeErased, NodeTask>(nodes, { do: 'erase', subject }),
+    requests.all<NodeErased, NodeTask>(nodes, {
+      do: 'erase',
+      subject: { ...subject, cause: [...subject.cause, ...reader, ...sender] },
+    }),
   ]);
-  const left = [...new Set([...erased, ...nodeResults].flatMap(({ unreached }) => unreached))];
+  const others = await eraseInCalledFleets(holders, subject, by, via);
+  const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set(erased.flatMap((one) => one.blobs))];
   const outcome =
@@ -76,22 +94,23 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, { by, is
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
-    unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject)],
+    called: others.called,
+    unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject, via.length > 0)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
   };
 }
 
 export async function exportUser(holders: Holders, id: string): Promise<UserExport> {
   const [requests, user] = [new HolderRequests(), userHash(userKey(id))];
-  const subject = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
+  const linked = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
+  const { subject, gaps } = await addTraces(requests, holders.partitions, linked);
   const parts = await requests.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
   const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
   const queued = [...(await findBackloggedMessages(holders, user)).values()].flat();
   const records: Record<string, ExportedRecord[]> = {};
   for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))
     records[table] = [...(records[table] ?? []), ...found];
-  return {
-    user: id,
+  const stored = {
     messages: distinct(parts.flatMap(({ messages }) => messages)).toSorted((a, b) => a.time - b.time),
     states: parts.flatMap(({ states }) => states),
     records,
@@ -99,8 +118,39 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
     entries: parts.flatMap(({ entries }) => entries),
     memories: distinct(memories.flat()),
     queued: (await Promise.all(queued.map((row) => row.message()))) as unknown as Json[],
-    unreached: [...requests.problems, ...parts.flatMap(({ unreached }) => unreached), ...describeErasureGaps(holders, subject)],
   };
+  const calls = subject.agent.includes(CALL_AGENT) ? [CALLED_ELSEWHERE] : [];
+  return {
+    user: id,
+    report: buildReport(
+      stored,
+      parts.flatMap(({ signals = [] }) => signals),
+    ),
+    ...stored,
+    unreached: [
+      ...requests.problems,
+      ...parts.flatMap(({ unreached }) => unreached),
+      ...gaps,
+      ...calls,
+      ...describeErasureGaps(holders, subject, false),
+    ],
+  };
+}
+
+export async function performFleetTask(holders: Holders, task: FleetTask, isRunning: boolean): Promise<unknown> {
+  if (task.do === 'signal-contract') return holders.partitions[0]!.ask(task);
+  if (task.do === 'repeat') return repeatErasures(holders, task.erasures, isRunning);
+  const { erasure, by, via } = task;
+  const complete = await completeErasures(holders.partitions);
+  // The caller may be repeating an old erasure after a restore, which must not erase what the user has done here since.
+  if (complete.some(({ user, at }) => user === erasure.user && at >= erasure.at)) return [];
+  // A call between embedded fleets carries a long id in this form.
+  const alias = userHash(`user-${erasure.user}`);
+  const aliased = await collectSubject(new HolderRequests(), holders.partitions, { ...erasure, user: alias }, []);
+  const results: UserErasure[] = [];
+  for (const user of aliased.message.length === 0 ? [erasure.user] : [alias, erasure.user])
+    results.push(await eraseUser(holders, { ...erasure, user }, { by, isRunning, via }));
+  return results;
 }
 
 /** Repeats the erasures that a crash has interrupted, or that a restore has undone. Returns notes about the data that remains. */
@@ -172,7 +222,7 @@ async function collectSubject(
   erasure: ErasureNote,
   extraMessageIds: Iterable<string>,
 ): Promise<Subject> {
-  const links = await requests.all<Links, PartitionTask>(partitions, { do: 'links', user: erasure.user });
+  const links = await requests.all<TracedLinks, PartitionTask>(partitions, { do: 'links', user: erasure.user });
   const all = (kind: keyof Links): string[] => [...new Set(links.flatMap((one) => one[kind]))];
   const own = new Set([...all('message'), ...extraMessageIds]);
   return {
@@ -181,7 +231,24 @@ async function collectSubject(
     cause: all('cause').filter((id) => !own.has(id)),
     state: all('state'),
     agent: all('agent'),
+    traces: mergeTraces(links.flatMap(({ traces }) => traces ?? [])),
   };
+}
+
+/** Searches the history for the user's signals and calls. `gaps` are notes on what cannot be attributed. */
+async function addTraces(
+  requests: HolderRequests,
+  partitions: Holders['partitions'],
+  subject: Subject,
+): Promise<{ readonly subject: Subject; readonly gaps: readonly string[] }> {
+  const found = await requests.all<TracedLinks, PartitionTask>(partitions, { do: 'links', user: subject.user, subject });
+  const traces = mergeTraces([subject.traces ?? NO_TRACES, ...found.flatMap((one) => one.traces ?? [])]);
+  const gaps = traces.unclear.map(
+    (id) => `a signal or callback for message ${id} has their id, but no known contract says that it is theirs`,
+  );
+  if (found.some((one) => one.traces === undefined) && traces.field.some((one) => !one.endsWith('/')))
+    gaps.push('a node runs an earlier version, which cannot find their signals: repeat this after the upgrade');
+  return { subject: { ...subject, traces }, gaps };
 }
 
 /**
@@ -207,15 +274,15 @@ function openNote(open: readonly string[], isRunning: boolean): string {
     : `${what} cannot be cancelled while the fleet is down: its next start finishes the erasure`;
 }
 
-function describeErasureGaps({ fields }: Holders, { agent, message }: Subject): string[] {
-  if (Object.keys(fields).length + message.length > 0) return agent.map(agentNote);
+/** `isCalled` says that the user came with a call from another fleet, which needs no contract that names them. */
+function describeErasureGaps({ fields }: Holders, { agent, message, traces = NO_TRACES }: Subject, isCalled: boolean): string[] {
+  if (isCalled || Object.keys(fields).length + message.length > 0 || traces.field.some((one) => !one.endsWith('/')))
+    return agent.filter((name) => name !== CALL_AGENT).map(agentNote);
   return ['no contract of this fleet has the option "user", so it cannot tell which messages are theirs'];
 }
 
 function agentNote(agent: string): string {
-  return agent === CALL_AGENT
-    ? 'their messages called another fleet or shard, which keeps its own copy'
-    : `the coding agent ${agent} worked on their messages, and its runs keep their own copy: skein runs`;
+  return `the coding agent ${agent} worked on their messages, and its runs keep their own copy: skein runs`;
 }
 
 function distinct<T extends { readonly id: string }>(all: readonly T[]): T[] {

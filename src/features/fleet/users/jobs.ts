@@ -4,6 +4,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { SkeinError } from '../../../core/kernel/index.ts';
+import type { FleetTask } from './types.ts';
 
 const SLICE_CHARS = 400_000;
 const KEPT_MS = 60_000;
@@ -18,6 +19,8 @@ export type UserRequest = JobRequest & {
   readonly op: 'forget-user' | 'export-user';
   readonly user: string;
   readonly person?: string | undefined;
+  /** Replaces `user`, which is then empty so that a fleet of release 0.3.0 refuses the request. */
+  readonly task?: FleetTask;
 };
 
 interface Slice {

@@ -6,19 +6,38 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
 import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
+import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
-import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
 /** The methods as a server offers them. `by` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
 
-export function userMethods(holders: () => Promise<Holders>, isRunning = true): ServedUsers {
+/** `ServedUsers` with the requests that only Skein itself makes. */
+export type UserService = ServedUsers & { performUserTask(task: FleetTask): Promise<unknown> };
+
+export function userMethods(holders: () => Promise<Holders>, isRunning = true): UserService {
+  /** The signal contracts that were recorded, or are being recorded. */
+  const recorded = new Map<string, Promise<unknown>>();
+  const perform = async (task: FleetTask): Promise<unknown> =>
+    (await import('./erase.ts')).performFleetTask(await holders(), task, isRunning);
   return {
+    performUserTask(task) {
+      if (task.do !== 'signal-contract') return perform(task);
+      const key = `${task.type}/${task.field}`;
+      // A failure must not fail the signal. An erasure names a signal of an unknown contract, and the next signal tries again.
+      if (!recorded.has(key))
+        recorded.set(
+          key,
+          perform(task).catch(() => recorded.delete(key)),
+        );
+      return recorded.get(key)!;
+    },
     async forgetUser(id, by) {
       checkArgument('forgetUser', 'user', id, is.text);
       const { eraseUser } = await import('./erase.ts');
@@ -36,6 +55,32 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
   };
 }
 
+/** The methods for the application. `signal` also records which field of a signal's contract names its user. */
+export function applicationMethods<Rest extends unknown[]>(
+  service: UserService,
+  { signal }: { readonly signal: (id: string, signal: never, ...rest: Rest) => Promise<boolean> },
+): ServedUsers & { signal(id: string, signal: Contract | string, ...rest: Rest): Promise<boolean> } {
+  return {
+    forgetUser: (user, by) => service.forgetUser(user, by),
+    exportUser: (user) => service.exportUser(user),
+    signal(id, given, ...rest) {
+      const sent = signal(id, given as never, ...rest);
+      return isContract(given) ? withSignalContract(service, given.type, given.user, sent) : sent;
+    },
+  };
+}
+
+/** Resolves like `sent`, once the user field of the signal's contract is recorded too. */
+export function withSignalContract<T>(
+  service: UserService,
+  type: string,
+  field: string | undefined,
+  sent: Promise<T>,
+): Promise<T> {
+  if (field === undefined) return sent;
+  return Promise.all([sent, service.performUserTask({ do: 'signal-contract', type, field })]).then(([outcome]) => outcome);
+}
+
 export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
   const ask = async <T>(op: UserRequest['op'], owner: string, user: string, person?: string): Promise<T> => {
     checkArgument(owner, 'user', user, is.text);
@@ -44,6 +89,18 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
   return {
     forgetUser: (user, by) => ask<UserErasure>('forget-user', 'forgetUser', user, by?.person),
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
+  };
+}
+
+export async function askRemoteFleet(request: (asked: UserRequest) => Promise<unknown>, task: FleetTask): Promise<unknown> {
+  return (await import('./jobs.ts')).runJob((job) => request({ op: 'forget-user', user: '', task, ...job }));
+}
+
+/** The other embedded fleets of a state directory. */
+export function fleetsBeside(home: string, fleet: string): Holders['others'] {
+  return {
+    offering: async (type) => (await import('./stopped.ts')).findOfferers(home, fleet, type),
+    ask: async (name, task) => (await import('./stopped.ts')).askEmbeddedFleet(home, name, task),
   };
 }
 

@@ -71,7 +71,7 @@ export function noteErasures(directory: string, erasures: readonly ErasureNote[]
 async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
   const { home, memories } = node;
   new PolicyFiles(home).removeDecisions(decisionTest(subject));
-  const { findShardCopies } = await import('./shard-copies.ts');
+  const { eraseShardCalls } = await import('./shard-copies.ts');
   const erasures = await Promise.all(
     memories.map(async (one) => {
       await one.discardPending(subject.user);
@@ -92,7 +92,7 @@ async function erase(node: NodeData, subject: Subject): Promise<NodeErased> {
         ),
         ...sameText.map((id) => `the common memory ${id} repeats one of theirs: skein memory forget ${id}`),
       ])
-      .concat(removeLeftovers(home), await findShardCopies(node, subject.user)),
+      .concat(removeLeftovers(home), await eraseShardCalls(node, subject.user)),
   };
 }
 

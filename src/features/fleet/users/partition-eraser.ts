@@ -31,8 +31,11 @@ import {
 } from '../../flow/core/index.ts';
 import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../../flow/core/steps.ts';
+import { signalFieldKey, tracePrefix } from '../../flow/core/user-index.ts';
 import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
+import { mergeTraces, NO_TRACES } from './signals.ts';
+import { readTraces, searchTraces, traceKeys } from './traces.ts';
 import type { ErasureNote, PartitionTask, Subject } from './types.ts';
 import { readLinks, scanRecords, UNINDEXED, UserData } from './user-data.ts';
 
@@ -74,16 +77,29 @@ export interface Erased {
 }
 
 export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
-  if (task.do === 'links') return readLinks(store, task.user);
+  if (task.do === 'signal-contract') return writer.apply({ do: 'erase', user: '', mark: signalFieldKey(task.type, task.field) });
   if (task.do === 'erasures')
     return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }): ErasureNote => ({
       at: Number.parseInt(key.slice(MARK.length), 10),
       user: key.slice(key.indexOf('-') + 1),
     }));
-  const data = new UserData(store, task.subject, (await storedOutline(store))?.users ?? {});
-  if (task.do === 'export') return exportPartition(store, data);
-  const eraser = new PartitionEraser(store, writer, task.subject, data);
-  return task.do === 'finish' ? eraser.finish(task) : eraser[task.do]();
+  const fields = (await storedOutline(store))?.users ?? {};
+  if (task.do === 'links') {
+    const traces = task.subject === undefined ? readTraces(store, task.user) : searchTraces(store, task.subject, fields);
+    return { traces: await traces, ...(await readLinks(store, task.user)) };
+  }
+  if (task.do === 'export') return exportPartition(store, new UserData(store, task.subject, fields));
+  const eraserFor = (subject: Subject): PartitionEraser =>
+    new PartitionEraser(store, writer, subject, new UserData(store, subject, fields));
+  const eraser = eraserFor(task.subject);
+  if (task.do === 'finish') return eraser.finish(task);
+  if (task.do === 'stop') return eraser.stop();
+  const { traces = NO_TRACES } = task.subject;
+  if (traces.target.length === 0) return eraser.erase(0);
+  // A handler may have read a buffered signal since the search. Once those are removed, a new search finds all readers.
+  const removed = await eraser.removeSignals();
+  const found = await searchTraces(store, task.subject, fields);
+  return eraserFor({ ...task.subject, traces: mergeTraces([traces, found]) }).erase(removed);
 }
 
 export async function storedOutline(store: Pick<ErasableStore, 'records'>): Promise<StoredOutline | null> {
@@ -117,8 +133,23 @@ class PartitionEraser {
     return { open, letters: letters.flatMap(idsOfRecord) };
   }
 
-  async erase(): Promise<Erased> {
-    let records = (await this.#eraseRecords()) + (await this.#eraseStates());
+  /** Removes the user's signals that wait to be read by other messages. Returns their number. */
+  async removeSignals(): Promise<number> {
+    const found = await Array.fromAsync(this.#data.records([[FLOW_ACTOR, 'signal']]));
+    const signals = found.flatMap(([record, relation]) => (relation === 'signal' ? [record] : []));
+    await this.#remove(signals);
+    return signals.length;
+  }
+
+  /** `removed` is the number of records that this erasure has already removed. */
+  async erase(removed: number): Promise<Erased> {
+    // What the search has found in the journal is about to be erased from it, and a repeated erasure needs it.
+    await this.#mark(traceKeys(this.#subject));
+    for (const id of this.#subject.traces?.spreader ?? [])
+      this.#unreached.add(
+        `message ${id} is not theirs and has read their signal; the state or messages that it then wrote may quote it`,
+      );
+    let records = removed + (await this.#eraseRecords()) + (await this.#eraseStates());
     let parts = await this.#findParts();
     if (this.#data.hasUnindexed) {
       // Some of the user's messages are missing from the user index, and were found only in the journal. They are about to be
@@ -136,7 +167,7 @@ class PartitionEraser {
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
     // Remove the messages from the message search index.
-    await this.#store.unindex([...this.#data.ids, ...this.#subject.cause]);
+    await this.#store.unindex([...this.#data.ids, ...this.#subject.cause, ...(this.#subject.traces?.sender ?? [])]);
     // Each element of `parts` starts with three numbers that identify a journal row. The rest are the positions of its erased
     // parts.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
@@ -163,6 +194,8 @@ class PartitionEraser {
       const hasNewer = links.some(({ key }) => key.includes('/message/') && !erasedIds.has(key.split('/')[3]!));
       const writers = state.map((owner) => ({ table: USER_TABLE, key: writersPrefix(owner) + user }));
       await this.#remove(hasNewer ? known : [...links, ...writers]);
+      const traces = scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], tracePrefix(user));
+      if (!hasNewer) await this.#remove(await Array.fromAsync(traces));
     }
     const entry = {
       kind: 'decision',
@@ -176,7 +209,17 @@ class PartitionEraser {
     for await (const [record, relation] of this.#data.records(MESSAGE_TABLES)) {
       const { table, key, value } = record;
       const [id] = idsOfRecord(record);
-      if (relation === 'cause') {
+      if (relation === 'signal' || relation === 'reader') {
+        if (table === 'signal' || table === 'event') removed.push({ table, key });
+        else if (relation === 'signal')
+          this.#unreached.add(
+            `message ${id} is not theirs and needs their signal to continue: erase the user again when it has ended`,
+          );
+        else if (mayQuote(record))
+          this.#unreached.add(
+            `message ${id} is not theirs and has read their signal, which its result or stream may quote: erase the user again when that has expired`,
+          );
+      } else if (relation === 'cause') {
         if (
           ['payload', 'chunk', DEAD_TABLE].includes(table) ||
           (table === 'result' && (JSON.parse(value) as Ending).value != null)
@@ -273,6 +316,11 @@ class PartitionEraser {
     const { user } = this.#subject;
     const marks = Array.from(this.#blobs, (name) => `${BLOB_MARK}${user}/${Buffer.from(name, 'hex').toString('base64url')}`);
     for (const { key } of await this.#blobMarks()) this.#blobs.add(Buffer.from(key.split('/')[2]!, 'base64url').toString('hex'));
+    await this.#mark(marks);
+  }
+
+  async #mark(marks: readonly string[]): Promise<void> {
+    const { user } = this.#subject;
     for (const batch of batches(marks, 100))
       await Promise.all(batch.map((mark) => this.#writer.apply({ do: 'erase', user, mark }))); // oxlint-disable-line no-await-in-loop -- bounded batches
   }
@@ -284,6 +332,13 @@ class PartitionEraser {
   #noteBlobs(text: string): void {
     if (text.includes(BLOB_FIELD)) for (const name of blobNamesIn(text)) this.#blobs.add(name);
   }
+}
+
+/** Whether a record has text that its message's handler produced. */
+function mayQuote({ table, value }: StoredWrite): boolean {
+  if (table !== 'result' && table !== 'view') return ['chunk', 'attribute', DEAD_TABLE].includes(table);
+  const { value: result, error, status } = JSON.parse(value) as Ending & { readonly status?: unknown };
+  return result != null || status != null || (error !== undefined && error.kind !== 'cancelled');
 }
 
 function erasureMark({ at, user }: ErasureNote): string {
@@ -298,7 +353,7 @@ function stateAgent(owner: string): string {
   return owner.slice(0, owner.indexOf('/'));
 }
 
-function* batches<T>(all: readonly T[], limit: number = BATCH, measure: (one: T) => number = () => 1): Generator<T[]> {
+export function* batches<T>(all: readonly T[], limit: number = BATCH, measure: (one: T) => number = () => 1): Generator<T[]> {
   for (let from = 0, to = 0; from < all.length; from = to) {
     for (let size = 0; to < all.length && size < limit; to++) size += measure(all[to]!);
     yield all.slice(from, to);

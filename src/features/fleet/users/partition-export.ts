@@ -1,18 +1,21 @@
 /**
  * Collects a user's data in one partition for `exportUser`, with large payloads and agent states loaded from their blobs.
  * `UserData` finds the data in the journal (`rows`), the current records and the ledger (`entries`). Only data with the relation
- * `own`, which belongs to the user's messages, is exported. `unreached` lists notes about what is left out.
+ * `own` or `signal` is exported. `unreached` lists notes about what is left out.
  */
 import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
-import { partContents } from '../../../runtime/embedded/store/journal-parts.ts';
+import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import { decodeMessageRecord, PAYLOAD_TABLE, STATE_TABLE, type StatePart } from '../../flow/core/index.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readState } from '../../flow/state-text.ts';
-import { MESSAGE_TABLES } from './ownership.ts';
+import { findEnvelope, MESSAGE_TABLES } from './ownership.ts';
+import type { ExportedSignal } from './report.ts';
+import { findSignal } from './signals.ts';
+import { loadSignal } from './traces.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
 import { UNINDEXED, type UserData } from './user-data.ts';
 
@@ -28,19 +31,51 @@ const BOOKKEEPING: ReadonlySet<string> = new Set([
 ]);
 const PAYLOAD_FIELDS = ['data', 'value', 'result', 'text', 'message', 'input', 'envelope', 'outcome'];
 
-export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'>;
+export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records' | 'inputs' | 'entries' | 'unreached'> & {
+  /** Absent if the partition runs release 0.3.0. */
+  readonly signals?: readonly ExportedSignal[];
+};
 
 export async function exportPartition(store: ErasableStore, data: UserData): Promise<PartitionExport> {
   const writes = new Map<string, RecordWrite>();
   const keep = (write: RecordWrite): void => {
-    if (write.value !== null && !BOOKKEEPING.has(write.table)) writes.set(`${write.table}/${write.key}`, write);
+    if (write.value !== null && !BOOKKEEPING.has(write.table) && !isStepMarker(write))
+      writes.set(`${write.table}/${write.key}`, write);
   };
   const inputs: Json[] = [];
-  for await (const row of data.rows())
-    for (const content of partContents(row, store.cipher).filter((one) => data.relationToUser(one) === 'own'))
-      if ('write' in content) keep(content.write);
-      else inputs.push(await inlineBlobs(store, withoutState('input' in content ? content.input.input : content.element)));
-  for await (const [record, relation] of data.records(MESSAGE_TABLES)) if (relation === 'own') keep(record);
+  const signals: ExportedSignal[] = [];
+  const add = async (content: JournalPartContent, time: number | null): Promise<void> => {
+    const relation = data.relationToUser(content);
+    if (relation !== 'own' && relation !== 'signal') return;
+    const copy = findSignal(content);
+    if (copy !== null) {
+      const signal = await loadSignal(store, copy);
+      // Another user's signal to one of their messages is that user's.
+      if (signal.stage !== 'sending' && data.signals.isOfOther(signal)) return;
+      const sender =
+        'element' in content && signal.stage === 'sending'
+          ? JSON.stringify([content.element['key'], content.element['at']])
+          : null;
+      signals.push({
+        origin: findEnvelope(content)?.id ?? sender,
+        time,
+        message: signal.message,
+        name: signal.name,
+        data: signal.data,
+      });
+    }
+    if (relation === 'signal') return;
+    if ('write' in content) keep(content.write);
+    else inputs.push(await inlineBlobs(store, withoutState('input' in content ? content.input.input : content.element)));
+  };
+  for await (const row of data.rows()) {
+    let time: number | null = null;
+    for (const content of partContents(row, store.cipher)) {
+      if ('input' in content) time = content.input.at;
+      await add(content, time); // oxlint-disable-line no-await-in-loop -- one blob at a time
+    }
+  }
+  for await (const [write] of data.records(MESSAGE_TABLES)) await add({ write, index: 0 }, null);
   const messages: UserExport['messages'][number][] = [];
   const records: Record<string, ExportedRecord[]> = {};
   for (const { table, key, value } of writes.values()) {
@@ -61,6 +96,7 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     records,
     inputs,
     entries,
+    signals,
     states,
     unreached: (await data.everHadUnindexed()) ? [...unreached, UNINDEXED] : unreached,
   };
@@ -84,6 +120,11 @@ async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<
   }
   /* oxlint-enable no-await-in-loop */
   return { states, unreached };
+}
+
+/** Whether a record is an entry of a step log that only marks progress, and has no result or error. */
+function isStepMarker({ table, value }: RecordWrite): boolean {
+  return table === 'step' && !['ended', 'part', 'paused'].includes((JSON.parse(value!) as { readonly is: string }).is);
 }
 
 /** Removes the agent's new state from a handler's outcome, since that state may be shared with other users. */

@@ -1,24 +1,45 @@
 /**
- * As part of an erasure, reports where a user's data may remain because their messages called another embedded fleet. Each
- * embedded fleet runs a shard host that sends and receives such calls. That host has its own store, from which a single user
- * cannot be erased, so the operator has to prune it.
+ * Erases a user's calls between embedded fleets. Each embedded fleet runs a shard host that sends and receives such calls, and
+ * that host has its own store. A *request* is one call. It names the user in its `caller`, and everything else about it has its
+ * id. The shard that sends it stores it as a `need`, and the one that serves it as a `duty`.
  */
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { DEAD_TABLE, DropDead, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { fleet as shards } from '../../../core/contracts/index.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { asBuffer } from '../../../runtime/embedded/crypto/stream-key.ts';
-import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
-import { type FleetShard, usersOfCallers } from '../embedded/fleet-shard.ts';
+import { witnessPath } from '../../../runtime/embedded/places.ts';
+import { type ErasableStore, sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
+import { type ErasedParts, journalParts } from '../../../runtime/embedded/store/journal-parts.ts';
+import { withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
+import { EmptyStoreError } from '../../../runtime/embedded/store/reading.ts';
+import type { Redaction } from '../../shards/index.ts';
+import { type FleetShard, USER_MARK, userOfCaller } from '../embedded/fleet-shard.ts';
 import { shardName } from '../names.ts';
+import { mentionTest } from './ownership.ts';
+import { batches } from './partition-eraser.ts';
 import { scanRecords } from './user-data.ts';
-import { EmptyStoreError, withSnapshot } from '../../../runtime/embedded/store/reading.ts';
-import { StoreError } from '../../../core/ports/store.ts';
-import { prunedBefore } from '../../../runtime/embedded/store/history-blocks.ts';
-import { rebuildStore } from '../../../runtime/embedded/store/prune-closed.ts';
 
 const REALM = 'fleet';
+const OPEN_POLLS = 100;
+const NEEDS: TableName = [shards.FLEET_ACTOR, shards.NEED_TABLE];
+const DUTIES: TableName = [shards.FLEET_ACTOR, shards.DUTY_TABLE];
+const TABLES: readonly TableName[] = [
+  NEEDS,
+  DUTIES,
+  [HOST_ACTOR, 'outbox'],
+  [HOST_ACTOR, 'peer-outbox'],
+  [HOST_ACTOR, 'activity'],
+  [HOST_ACTOR, DEAD_TABLE],
+];
+/** Matches only Skein's own field, because a shard stores a payload as a string, in which quotes are escaped. */
+const CALLER = /"caller":"([^"]*)"/g;
+const PAYLOAD_FILE = /(?<!\\)"file:(\d+-[0-9a-f]{8}-[0-9a-f]{64}\.json)"/g;
 
 export interface ShardPlace {
   readonly home: string;
@@ -27,31 +48,143 @@ export interface ShardPlace {
   readonly shard?: FleetShard;
 }
 
-/** Returns a note for the operator if the shard's store mentions the user. `user` is the hash of the user's id. */
-export async function findShardCopies({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
+/** Changes a shard's store, through its actor or directly. */
+interface ShardWriter {
+  readonly isRunning: boolean;
+  redact(redaction: Redaction): Promise<unknown>;
+  dropLetter(key: string): Promise<unknown>;
+}
+
+interface Need {
+  readonly asked: shards.Asked;
+  readonly end: shards.NeedEnd | null;
+}
+
+/** Erases the user's requests from the fleet's shard, and returns notes on what remains. `user` is the hash of their id. */
+export async function eraseShardCalls({ home, fleet, shard }: ShardPlace, user: string): Promise<string[]> {
   const path = join(home, 'hosts', hostId(REALM, shardName(fleet)), 'store.db');
   if (!existsSync(path)) return [];
-  const command = `skein prune host/${REALM}/${shardName(fleet)} --older-than 1s`;
-  try {
-    for await (const text of storedTexts(path))
-      if (usersOfCallers(text).some((one) => userHash(one) === user))
-        return [`the shard of ${fleet} has recorded their calls between fleets: once the results have expired, run ${command}`];
-    // Pruning leaves deleted text in the file's free pages, so a pruned store is rebuilt.
-    if (withSnapshot(path, prunedBefore) === 0) return [];
-    if (shard === undefined) rebuildStore(path);
-    else await (await shard.open()).scrub!();
-  } catch (error) {
-    if (!(error instanceof EmptyStoreError)) throw error; // an empty store means that the shard is just being created
+  if (shard !== undefined) {
+    const host = (await shard.open()).hostForErasure!();
+    return eraseRequests(home, fleet, user, await host.erasable!(), {
+      isRunning: true,
+      redact: (redaction) => host.submit!(shards.FLEET_ACTOR, [redaction]),
+      dropLetter: (key) => host.say(DropDead, { key }, { priority: 0 }),
+    });
   }
+  try {
+    return await withClosedStore(
+      path,
+      { path: witnessPath(home), name: `host/${REALM}/${shardName(fleet)}` },
+      ({ store, commit }) =>
+        eraseRequests(home, fleet, user, sqliteErasable(path, store), {
+          isRunning: false,
+          redact: ({ key, record, entry }) =>
+            commit(
+              record === undefined ? [] : [{ room: NEEDS[0], table: NEEDS[1], key, version: 1, value: JSON.stringify(record) }],
+              entry === undefined ? [] : [entry],
+            ),
+          dropLetter: (key) =>
+            commit(
+              [{ room: HOST_ACTOR, table: DEAD_TABLE, key, version: 1, value: null }],
+              [{ kind: 'decision', body: { letter: key, done: 'dropped', by: 'an erasure' } }],
+            ),
+        }),
+    );
+  } catch (error) {
+    if (error instanceof EmptyStoreError) return []; // the shard was never opened completely
+    throw error;
+  }
+}
+
+async function eraseRequests(
+  home: string,
+  fleet: string,
+  user: string,
+  store: ErasableStore,
+  writer: ShardWriter,
+): Promise<string[]> {
+  // A long id travels as `user-<hash>`.
+  const users = new Set([user, userHash(`user-${user}`)]);
+  const namesUser = (text: string): boolean =>
+    text.includes(USER_MARK) && [...text.matchAll(CALLER)].some(([, caller]) => users.has(userHash(userOfCaller(caller!) ?? '')));
+  const ids = await findRequests(store, namesUser);
+  const mentions = mentionTest(ids, [USER_MARK]);
+  const mentionsId = mentionTest(ids);
+  const isOwn = (text: string): boolean => namesUser(text) || mentionsId(Buffer.from(text));
+  const readOwn = async (): Promise<StoredWrite[]> =>
+    (await Promise.all(TABLES.map((table) => Array.fromAsync(scanRecords(store, table)))))
+      .flat()
+      .filter(({ key, value }) => isOwn(`${key} ${value}`));
+  /* oxlint-disable no-await-in-loop -- polling, and commits in order */
+  // The fleet has just cancelled the user's messages, and their requests end a moment later.
+  let records = await readOwn();
+  for (let polls = 0; writer.isRunning && records.some(isOpen) && polls < OPEN_POLLS; polls++) {
+    await sleep(polls);
+    records = await readOwn();
+  }
+  if (records.some(isOpen))
+    return [`the shard of ${fleet} has a call of theirs that has not ended: erase the user again while both fleets run`];
+  const removeFiles = (text: string): void => {
+    for (const [, name] of text.matchAll(PAYLOAD_FILE)) rmSync(join(home, 'shard-payloads', name!), { force: true });
+  };
+  for (const { table, key, value } of records) {
+    removeFiles(value);
+    await (table === DEAD_TABLE
+      ? writer.dropLetter(key)
+      : writer.redact({ key, record: withoutData(JSON.parse(value) as Need) }));
+  }
+  const erased: number[] = [];
+  for await (const page of store.entries(mentions))
+    for (const { index, body } of page) if (isOwn(asBuffer(body!).toString())) erased.push(index);
+  const parts: ErasedParts[number][] = [];
+  for await (const page of store.journal())
+    for (const row of page.filter(({ inputs, writes }) => mentions(asBuffer(inputs)) || mentions(asBuffer(writes)))) {
+      const positions: number[] = [];
+      for (const [position, { content, text }] of journalParts(row).entries()) {
+        if (content === null || !isOwn(text) || ('write' in content && (await isNeeded(store, content.write)))) continue;
+        removeFiles(text);
+        positions.push(position);
+      }
+      if (positions.length > 0) parts.push([row.incarnation, row.sequence, row.class, ...positions]);
+    }
+  const record = (body: object): Promise<unknown> => writer.redact({ key: '', entry: { kind: 'erasure', body: body as Json } });
+  for (const batch of batches(erased)) await record({ erased: batch });
+  for (const batch of batches(parts)) await record({ parts: batch });
+  /* oxlint-enable no-await-in-loop */
+  await store.eraseParts(parts);
+  await store.scrub();
   return [];
 }
 
-async function* storedTexts(path: string): AsyncGenerator<string> {
-  const store = sqliteErasable(path, {
-    openedAt: 0,
-    scrub: (done) => done(new StoreError('failed', `${path} is open for reading only`)),
-  });
-  for await (const { value } of scanRecords(store, [shards.FLEET_ACTOR, shards.NEED_TABLE])) yield value;
+/** The ids of the requests that name the user, in the records or in the journal. */
+async function findRequests(store: ErasableStore, namesUser: (text: string) => boolean): Promise<Set<string>> {
+  const ids = new Set<string>();
+  for (const table of [NEEDS, DUTIES])
+    for await (const { key, value } of scanRecords(store, table)) if (namesUser(value)) ids.add(key); // oxlint-disable-line no-await-in-loop -- two tables
   for await (const page of store.journal())
-    for (const { inputs, writes } of page) yield* [inputs, writes].map((bytes) => asBuffer(bytes).toString('latin1'));
+    for (const row of page.filter(
+      ({ inputs, writes }) => asBuffer(inputs).includes(USER_MARK) || asBuffer(writes).includes(USER_MARK),
+    ))
+      for (const { content, text } of journalParts(row)) {
+        if (content === null || !namesUser(text)) continue;
+        if ('write' in content && content.write.room === shards.FLEET_ACTOR) ids.add(content.write.key);
+        else for (const [, id] of text.matchAll(/"request_id":"([0-9a-f]{32})"/g)) ids.add(id!);
+      }
+  return ids;
+}
+
+/** The records are verified against the deletions and the last writes. By now, those have ids and none of the user's data. */
+async function isNeeded(store: ErasableStore, { room, table, key, value }: RecordWrite): Promise<boolean> {
+  return value === null || (await store.records({ room, table, keys: [key] }))[0]?.value === value;
+}
+
+function isOpen({ table, value }: StoredWrite): boolean {
+  return table === shards.NEED_TABLE ? (JSON.parse(value) as Need).end === null : table !== DEAD_TABLE;
+}
+
+/** The record stays, so that a shard which still works on a cancelled request is told to stop. */
+function withoutData({ asked: { caller: _, ...asked }, end, ...need }: Need): Json {
+  const code = end?.status === 'failed' && end.code === 'cancelled' ? 'cancelled' : 'rejected';
+  return { ...need, asked, tried: [], end: { status: 'failed', code, detail: 'the request was erased with its user' } } as Json;
 }

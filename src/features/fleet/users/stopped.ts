@@ -2,25 +2,34 @@
  * Erases and exports the users of an embedded fleet that is not running, directly in its files. A user's open messages are
  * cancelled at the fleet's next start.
  */
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
+import { fleet as shards } from '../../../core/contracts/index.ts';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
+import { namesIn } from '../../../runtime/embedded/paths.ts';
 import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
 import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
+import { EmptyStoreError, queryStore } from '../../../runtime/embedded/store/reading.ts';
 import { type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import { stateKey } from '../../flow/core/state.ts';
+import { capabilityOf } from '../../shards/index.ts';
 import { fileBacklog } from '../backlog/file.ts';
+import { connectInHome } from '../client/connection.ts';
+import type { StoredOutline } from '../inspect/source.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
-import { partitionDirectory } from '../names.ts';
-import { repeatErasures } from './erase.ts';
-import { type ServedUsers, userMethods } from './methods.ts';
+import { partitionDirectory, shardName } from '../names.ts';
+import { performFleetTask, repeatErasures } from './erase.ts';
+import { askRemoteFleet, fleetsBeside, type ServedUsers, userMethods } from './methods.ts';
 import { performNodeTask, readErasures } from './node-data.ts';
 import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
-import type { Holders } from './types.ts';
+import type { FleetTask, Holders, Offerers } from './types.ts';
 
 /** The version of the flow actor's record format. */
 const RECORD_VERSION = 3;
+const RECONNECT_MS = 30_000;
 
 /** Calls `use` with the erase and export methods. Rejects with a `StoreError` of the code `busy` if the fleet is running. */
 export function withStoppedFleet<T>(home: string, fleet: string, use: (users: ServedUsers) => Promise<T>): Promise<T> {
@@ -31,6 +40,50 @@ export function withStoppedFleet<T>(home: string, fleet: string, use: (users: Se
 export async function repeatStoppedErasures(home: string, fleet: string): Promise<string[]> {
   const erasures = readErasures(partitionDirectory(home, fleet, 0));
   return erasures.length === 0 ? [] : withHolders(home, fleet, (holders) => repeatErasures(holders, erasures, false));
+}
+
+/** Sends a task to a fleet's process, or carries it out in its files if it is not running. */
+export async function askEmbeddedFleet(home: string, fleet: string, task: FleetTask): Promise<unknown> {
+  const connection = await connectInHome(home, fleet, 0, RECONNECT_MS).catch((error: unknown) => {
+    if (error instanceof SkeinError && error.code === 'not-running') return null;
+    throw error;
+  });
+  if (connection !== null) return askRemoteFleet((request) => connection.request(request), task);
+  return withHolders(home, fleet, (holders) => performFleetTask(holders, task, false));
+}
+
+/** The outlines of the embedded fleets, as they last ran. */
+export function embeddedOutlines(home: string): StoredOutline[] {
+  return readInEachStore<StoredOutline>(home, FLOW_ACTOR, 'outline', FLOW_ACTOR).filter(({ isFleet }) => isFleet === true);
+}
+
+/** The embedded fleets, besides `except`, and the standalone shards that offer a contract. */
+export function findOfferers(home: string, except: string, type: string): Offerers {
+  const all = embeddedOutlines(home);
+  const offering = all.filter(({ agents }) => agents.some(({ offers }) => offers?.includes(type) === true));
+  return {
+    fleets: offering.map(({ name }) => name).filter((name) => name !== except),
+    shards: readInEachStore<shards.ShardRecord>(home, shards.FLEET_ACTOR, shards.SHARD_TABLE, 'self')
+      .filter(
+        ({ name, capabilities }) =>
+          capabilities.includes(capabilityOf({ type })) && !all.some((one) => shardName(one.name) === name),
+      )
+      .map(({ name }) => name),
+  };
+}
+
+function readInEachStore<T>(home: string, room: string, table: string, key: string): T[] {
+  return namesIn(join(home, 'hosts')).flatMap((id) => {
+    const path = join(home, 'hosts', id, 'store.db');
+    try {
+      return existsSync(path)
+        ? queryStore(path, [{ room, table, keys: [key] }])[0]!.map(({ value }) => JSON.parse(value) as T)
+        : [];
+    } catch (error) {
+      if (error instanceof EmptyStoreError) return [];
+      throw error;
+    }
+  });
 }
 
 /**
@@ -45,6 +98,8 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
     const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
     try {
       return await use({
+        fleet,
+        others: fleetsBeside(home, fleet),
         partitions: [{ name: `the fleet ${fleet}`, ask: (task) => performTask(store, writer, task) }],
         nodes: [
           {

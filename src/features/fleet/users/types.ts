@@ -4,8 +4,9 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import type { LinkKind } from '../../flow/core/user-index.ts';
+import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
 import type { Backlog } from '../backlog/table.ts';
+import type { UserReport } from './report.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {
@@ -19,11 +20,15 @@ export interface UserErasure {
   readonly entries: number;
   /** The number of their memories. */
   readonly memories: number;
-  /** What may still hold their data, and what to do about it. */
+  /** The other fleets that their messages called, each with what was erased there. The numbers above leave these out. */
+  readonly called: readonly (ErasedCounts & { readonly fleet: string })[];
+  /** What may still hold their data, here or in a called fleet, and what to do about it. */
   readonly unreached: readonly string[];
   /** What no erasure reaches, such as earlier backups. */
   readonly outOfReach: readonly string[];
 }
+
+export type ErasedCounts = Pick<UserErasure, 'messages' | 'records' | 'journaled' | 'entries' | 'memories'>;
 
 /** A record of a user, as it is stored now or was last written. */
 export interface ExportedRecord {
@@ -37,6 +42,8 @@ export interface ExportedRecord {
 export interface UserExport {
   /** The id that was asked for. */
   readonly user: string;
+  /** Their data in plain sections, to hand to the user. The other fields have it in the form in which it is stored. */
+  readonly report: UserReport;
   /** Their messages, the oldest first. */
   readonly messages: readonly { readonly id: string; readonly type: string; readonly time: number; readonly data: Json }[];
   /** The present state of each agent and ordering key that only they have written, under `<agent>/<key>`. */
@@ -81,10 +88,24 @@ export interface Subject extends Links {
   readonly user: string;
   /** When the erasure began. */
   readonly at: number;
+  /** Absent if a node of release 0.3.0 coordinates. */
+  readonly traces?: Traces;
 }
 
+/**
+ * The user's data outside their own messages. Besides each `TraceKind` it has:
+ * - `field`: `<type>/<field>` for each known contract of a signal
+ * - `target`: the messages of others to which their signals were sent
+ * - `sender`: the messages of others that sent a signal which names them
+ * - `blob`: the hashes of their large signals
+ * - `unclear`: the messages with a signal that has their id in some field, but no known contract
+ */
+export type Traces = Readonly<Record<TraceKind | 'field' | 'target' | 'sender' | 'blob' | 'unclear', readonly string[]>>;
+
 export type PartitionTask =
-  | { readonly do: 'links'; readonly user: string }
+  /** Returns `Links` with `traces`. With `subject`, it also searches the history for them. */
+  | { readonly do: 'links'; readonly user: string; readonly subject?: Subject }
+  | SignalContractTask
   /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
   | { readonly do: 'stop' | 'erase' | 'export'; readonly subject: Subject }
@@ -99,6 +120,30 @@ export type PartitionTask =
       readonly outcome: 'erased' | 'left' | 'open';
       readonly by: string;
     };
+
+/** Records which field of a signal's contract names its user. */
+export interface SignalContractTask {
+  readonly do: 'signal-contract';
+  readonly type: string;
+  readonly field: string;
+}
+
+/** What one fleet asks of another, or the CLI of a fleet. It names users by their hashes. */
+export type FleetTask =
+  /** Erases a user whose messages called this fleet. `via` are the fleets that the erasure has reached already. */
+  | { readonly do: 'follow'; readonly erasure: ErasureNote; readonly by: string; readonly via: readonly string[] }
+  /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
+  | { readonly do: 'repeat'; readonly erasures: readonly ErasureNote[] }
+  | SignalContractTask;
+
+/** The names of the fleets and the standalone shards that offer a contract. */
+export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
+
+/** The other fleets of the state directory or the database. */
+export interface OtherFleets {
+  offering(type: string): Promise<Offerers>;
+  ask(fleet: string, task: FleetTask): Promise<unknown>;
+}
 
 export type NodeTask =
   | { readonly do: 'note'; readonly erasure: ErasureNote }
@@ -117,6 +162,8 @@ export interface Holder<Task> {
 
 /** Everything that stores a fleet's data. */
 export interface Holders {
+  readonly fleet: string;
+  readonly others: OtherFleets;
   readonly partitions: readonly Holder<PartitionTask>[];
   readonly nodes: readonly Holder<NodeTask>[];
   readonly backlogs: readonly Backlog[];

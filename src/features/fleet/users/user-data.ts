@@ -12,6 +12,7 @@ import {
   FLOW_ACTOR,
   hashStateOwner,
   isKeyedByUser,
+  PAYLOAD_TABLE,
   STATE_TABLE,
   USER_TABLE,
   userFromSession,
@@ -28,6 +29,7 @@ import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts
 import { unpackWrites } from '../../../runtime/embedded/store/packing.ts';
 import type { LinkKind } from '../../flow/core/user-index.ts';
 import { findEnvelope, FEW_IDS, idsOfContent, idsOfEntry, mentionTest } from './ownership.ts';
+import { findSignal, NO_TRACES, SignalOwners } from './signals.ts';
 import type { Links, Subject } from './types.ts';
 
 const PAGE = 1000;
@@ -37,12 +39,15 @@ const PAGE = 1000;
  */
 const STATE_WRITE = FLOW_ACTOR + STATE_TABLE;
 const INDEX_WRITE = FLOW_ACTOR + USER_TABLE;
+/** The fields of a ledger entry that may quote a message's data. */
+const QUOTING_FIELDS = ['detail', 'results', 'discarded'];
 
 /**
  * How data relates to the user. `own` data belongs to one of the user's messages. `cause` data belongs to a message that is not
- * the user's but led to one of theirs, and so may contain their data.
+ * the user's but led to one of theirs, and so may contain their data. `signal` data is a copy of their signal that is stored with
+ * someone else's message, and `reader` data was produced by a message that has read one.
  */
-export type Relation = 'own' | 'cause';
+export type Relation = 'own' | 'cause' | 'signal' | 'reader';
 
 export interface FoundState {
   readonly owner: string;
@@ -75,6 +80,8 @@ export class UserData {
   readonly ids: Set<string>;
   /** Set by `rows` when it finds an unindexed message of the user. Whatever such a message produced cannot be traced. */
   hasUnindexed = false;
+  readonly signals: SignalOwners;
+  readonly #readers: ReadonlySet<string>;
   readonly #store: ErasableStore;
   readonly #subject: Subject;
   readonly #fields: Readonly<Record<string, string>>;
@@ -88,9 +95,12 @@ export class UserData {
   constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
     [this.#store, this.#subject, this.#fields] = [store, subject, fields];
     this.ids = new Set(subject.message);
-    this.#causes = new Set(subject.cause);
+    const { reader, sender, target } = subject.traces ?? NO_TRACES;
+    this.signals = new SignalOwners(subject, fields);
+    this.#readers = new Set(reader);
+    this.#causes = new Set([...subject.cause, ...sender]);
     this.#states = new Set(subject.state);
-    this.#relevantIds = new Set([...subject.message, ...subject.cause]);
+    this.#relevantIds = new Set([...subject.message, ...this.#causes, ...reader, ...target]);
   }
 
   /** The key of the index record with which an erasure persists `hasUnindexed`. */
@@ -165,7 +175,7 @@ export class UserData {
   }
 
   /**
-   * Yields the ledger entries about the user's messages. For a `cause` message, it yields only the entries that quote an error or
+   * Yields the ledger entries about the user's messages. For a `cause` or a `reader`, it yields only the entries that quote an error or
    * a result. Call it after `rows`, which adds the ids of unindexed messages.
    */
   async *entries(): AsyncGenerator<{
@@ -178,7 +188,7 @@ export class UserData {
       for (const { index, header, body: bytes } of page) {
         const body = Object(JSON.parse(asBuffer(bytes!).toString())) as Readonly<Record<string, Json>>;
         const relation = this.#relationTo(idsOfEntry(body));
-        if (relation === 'own' || (relation === 'cause' && ('detail' in body || 'results' in body)))
+        if (relation === 'own' || (relation !== null && QUOTING_FIELDS.some((field) => field in body)))
           yield { index, header, body, relation };
       }
   }
@@ -194,7 +204,12 @@ export class UserData {
     const envelope = findEnvelope(content);
     if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope))
       for (const set of [this.ids, this.#relevantIds]) set.add(envelope.id);
-    return this.#relationTo(idsOfContent(content));
+    const relation = this.#relationTo(idsOfContent(content));
+    if (relation === 'own') return relation;
+    const signal = findSignal(content);
+    if (signal !== null && this.signals.isOwn(signal)) return 'signal';
+    // A reader keeps what cannot quote the user's signal: its own input, and the signals of others.
+    return relation === 'reader' && (signal !== null || envelope !== null || isMessageItself(content)) ? null : relation;
   }
 
   #isMentionedIn({ key, value }: StoredWrite): boolean {
@@ -203,7 +218,8 @@ export class UserData {
   }
 
   #relationTo(ids: readonly string[]): Relation | null {
-    return ids.some((id) => this.ids.has(id)) ? 'own' : ids.some((id) => this.#causes.has(id)) ? 'cause' : null;
+    if (ids.some((id) => this.ids.has(id))) return 'own';
+    return ids.some((id) => this.#causes.has(id)) ? 'cause' : ids.some((id) => this.#readers.has(id)) ? 'reader' : null;
   }
 
   #namesUser(envelope: Envelope): boolean {
@@ -222,6 +238,11 @@ export class UserData {
     if (!this.#isLinked.has(owner)) this.#isLinked.set(owner, this.#states.has(hashStateOwner(owner)));
     return this.#isLinked.get(owner)!;
   }
+}
+
+function isMessageItself(content: JournalPartContent): boolean {
+  if ('write' in content) return content.write.table === PAYLOAD_TABLE;
+  return 'element' in content && (content.element['table'] === PAYLOAD_TABLE || content.element['is'] === 'message');
 }
 
 function stateRecordOwner({ key }: RecordWrite): string {

@@ -75,7 +75,7 @@ export class Erasure {
     const [item, breaker] = [items.get(key), this.#breakers.get(key)];
     if (table === ITEM_TABLE) cancellation.cancel(item === undefined ? [] : [item], context, out);
     else if (table === RETAINED_TABLE) recovery.discard(key, context.now, out);
-    else if (table === SIGNAL_TABLE) waits.takeAll(key.slice(0, key.indexOf('/')), out);
+    else if (table === SIGNAL_TABLE) waits.erase(key, out);
     else if (table !== BREAKER_TABLE) out.put(table, key, null);
     else if (breaker !== undefined) {
       const status = { ...breaker, error: 'the error was erased with its user' };

@@ -16,6 +16,7 @@ import { reportDropped } from './leftovers.ts';
 import type { Lifecycle } from './lifecycle.ts';
 import { type Ending, type MessageRequest, type MessageTarget, type Operation, operationIdentity } from './steps.ts';
 import type { RequestTransfer } from './streams.ts';
+import { sentSignalName, signalFieldKey, traceUser, USER_TABLE } from './user-index.ts';
 import type { Wait } from './waits.ts';
 
 /** The prefix of the reads of a child's stored result. */
@@ -37,6 +38,8 @@ export class MessageRequests {
   begin(item: Item, operation: Operation, request: MessageRequest, context: Context, out: ColdEffects): void {
     const { partition, items } = this.#work;
     if (request.is === 'result') return this.#awaitChild(item, operation, request.id, out);
+    if (request.is === 'signal' && request.userField !== undefined)
+      out.put(USER_TABLE, signalFieldKey(request.name, request.userField), true);
     const found = this.#find(searchFor(item, request));
     if (found.id !== undefined || partition === undefined || partition.layout.count === 1)
       return this.#conclude(item, operation, request, found, undefined, context, out);
@@ -206,6 +209,8 @@ export class MessageRequests {
     const by = `agent ${item.record.agent}`;
     work.endOperation(item, operation, refusal === undefined ? { value: id !== undefined } : { error: refusal }, out);
     if (id === undefined || refusal !== undefined) return;
+    const { user } = item.record;
+    if (request.is === 'signal' && user !== undefined) traceUser(user, 'sent', sentSignalName(id, request.data), out);
     if (remote !== undefined) {
       const transfer =
         request.is === 'cancel' ? null : ({ is: 'signal-sent', id, name: request.name, data: request.data, by } as const);

@@ -196,6 +196,8 @@ export type MessageRequest =
       readonly name: string;
       readonly data: Json;
       readonly barred: readonly string[];
+      /** The field that names the user in the signal's contract. */
+      readonly userField?: string;
     };
 
 /** A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by timelines. */
@@ -218,6 +220,8 @@ export type StepRequest =
       readonly until?: Millis;
       readonly date?: number;
       readonly rank?: number;
+      /** For a signal with a contract: the field that names its user, or empty if it has none. */
+      readonly userField?: string;
     })
   /**
    * Starts a call. Its arguments were sent before in `stage` requests. If `isRepeated` is set, each argument is a `RepeatedCall`.

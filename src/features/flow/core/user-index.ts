@@ -10,8 +10,10 @@
  *   unindexed/<hash>             the user had messages from before their contract named a user
  *   blob/<hash>/<name>           a blob that the user's erasure has yet to delete
  *   erasure/<time>-<hash>        an erasure that is complete
+ *   signal/<type>/<field>        the field that names the user in a signal's contract; empty if it has none
+ *   trace/<hash>/<kind>/<name>   where their data went outside their own messages; see `TraceKind`
  */
-import { sha256Hex } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
 import type { FlowMessage } from './run-payload.ts';
@@ -19,6 +21,35 @@ import type { FlowMessage } from './run-payload.ts';
 export const USER_TABLE = 'user';
 
 export type LinkKind = 'message' | 'cause' | 'state' | 'agent';
+
+/**
+ * - `sent`: `<id>-<checksum>` of a signal that one of their messages sent to the message `id`
+ * - `reader`: a message that is not theirs and has read one of their signals
+ * - `spreader`: a reader that then wrote state or sent messages
+ * - `called`: the type of a contract that their messages called in another fleet
+ *
+ * These are not under `user/`, where a node of release 0.3.0 accepts only a `LinkKind`.
+ */
+export type TraceKind = 'sent' | 'reader' | 'spreader' | 'called';
+
+export const SIGNAL_FIELD_PREFIX = 'signal/';
+
+export function signalFieldKey(type: string, field: string): string {
+  return `${SIGNAL_FIELD_PREFIX}${type}/${field}`;
+}
+
+export function tracePrefix(hash: string): string {
+  return `trace/${hash}/`;
+}
+
+export function traceUser(user: string, kind: TraceKind, name: string, out: Effects): void {
+  out.put(USER_TABLE, `${tracePrefix(userHash(user))}${kind}/${name}`, true);
+}
+
+/** Tells a signal apart from the others of its message. It is short, so that it cannot confirm a guess of the data. */
+export function sentSignalName(id: string, data: Json): string {
+  return `${id}-${sha256Hex(canonicalJson(data)).slice(0, 5)}`;
+}
 
 export function userPrefix(hash: string): string {
   return `user/${hash}/`;

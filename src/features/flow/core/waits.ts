@@ -21,6 +21,7 @@ import {
   type StepRequest,
   type StoredError,
 } from './steps.ts';
+import { signalFieldKey, USER_TABLE } from './user-index.ts';
 
 export const WAIT_TABLE = 'wait';
 export const SIGNAL_TABLE = 'signal';
@@ -108,6 +109,8 @@ export class Waits {
   /** The buffered signals, oldest first, by the id that they were sent to. */
   readonly #bufferedSignals = new Map<string, Signal[]>();
   readonly #remote: RemoteWaits | undefined;
+  /** The signal contracts whose user field was written to the user index since the actor was loaded. */
+  readonly #indexedContracts = new Set<string>();
 
   constructor(options: WaitsOptions) {
     this.#options = options;
@@ -142,7 +145,11 @@ export class Waits {
 
   /** Starts a sleep or a signal wait. A signal wait ends at once if a matching signal is buffered. */
   begin(item: Item, request: Extract<StepRequest, { do: 'wait' }>, now: Millis, out: Effects): void {
-    const { kind, name, ms, date, rank } = request;
+    const { kind, name, ms, date, rank, userField } = request;
+    if (userField !== undefined && !this.#indexedContracts.has(name)) {
+      this.#indexedContracts.add(name);
+      out.put(USER_TABLE, signalFieldKey(name, userField), true);
+    }
     const operation = operationIdentity(request);
     const until = date ?? request.until ?? (ms === null ? null : now + ms);
     const signal = kind === 'signal' ? (this.take(item.id, name, out) ?? this.take(item.record.correlation, name, out)) : null;
@@ -256,6 +263,15 @@ export class Waits {
     if (buffered.length === 0) this.#bufferedSignals.delete(id);
     out.put(SIGNAL_TABLE, signalKey(signal), null);
     return signal;
+  }
+
+  /** Removes the buffered signal that has this key in `SIGNAL_TABLE`. */
+  erase(key: string, out: Effects): void {
+    const id = key.slice(0, key.lastIndexOf('/'));
+    const others = this.#bufferedSignals.get(id)?.filter((signal) => signalKey(signal) !== key) ?? [];
+    if (others.length === 0) this.#bufferedSignals.delete(id);
+    else this.#bufferedSignals.set(id, others);
+    out.put(SIGNAL_TABLE, key, null);
   }
 
   /** Removes and returns all buffered signals of `id`. */

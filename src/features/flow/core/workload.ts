@@ -48,7 +48,7 @@ import {
 } from './steps.ts';
 import type { TrackedInput } from './streams.ts';
 import { Suspects } from './suspects.ts';
-import { linkToUser, linkMessage } from './user-index.ts';
+import { linkToUser, linkMessage, traceUser } from './user-index.ts';
 import { pickUser, withUser } from './users.ts';
 import { setAttributes, storeEndedView } from './views.ts';
 import { Waits } from './waits.ts';
@@ -660,6 +660,8 @@ export class Workload implements Lifecycle {
     // Metered agents (such as coding agents) and calls to other fleets keep their own copy of a user's data. Index that for
     // erasure.
     if (message.user !== undefined && (isMetered === true || agent === CALL_AGENT)) linkToUser(message.user, 'agent', agent, out);
+    const called = agent === CALL_AGENT ? (message.data as { readonly type?: string }).type : undefined;
+    if (message.user !== undefined && called !== undefined) traceUser(message.user, 'called', called, out);
     if (perKey !== undefined) item.record.limitKey = hashLimitKey(perKey, message);
     return item;
   }

@@ -19,8 +19,17 @@
  * The `beat` timer drives all periodic work. It fires every `beatMs` (the "full rate"), and less often while the shard is idle.
  */
 import { fleet } from '../../../core/contracts/index.ts';
-import type { Millis } from '../../../core/kernel/index.ts';
-import type { Context, Draft, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type {
+  Context,
+  Draft,
+  Effects,
+  Actor,
+  ActorInput,
+  AuditEntry,
+  LocalInput,
+  StoredRecord,
+} from '../../../core/ports/index.ts';
 import type { Contract, Envelope } from '../../../core/protocol/index.ts';
 import { Fence } from '../../../core/structures/index.ts';
 import type { AccessRules } from './access.ts';
@@ -64,6 +73,13 @@ export interface FleetActorOptions {
   /** Of the shards with the same role, only one is active at a time. */
   readonly role?: string;
   readonly access?: AccessRules;
+}
+
+/** Part of an end user's erasure: it replaces the record of the ended request `key`, or appends an entry to the ledger. */
+export interface Redaction {
+  readonly key: string;
+  readonly record?: Json;
+  readonly entry?: AuditEntry;
 }
 
 /** The result of `Shard.status`. */
@@ -167,7 +183,8 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
     out.put(fleet.SHARD_TABLE, 'self', this.#description(this.#options.capabilities));
   }
 
-  handle(input: ActorInput, ctx: Context, out: Effects): void {
+  handle(input: ActorInput | LocalInput, ctx: Context, out: Effects): void {
+    if (input.kind === 'local') return redact(input.requests as readonly Redaction[], out);
     const turn: Turn = { now: ctx.now, ctx, out };
     if (input.kind === 'message') this.#onMessage(input.envelope, turn);
     else this.#timerOrOutcome(input, turn);
@@ -506,4 +523,11 @@ function formatRatio(permille: number): string {
 
 function parsePermille(ratio: string): number {
   return Math.round(Number(ratio) * 1000);
+}
+
+function redact(redactions: readonly Redaction[], out: Effects): void {
+  for (const { key, record, entry } of redactions) {
+    if (record !== undefined) out.put(fleet.NEED_TABLE, key, record);
+    if (entry !== undefined) out.audit(entry);
+  }
 }

@@ -4,7 +4,7 @@
  */
 export { type AccessRequirement, type PeerGrant, TRUST_MAX, TRUST_MIN } from './access.ts';
 export { ENTITY_CHARS_MAX } from './entities.ts';
-export { type FleetActorOptions, FleetActor, type FleetView } from './fleet-actor.ts';
+export { type FleetActorOptions, FleetActor, type FleetView, type Redaction } from './fleet-actor.ts';
 export { HEALTH_NODE, type HealthNode, type HealthStatus, rollUpHealth } from './health.ts';
 export type { GrowthRules } from './autoscaler.ts';
 export { requestChecksum } from './request-checksum.ts';

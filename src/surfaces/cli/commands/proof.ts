@@ -12,6 +12,7 @@ import type { ExitCode, Reply, Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
 import { readPeriod } from '../period.ts';
+import { summarizeFacts } from './proof-summary.ts';
 import { readFileOrObject } from './verify-output.ts';
 
 const ACTION_LABELS = { message: 'sent', reply: 'replied to', answer: 'answered', outcome: 'reported on' } as const;
@@ -29,6 +30,7 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
       await readFileOrObject(surface, flags.text('keys')),
       sender,
       answer,
+      flags.on('details'),
     );
   const proof = await operateOnHistory(flags, surface, { reach: 'fleet', subject: id, withoutRuns: true }, (deployment) =>
     proveHistory(deployment, flags.text('fleet'), id, period),
@@ -55,9 +57,15 @@ function readExpectedAnswer(flags: Parsed): Json | undefined {
  * `verdict.sent` lists the agents' messages that it proves.
  *
  * With `sender`, the check passes only if one of those messages is from that agent. With `answer` too, that message must match
- * the answer.
+ * the answer. `hasDetails` prints every proved record instead of a summary.
  */
-function checkProof(proof: string, keys: string | null, sender: string | null, answer: Json | undefined): Reply {
+function checkProof(
+  proof: string,
+  keys: string | null,
+  sender: string | null,
+  answer: Json | undefined,
+  hasDetails: boolean,
+): Reply {
   const verdict = checkMessageProof(proof, keys);
   const fromSender = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
   const sent = fromSender.filter((one) => answer === undefined || matchesAnswer(one, answer));
@@ -70,16 +78,24 @@ function checkProof(proof: string, keys: string | null, sender: string | null, a
         : [`ignored ${plural(verdict.untrustedReports, 'sector report')} that no known key signed`];
     const lacking = answer === undefined ? `nothing that ${sender} sent` : `no such answer of ${sender}`;
     if (lacksSender) return [style.paint('alarm', `the proof holds, but shows ${clean(lacking)}`), ...ignored];
+    // A proof of a shard or of mesh members has only what they sent.
+    const summary = sender === null && !hasDetails ? summarizeFacts(verdict.facts) : [];
     return [
-      ...(sender === null ? verdict.facts : []).map(
+      ...summary,
+      ...(sender === null && hasDetails ? verdict.facts : []).map(
         ({ time, kind, key, value }) =>
           `${iso(time)}  ${clean(`${kind}  ${key === null ? '' : `${key}  `}${JSON.stringify(value)}`)}`,
       ),
-      ...sent.flatMap(({ time, agent, kind, id, type, data, signedBy }) => [
-        `${iso(time)}  ${clean(`${agent} ${ACTION_LABELS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
-        style.paint('dim', `  its host signed with ${clean(signedBy)}`),
-      ]),
+      ...(summary.length === 0 ? sent : sent.filter(({ kind }) => kind === 'answer' || kind === 'outcome')).flatMap(
+        ({ time, agent, kind, id, type, data, signedBy }) => [
+          `${iso(time)}  ${clean(`${agent} ${ACTION_LABELS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
+          style.paint('dim', `  its host signed with ${clean(signedBy)}`),
+        ],
+      ),
       ...ignored,
+      ...(summary.length === 0
+        ? []
+        : [style.paint('dim', `--details prints all ${plural(verdict.facts.length, 'proved record')}`)]),
       style.paint('strong', 'the proof holds'),
       ...verdict.signedBy.map((key) => `signed by ${clean(key)}`),
       ...(keys === null

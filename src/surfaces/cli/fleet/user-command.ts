@@ -18,7 +18,13 @@ export interface FleetResults<T> {
   readonly unreached: readonly string[];
 }
 
-export async function inEachFleet<T extends { readonly unreached: readonly string[] }>(
+interface FleetResult {
+  readonly unreached: readonly string[];
+  /** The other fleets that the result covers, and that need not be asked. */
+  readonly called?: readonly { readonly fleet: string }[];
+}
+
+export async function inEachFleet<T extends FleetResult>(
   command: string,
   flags: Parsed,
   surface: Surface,
@@ -33,6 +39,7 @@ export async function inEachFleet<T extends { readonly unreached: readonly strin
   const unreached = [...unreadable];
   for (const name of names)
     try {
+      if (fleets.some(({ called = [] }) => called.some(({ fleet }) => fleet === name))) continue;
       // oxlint-disable-next-line no-await-in-loop -- one at a time
       const result = await withUsers(home, cluster ?? {}, name, async (users, fleet) => ({ fleet, ...(await act(users, user)) }));
       fleets.push(result);

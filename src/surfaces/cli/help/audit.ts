@@ -61,6 +61,7 @@ export const AUDIT: Commands = {
     ],
     flags: {
       check: { type: 'string', value: 'FILE', help: 'Check a proof, and print what it proves' },
+      details: { type: 'boolean', needs: ['check'], help: 'With --check: print every proved record instead of a summary' },
       keys: {
         type: 'string',
         value: 'FILE',

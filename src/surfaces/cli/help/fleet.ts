@@ -29,14 +29,9 @@ const RUNNING_FLEET: Flags = {
 };
 
 /** The flags of `skein forget` and `skein export`, which work on one end user's data. */
-function userFlags(command: string): Flags {
+function userFlags(own: Flags): Flags {
   return {
-    user: {
-      type: 'string',
-      value: 'ID',
-      required: { what: 'the id of an end user', example: `skein ${command} --user ID` },
-      help: "The user's id, as in their messages (required)",
-    },
+    ...own,
     ...RUNNING_FLEET,
     fleet: { type: 'string', value: 'NAME', help: 'Fleet to address', default: 'all in the state directory' },
   };
@@ -278,13 +273,21 @@ export const FLEET: Commands = {
     load: async () => (await import('../fleet/commands/cancel.ts')).cancelCommand,
   },
   forget: {
-    usage: '--user <id>',
+    usage: '--user <id> | --list | --apply <file>',
     argumentsMax: 0,
     summary: 'Erase an end user',
     description: [
-      'Cancels their open messages, and erases their memories, messages, steps, state, streams, outputs and dead letters, also from the history. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
+      'Cancels their open messages, and erases their memories, messages, steps, state, streams, outputs and dead letters, also from the history and from the fleets that their messages called. The ledger still verifies. A cluster must be running. Exits with 1 and names what it could not reach.',
     ],
-    flags: userFlags('forget'),
+    flags: userFlags({
+      user: { type: 'string', value: 'ID', excludes: { flags: ['list', 'apply'] }, help: "The user's id, as in their messages" },
+      list: {
+        type: 'boolean',
+        excludes: { flags: ['apply'] },
+        help: 'Print all erasures so far, as hashes, to keep for a restore',
+      },
+      apply: { type: 'string', value: 'FILE', help: 'After a restore: repeat the erasures of such a list' },
+    }),
     examples: [["skein forget --user 'auth0|123'", 'Erase a user from every fleet of the state directory']],
     guide: 'guides/users.md#erase-a-user',
     load: async () => (await import('../fleet/commands/forget.ts')).forgetCommand,
@@ -296,8 +299,16 @@ export const FLEET: Commands = {
     description: [
       'Prints one JSON document. A cluster must be running. Exits with 1 if something is left out, which `unreached` names.',
     ],
-    flags: userFlags('export'),
-    examples: [['skein export --user ann > ann.json', "Save a user's data"]],
+    flags: userFlags({
+      user: {
+        type: 'string',
+        value: 'ID',
+        required: { what: 'the id of an end user', example: 'skein export --user ID' },
+        help: "The user's id, as in their messages (required)",
+      },
+      report: { type: 'boolean', help: 'Print only the plain sections, without the stored records' },
+    }),
+    examples: [['skein export --user ann --report > ann.json', "Save a user's data, to hand to them"]],
     guide: 'guides/users.md#export-a-user',
     load: async () => (await import('../fleet/commands/export.ts')).exportCommand,
   },

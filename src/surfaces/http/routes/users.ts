@@ -24,6 +24,9 @@ export const USER_ROUTES: readonly Route[] = [
       journaled: Type.Integer(),
       entries: Type.Integer(),
       memories: Type.Integer(),
+      called: Type.Optional(
+        Type.Array(Type.Unknown(), { description: 'The other fleets that their messages called, with the same counts' }),
+      ),
       unreached,
       outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
     }),
@@ -39,6 +42,9 @@ export const USER_ROUTES: readonly Route[] = [
     body: UserBody,
     response: Type.Object({
       user: Type.String(),
+      report: Type.Optional(
+        Type.Object({}, { additionalProperties: true, description: 'Their data in plain sections, to hand to the user' }),
+      ),
       messages: List,
       states: List,
       records: Type.Object({}, { additionalProperties: List }),

@@ -5,6 +5,18 @@ import { inEachFleet } from '../user-command.ts';
 
 export async function exportCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
   const found = await inEachFleet('export', flags, surface, (users, user) => users.exportUser(user));
-  surface.stdout.write(`${JSON.stringify({ schema: 'skein.user-export.v1', ...found }, null, 2)}\n`);
-  return found.unreached.length === 0 ? 0 : 1;
+  const unreached = [...found.unreached];
+  if (flags.on('report'))
+    for (const { fleet, report } of found.fleets)
+      if (report === undefined) unreached.push(`${fleet}: it runs an earlier version, which has no report: omit --report`);
+  const document = flags.on('report')
+    ? {
+        schema: 'skein.user-report.v1',
+        user: found.user,
+        fleets: found.fleets.map(({ fleet, report }) => ({ fleet, ...report })),
+        unreached,
+      }
+    : { schema: 'skein.user-export.v1', ...found };
+  surface.stdout.write(`${JSON.stringify(document, null, 2)}\n`);
+  return unreached.length === 0 ? 0 : 1;
 }

@@ -1,0 +1,53 @@
+/**
+ * Continues an erasure in the fleets that the user's messages called. A call goes to any fleet that offers its contract, under
+ * the same user id, so the user is erased in each of them.
+ */
+/* oxlint-disable no-await-in-loop -- one fleet at a time, because they may call each other */
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { CALL_AGENT } from '../../flow/core/index.ts';
+import type { ErasedCounts, Holders, Subject, UserErasure } from './types.ts';
+
+/** `via` are the fleets that the erasure has reached already. */
+export async function eraseInCalledFleets(
+  { fleet: own, others }: Holders,
+  { user, at, agent, traces }: Subject,
+  by: string,
+  via: readonly string[],
+): Promise<Pick<UserErasure, 'called' | 'unreached'>> {
+  const types = traces?.called ?? [];
+  const called: UserErasure['called'][number][] = [];
+  const unreached: string[] = [];
+  if (types.length === 0 && agent.includes(CALL_AGENT))
+    unreached.push('their messages called another fleet or shard, which the pruned history does not name: erase the user there');
+  const reached = new Set([...via, own]);
+  const follow = async (fleet: string): Promise<void> => {
+    reached.add(fleet);
+    const results = (await others.ask(fleet, { do: 'follow', erasure: { user, at }, by, via: [...reached] })) as UserErasure[];
+    const total = (field: keyof ErasedCounts): number => results.reduce((sum, one) => sum + one[field], 0);
+    const [messages, records, journaled] = [total('messages'), total('records'), total('journaled')];
+    called.push({ fleet, messages, records, journaled, entries: total('entries'), memories: total('memories') });
+    called.push(...results.flatMap((one) => one.called));
+    for (const one of called) reached.add(one.fleet);
+    unreached.push(...results.flatMap((one) => one.unreached).map((detail) => `in the called fleet ${fleet}: ${detail}`));
+  };
+  for (const type of types) {
+    const offerers = await others.offering(type).catch((error: unknown) => {
+      unreached.push(`the fleets that offer ${type} could not be listed: ${errorMessage(error)}`);
+      return null;
+    });
+    if (offerers === null) continue;
+    const { fleets, shards } = offerers;
+    for (const shard of shards)
+      unreached.push(`their messages called ${type}, of which the standalone shard ${shard} may keep a copy: prune its history`);
+    if (fleets.length + shards.length === 0)
+      unreached.push(
+        `their messages called another fleet or shard for ${type}, which no fleet here offers: erase the user there`,
+      );
+    for (const fleet of fleets)
+      if (!reached.has(fleet))
+        await follow(fleet).catch((error: unknown) =>
+          unreached.push(`the called fleet ${fleet} was not reached: ${errorMessage(error)}`),
+        );
+  }
+  return { called, unreached };
+}

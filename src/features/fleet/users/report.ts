@@ -1,0 +1,166 @@
+/** Turns the stored data of a user's export into plain sections that the user can read. */
+import type { DeadLetter } from '../../../core/contracts/host.ts';
+import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
+import { CALLBACK_STEP } from '../../flow/callbacks.ts';
+import { CALLBACK_PREFIX, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
+import { readableValue } from '../../flow/values.ts';
+import type { ExportedRecord, UserExport } from './types.ts';
+
+/** A user's data without Skein's internal records. Times are ISO 8601, and `message` is the id of one of `messages`. */
+export interface UserReport {
+  /** What they sent, and what agents sent to each other because of it. The oldest comes first. */
+  readonly messages: readonly {
+    readonly id: string;
+    readonly time: string;
+    readonly type: string;
+    readonly data: Json;
+    /** What the handlers computed or received on the way. */
+    readonly steps?: readonly (Outcome & { readonly name: string })[];
+    /** The chunks that the handlers streamed. */
+    readonly stream?: readonly Json[];
+    readonly answers?: readonly Outcome[];
+  }[];
+  /** Signals and callbacks: their own, and those to their messages that name nobody else. `time` is null after pruning. */
+  readonly signals: readonly {
+    readonly time: string | null;
+    readonly message: string;
+    readonly name: string;
+    readonly data: Json;
+  }[];
+  /** The queries of `ctx.recall`. */
+  readonly searches: readonly { readonly message: string; readonly query: Json }[];
+  readonly outputs: readonly { readonly time: string; readonly type: string; readonly data: Json }[];
+  /** Their dead letters. */
+  readonly failures: readonly { readonly time: string; readonly type: string; readonly error: string }[];
+  readonly states: readonly { readonly agent: string; readonly value: Json }[];
+  readonly memories: readonly {
+    readonly time: string;
+    readonly text: string;
+    readonly status: string;
+    readonly tags: readonly string[];
+  }[];
+  readonly approvals: readonly {
+    readonly time: string;
+    readonly message: string;
+    readonly decision: string;
+    readonly comment?: string;
+  }[];
+  readonly spending: { readonly tokens: number; readonly usd: number };
+  /** Messages that the fleet has not accepted yet. */
+  readonly queued: readonly { readonly type: string; readonly data: Json }[];
+}
+
+interface Outcome {
+  readonly result?: Json;
+  readonly error?: string;
+}
+
+/** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */
+export interface ExportedSignal {
+  readonly origin: string | null;
+  readonly time: number | null;
+  readonly message: string;
+  readonly name: string;
+  readonly data: Json;
+}
+
+type Stored = Omit<UserExport, 'user' | 'report' | 'unreached'>;
+type Fields = Readonly<Record<string, Json | undefined>>;
+
+export function buildReport(stored: Stored, signals: readonly ExportedSignal[]): UserReport {
+  const values = <T>(table: string): T[] => (stored.records[table] ?? []).map(({ value }) => value as T);
+  const entries = stored.entries as unknown as readonly { readonly time: number; readonly body: Fields }[];
+  const usages = entries.flatMap(({ body }) => ('said' in body || 'gave_up' in body || 'caller' in body ? [body['usage']] : []));
+  const total = (field: string): number => usages.reduce<number>((sum, one) => sum + Number(getField(one, field) ?? 0), 0);
+  return {
+    messages: describeMessages(stored),
+    signals: distinctSignals(signals).map(({ time, message, name, data }) => ({
+      time: time === null ? null : iso(time),
+      message,
+      name: name.startsWith(CALLBACK_PREFIX) ? 'callback' : name,
+      data: readableValue(data) as Json,
+    })),
+    searches: (stored.inputs as readonly Fields[]).flatMap(({ do: action, name, key, input }) =>
+      action === 'note' && name === 'recall' && typeof input === 'string'
+        ? [{ message: (key as string).slice(-32), query: parseText(input) }]
+        : [],
+    ),
+    outputs: values<{ message: Stored['messages'][number] }>('output').map(({ message: { time, type, data } }) => ({
+      time: iso(time),
+      type,
+      data,
+    })),
+    failures: values<DeadLetter>('dead').map(({ at, type, detail }) => ({ time: iso(at), type, error: detail })),
+    states: stored.states.map(({ key, value }) => ({ agent: key.split('/')[0]!, value: readableValue(value) as Json })),
+    memories: stored.memories.map(({ at, text, status, tags }) => ({ time: iso(at), text, status, tags })),
+    approvals: entries.flatMap(({ time, body: { approval_id: id, message, decision = 'requested', comment } }) =>
+      id === undefined
+        ? []
+        : [
+            {
+              time: iso(time),
+              message: message as string,
+              decision: decision as string,
+              ...(typeof comment === 'string' && comment !== '' && { comment }),
+            },
+          ],
+    ),
+    spending: { tokens: total('tokens'), usd: Math.round(total('usd') * 1e9) / 1e9 },
+    queued: (stored.queued as readonly Fields[]).map(({ type, data = null }) => ({ type: type as string, data })),
+  };
+}
+
+function describeMessages({ messages, records }: Stored): UserReport['messages'] {
+  // The key of a result starts with its message's id. The other keys start with the agent.
+  const byMessage = (table: string, segment: number): Map<string, ExportedRecord[]> =>
+    Map.groupBy(records[table] ?? [], ({ key }) => key.split('/')[segment]!);
+  const [steps, chunks, results] = [byMessage('step', 1), byMessage('chunk', 1), byMessage('result', 0)];
+  return messages
+    .filter(({ type }) => type !== 'skein.intent.learn.v1')
+    .map(({ id, time, type, data }) => {
+      const sections = {
+        steps: (steps.get(id) ?? []).flatMap(describeStep),
+        // An entry of a stream's batch is the position of its operation, followed by the chunk if it has one.
+        stream: (chunks.get(id) ?? []).flatMap(({ value }) => (parseText(value) as Json[][]).flatMap((entry) => entry.slice(1))),
+        answers: (results.get(id) ?? []).map(({ value }) => describeEnding(value as Ending)),
+      };
+      return {
+        id,
+        time: iso(time),
+        type,
+        data,
+        ...Object.fromEntries(Object.entries(sections).filter(([, list]) => list.length > 0)),
+      };
+    });
+}
+
+function describeStep({ key, value }: ExportedRecord): (Outcome & { readonly name: string })[] {
+  const step = value as unknown as StepEntry;
+  if (step.is !== 'ended' || isSystemAgent(key.split('/')[0]!) || (step.kind !== 'step' && step.kind !== 'call')) return [];
+  if (step.kind === 'call') return [{ name: step.name, ...describeEnding(step) }];
+  // These two store only a secret and the ids of memories.
+  if (step.name === CALLBACK_STEP || step.name === 'recall') return [];
+  return [{ name: step.name, ...describeEnding({ ...step, value: parseText(step.value ?? null) }) }];
+}
+
+function describeEnding({ value = null, error }: Ending): Outcome {
+  return error === undefined ? { result: readableValue(value) as Json } : { error: error.message };
+}
+
+/** Keeps each sending once, and a later copy only if pruning has removed the sending. */
+function distinctSignals(signals: readonly ExportedSignal[]): ExportedSignal[] {
+  const sent = new Map(signals.flatMap((one) => (one.origin === null ? [] : [[one.origin, one] as const])));
+  const known = new Set(Array.from(sent.values(), ({ data }) => canonicalJson(data)));
+  const copies = signals.filter(({ origin, data }) => origin === null && !known.has(canonicalJson(data)));
+  const orphans = new Map(copies.map((one) => [canonicalJson([one.message, one.data]), one]));
+  return [...orphans.values(), ...sent.values()].toSorted((a, b) => (a.time ?? 0) - (b.time ?? 0));
+}
+
+/** Step results and batches are stored as JSON text. */
+function parseText(text: Json): Json {
+  return typeof text === 'string' ? (JSON.parse(text) as Json) : text;
+}
+
+function iso(time: number): string {
+  return new Date(time).toISOString();
+}
