@@ -324,6 +324,19 @@ export function erasureTests(newPlace) {
     if (place.cluster === undefined) await expectVerified(place);
   });
 
+  it('an erasure ends a call that another fleet is still working on', async () => {
+    const place = await newPlace();
+    let isWaiting = false;
+    const teller = agent('teller', { offers: [Echo] }, (_, ctx) => ((isWaiting = true), ctx.waitForSignal('never')));
+    await place.open(fleet({ name: 'bank', agents: [teller] }));
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Echo, { text: data.text }));
+    const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
+    await app.send(Tell, { who: 'ann', text: 'Quixobar' });
+    await expect.poll(() => isWaiting).toBe(true);
+    expect((await app.forgetUser('ann')).unreached).toEqual([]);
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
   it('a called fleet that is stopped is erased in its files, or named until it runs', async () => {
     const place = await newPlace();
     const define = () => fleet({ name: 'bank', agents: [agent('teller', { offers: [Echo] }, (data) => data.text)] });

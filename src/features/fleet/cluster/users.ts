@@ -86,7 +86,8 @@ export function startUsers(
     /** Waits for the erasures that `skein forget --apply` has left for the nodes. Any others are repeated in the background. */
     async start() {
       const pending = await readPendingErasures(node.database, definition.name);
-      if (pending.length === 0) return void catchUp();
+      const hasUsers = Object.keys(userFields(definition)).length + readErasures(directory).length > 0;
+      if (pending.length === 0) return void (hasUsers && catchUp());
       noteErasures(directory, pending);
       await catchUp();
       const complete = await completeErasures(partitions()).catch(() => []);

@@ -72,6 +72,8 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
   for (const [backlog, rows] of queued) await backlog.erase(rows);
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
+  // The called fleets come first, because they may still answer this fleet's shard.
+  const others = await eraseInCalledFleets(holders, subject, by, via);
   const { reader, sender } = subject.traces ?? NO_TRACES;
   const [erased, nodeResults] = await Promise.all([
     requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
@@ -80,7 +82,6 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
       subject: { ...subject, cause: [...subject.cause, ...reader, ...sender] },
     }),
   ]);
-  const others = await eraseInCalledFleets(holders, subject, by, via);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set(erased.flatMap((one) => one.blobs))];

@@ -6,9 +6,10 @@ import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
 import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
-import { type Contract, isContract } from '../../../core/protocol/index.ts';
+import { isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import type { Flow } from '../../flow/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
@@ -56,15 +57,12 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
 }
 
 /** The methods for the application. `signal` also records which field of a signal's contract names its user. */
-export function applicationMethods<Rest extends unknown[]>(
-  service: UserService,
-  { signal }: { readonly signal: (id: string, signal: never, ...rest: Rest) => Promise<boolean> },
-): ServedUsers & { signal(id: string, signal: Contract | string, ...rest: Rest): Promise<boolean> } {
+export function applicationMethods(service: UserService, flow: Pick<Flow, 'signal'>): ServedUsers & Pick<Flow, 'signal'> {
   return {
     forgetUser: (user, by) => service.forgetUser(user, by),
     exportUser: (user) => service.exportUser(user),
-    signal(id, given, ...rest) {
-      const sent = signal(id, given as never, ...rest);
+    signal(id: string, given: unknown, ...rest: unknown[]) {
+      const sent = flow.signal(id, given as string, ...(rest as []));
       return isContract(given) ? withSignalContract(service, given.type, given.user, sent) : sent;
     },
   };

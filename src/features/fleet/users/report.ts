@@ -136,6 +136,7 @@ function describeMessages({ messages, records }: Stored): UserReport['messages']
 
 function describeStep({ key, value }: ExportedRecord): (Outcome & { readonly name: string })[] {
   const step = value as unknown as StepEntry;
+  if (step.is === 'part') return [{ name: 'callAll', ...describeEnding(step) }];
   if (step.is !== 'ended' || isSystemAgent(key.split('/')[0]!) || (step.kind !== 'step' && step.kind !== 'call')) return [];
   if (step.kind === 'call') return [{ name: step.name, ...describeEnding(step) }];
   // These two store only a secret and the ids of memories.
@@ -156,9 +157,13 @@ function distinctSignals(signals: readonly ExportedSignal[]): ExportedSignal[] {
   return [...orphans.values(), ...sent.values()].toSorted((a, b) => (a.time ?? 0) - (b.time ?? 0));
 }
 
-/** Step results and batches are stored as JSON text. */
+/** Step results and batches are stored as JSON text. Any other value is returned as it is. */
 function parseText(text: Json): Json {
-  return typeof text === 'string' ? (JSON.parse(text) as Json) : text;
+  try {
+    return typeof text === 'string' ? (JSON.parse(text) as Json) : text;
+  } catch {
+    return text;
+  }
 }
 
 function iso(time: number): string {

@@ -2,6 +2,7 @@
 import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
+import { CALLBACK_STEP } from '../../../features/flow/callbacks.ts';
 import { iso } from '../../shared/summary.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
@@ -35,7 +36,7 @@ function describeFact({ kind, key, value }: ProvedFact, isNew: (id: string) => b
       ? `result of ${key!.split('/')[1]}: ${showEnding(fields)}`
       : null;
   if (kind === 'step') {
-    if (fields['is'] !== 'ended' || fields['name'] === 'callback token' || !['step', 'signal'].includes(text('kind')))
+    if (fields['is'] !== 'ended' || fields['name'] === CALLBACK_STEP || !['step', 'signal'].includes(text('kind')))
       return null;
     const ending =
       text('kind') === 'signal' && fields['value'] === undefined ? 'timed out' : showEnding(fields, text('kind') === 'step');
