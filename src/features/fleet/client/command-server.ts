@@ -125,7 +125,9 @@ export class CommandServer {
         return flow.cancel(request.id, request);
       case 'forget-user':
         return this.#jobs.answer(request, () =>
-          request.task === undefined ? flow.forgetUser(request.user, request) : flow.performUserTask(request.task),
+          request.task === undefined
+            ? flow.forgetUser(request.user, { person: request.person, common: request.common === true })
+            : flow.performUserTask(request.task),
         );
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));

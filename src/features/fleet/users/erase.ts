@@ -14,6 +14,7 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
 import { eraseInCalledFleets } from './called-fleets.ts';
+import { learnedIds, type LedgerEntries } from './learned.ts';
 import type { NodeErased } from './node-data.ts';
 import type { Erased, Stopped } from './partition-eraser.ts';
 import type { PartitionExport } from './partition-export.ts';
@@ -75,6 +76,11 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
   // The called fleets come first, because they may still answer this fleet's shard.
   const others = await eraseInCalledFleets(holders, subject, by, via);
   const { reader, sender } = subject.traces ?? NO_TRACES;
+  // The memory must know what the history shows before that history is erased.
+  const learned = learnedIds(
+    await requests.all<LedgerEntries, PartitionTask>(partitions, { do: 'export', subject, only: 'learned' }),
+  );
+  if (learned.length > 0) await requests.all(nodes, { do: 'note', erasure, learned });
   const [erased, nodeResults] = await Promise.all([
     requests.all<Erased, PartitionTask>(partitions, { do: 'erase', subject }),
     requests.all<NodeErased, NodeTask>(nodes, {
@@ -95,6 +101,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
     journaled: total('journaled'),
     entries: total('entries'),
     memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
+    commonMemories: [...new Set(nodeResults.flatMap(({ common = [] }) => common))],
     called: others.called,
     unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject, via.length > 0)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
@@ -106,7 +113,11 @@ export async function exportUser(holders: Holders, id: string): Promise<UserExpo
   const linked = await collectSubject(requests, holders.partitions, { user, at: Date.now() }, []);
   const { subject, gaps } = await addTraces(requests, holders.partitions, linked);
   const parts = await requests.all<PartitionExport, PartitionTask>(holders.partitions, { do: 'export', subject });
-  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
+  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, {
+    do: 'export',
+    user,
+    learned: learnedIds(parts),
+  });
   const queued = [...(await findBackloggedMessages(holders, user)).values()].flat();
   const records: Record<string, ExportedRecord[]> = {};
   for (const [table, found] of parts.flatMap((part) => Object.entries(part.records)))

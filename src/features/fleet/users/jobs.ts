@@ -19,6 +19,7 @@ export type UserRequest = JobRequest & {
   readonly op: 'forget-user' | 'export-user';
   readonly user: string;
   readonly person?: string | undefined;
+  readonly common?: boolean;
   /** Replaces `user`, which is then empty so that a fleet of release 0.3.0 refuses the request. */
   readonly task?: FleetTask;
 };

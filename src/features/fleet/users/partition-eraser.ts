@@ -32,6 +32,7 @@ import {
 import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../../flow/core/steps.ts';
 import { signalFieldKey, tracePrefix } from '../../flow/core/user-index.ts';
+import { learnEntries } from './learned.ts';
 import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
@@ -88,7 +89,10 @@ export async function performTask(store: ErasableStore, writer: PartitionWriter,
     const traces = task.subject === undefined ? readTraces(store, task.user) : searchTraces(store, task.subject, fields);
     return { traces: await traces, ...(await readLinks(store, task.user)) };
   }
-  if (task.do === 'export') return exportPartition(store, new UserData(store, task.subject, fields));
+  if (task.do === 'export') {
+    const data = new UserData(store, task.subject, fields);
+    return task.only === 'learned' ? learnEntries(data) : exportPartition(store, data);
+  }
   const eraserFor = (subject: Subject): PartitionEraser =>
     new PartitionEraser(store, writer, subject, new UserData(store, subject, fields));
   const eraser = eraserFor(task.subject);

@@ -281,6 +281,7 @@ export const FLEET: Commands = {
     ],
     flags: userFlags({
       user: { type: 'string', value: 'ID', excludes: { flags: ['list', 'apply'] }, help: "The user's id, as in their messages" },
+      common: { type: 'boolean', needs: ['user'], help: 'Also erase the common memories that their messages wrote' },
       list: {
         type: 'boolean',
         excludes: { flags: ['apply'] },

@@ -10,8 +10,10 @@ export async function forgetCommand(flags: Parsed, surface: Surface): Promise<Re
     return (await import('./erasure-list.ts')).erasureListCommand(flags, surface);
   if (flags.text('user') === null)
     throw failure('usage', 'skein forget requires --user with the id of an end user', 'skein forget --user ID');
-  const by = { person: 'skein forget' };
-  const { fleets: asked, unreached } = await inEachFleet('forget', flags, surface, (users, user) => users.forgetUser(user, by));
+  const options = { person: 'skein forget', common: flags.on('common') };
+  const { fleets: asked, unreached } = await inEachFleet('forget', flags, surface, (users, user) =>
+    users.forgetUser(user, options),
+  );
   // A called fleet is listed like the others. If it was also asked directly, and before its caller, it has one entry.
   const fleets = [...asked];
   for (const { called = [], outOfReach } of asked)
