@@ -40,6 +40,8 @@ export async function exportErasures(home: string, cluster: ClusterSettings): Pr
     ...directories.flatMap(([fleet, directory]) => readErasures(directory).map((one) => ({ fleet, ...one }))),
     ...(cluster.store === undefined ? [] : await withDatabase(cluster, listErasures)),
   ];
+  // Of two copies of an erasure, the one that says `common` wins.
+  all.sort((a, b) => Number(a.common === true) - Number(b.common === true));
   return [...new Map(all.map((one) => [`${one.fleet} ${one.user} ${one.at}`, one])).values()].toSorted((a, b) => a.at - b.at);
 }
 
@@ -65,7 +67,10 @@ async function applyToFleet(
   fleet: string,
   list: readonly FleetErasure[],
 ): Promise<string[] | null> {
-  const task = { do: 'repeat', erasures: list.map(({ user, at }) => ({ user, at })) } as const;
+  const task = {
+    do: 'repeat',
+    erasures: list.map(({ user, at, common }) => ({ user, at, ...(common === true && { common }) })),
+  } as const;
   if (given.store === undefined) {
     // A node's record may name the database from before the restore.
     if (existsSync(recordPath(home, fleet))) throw new Error('it runs in a cluster: pass --store with the restored database');

@@ -121,7 +121,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     const first = await place.open(shop());
     await Promise.all([visit(first, 'ann', 'Quixobar'), visit(first, 'bob', 'Zanzubar')]);
     await servers.postgres.program('pg_dump', place.cluster.store, '-f', `${homes}.sql`);
-    expect((await first.forgetUser('ann')).unreached).toEqual([]);
+    expect((await first.forgetUser('ann', { common: true })).unreached).toEqual([]);
     await first.call(Tell, { who: 'bob', text: 'Laterbar' });
     await first.settled();
     await first.close();
@@ -132,7 +132,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
       const [file, elsewhere] = [join(newHome(), 'erasures.json'), ['--home', newHome()]];
       const { out } = await runCli(['forget', '--list', '--store', place.cluster.store, ...elsewhere]);
       expect(JSON.parse(out).erasures).toEqual([
-        { fleet: 'shop', user: expect.stringMatching(/^[0-9a-f]{40}$/), at: expect.any(Number) },
+        { fleet: 'shop', user: expect.stringMatching(/^[0-9a-f]{40}$/), at: expect.any(Number), common: true },
       ]);
       const apply = (text) => (
         writeFileSync(file, text),

@@ -10,7 +10,7 @@ import type { ErasedCounts, Holders, Subject, UserErasure } from './types.ts';
 /** `via` are the fleets that the erasure has reached already. */
 export async function eraseInCalledFleets(
   { fleet: own, others }: Holders,
-  { user, at, agent, traces }: Subject,
+  { user, at, common, agent, traces }: Subject,
   by: string,
   via: readonly string[],
 ): Promise<Pick<UserErasure, 'called' | 'unreached'>> {
@@ -22,10 +22,16 @@ export async function eraseInCalledFleets(
   const reached = new Set([...via, own]);
   const follow = async (fleet: string): Promise<void> => {
     reached.add(fleet);
-    const results = (await others.ask(fleet, { do: 'follow', erasure: { user, at }, by, via: [...reached] })) as UserErasure[];
+    const results = (await others.ask(fleet, {
+      do: 'follow',
+      erasure: { user, at, ...(common === true && { common }) },
+      by,
+      via: [...reached],
+    })) as UserErasure[];
     const total = (field: keyof ErasedCounts): number => results.reduce((sum, one) => sum + one[field], 0);
     const [messages, records, journaled] = [total('messages'), total('records'), total('journaled')];
-    called.push({ fleet, messages, records, journaled, entries: total('entries'), memories: total('memories') });
+    const commonMemories = results.flatMap((one) => one.commonMemories);
+    called.push({ fleet, commonMemories, messages, records, journaled, entries: total('entries'), memories: total('memories') });
     called.push(...results.flatMap((one) => one.called));
     for (const one of called) reached.add(one.fleet);
     unreached.push(...results.flatMap((one) => one.unreached).map((detail) => `in the called fleet ${fleet}: ${detail}`));

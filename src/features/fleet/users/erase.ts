@@ -53,7 +53,7 @@ export interface EraseOptions {
   readonly by: string;
   /** False if no host is running that could stop open messages. */
   readonly isRunning: boolean;
-  /** If another fleet's erasure has led here: the fleets that it has reached. */
+  /** Set if it follows from another erasure, which is repeated or came from a calling fleet: the fleets that it has reached. */
   readonly via?: readonly string[];
 }
 
@@ -65,7 +65,7 @@ export interface EraseOptions {
  * 4. Records the outcome: `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
  */
 export async function eraseUser(holders: Holders, erasure: ErasureNote, options: EraseOptions): Promise<UserErasure> {
-  const { by, isRunning, via = [] } = options;
+  const { by, isRunning, via } = options;
   const requests = new HolderRequests();
   const { partitions, nodes } = holders;
   await requests.all(nodes, { do: 'note', erasure });
@@ -74,7 +74,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
-  const others = await eraseInCalledFleets(holders, subject, by, via);
+  const others = await eraseInCalledFleets(holders, subject, by, via ?? []);
   const { reader, sender } = subject.traces ?? NO_TRACES;
   // The memory must know what the history shows before that history is erased.
   const learned = learnedIds(
@@ -103,7 +103,7 @@ export async function eraseUser(holders: Holders, erasure: ErasureNote, options:
     memories: new Set(nodeResults.flatMap(({ memories }) => memories)).size,
     commonMemories: [...new Set(nodeResults.flatMap(({ common = [] }) => common))],
     called: others.called,
-    unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject, via.length > 0)],
+    unreached: [...waiting, ...requests.problems, ...left, ...describeErasureGaps(holders, subject, via !== undefined)],
     outOfReach: holders.isCluster ? [...OUT_OF_REACH, DATABASE_OUT_OF_REACH] : OUT_OF_REACH,
   };
 }
@@ -173,7 +173,7 @@ export async function repeatErasures(holders: Holders, erasures: readonly Erasur
   const latest = new Map(complete.toSorted((a, b) => a.at - b.at).map(({ user, at }) => [user, at]));
   for (const erasure of erasures.toSorted((a, b) => b.at - a.at)) {
     if (erasure.at <= (latest.get(erasure.user) ?? 0)) continue;
-    unreached.push(...(await eraseUser(holders, erasure, { by: 'an earlier request', isRunning })).unreached);
+    unreached.push(...(await eraseUser(holders, erasure, { by: 'an earlier request', isRunning, via: [] })).unreached);
     latest.set(erasure.user, erasure.at);
   }
   return unreached;
@@ -287,9 +287,13 @@ function openNote(open: readonly string[], isRunning: boolean): string {
     : `${what} cannot be cancelled while the fleet is down: its next start finishes the erasure`;
 }
 
-/** `isCalled` says that the user came with a call from another fleet, which needs no contract that names them. */
-function describeErasureGaps({ fields }: Holders, { agent, message, traces = NO_TRACES }: Subject, isCalled: boolean): string[] {
-  if (isCalled || Object.keys(fields).length + message.length > 0 || traces.field.some((one) => !one.endsWith('/')))
+/** A fleet that is only called needs no contract that names users, so an erasure that follows from another expects none. */
+function describeErasureGaps(
+  { fields }: Holders,
+  { agent, message, traces = NO_TRACES }: Subject,
+  isFollowUp: boolean,
+): string[] {
+  if (isFollowUp || Object.keys(fields).length + message.length > 0 || traces.field.some((one) => !one.endsWith('/')))
     return agent.filter((name) => name !== CALL_AGENT).map(agentNote);
   return ['no contract of this fleet has the option "user", so it cannot tell which messages are theirs'];
 }

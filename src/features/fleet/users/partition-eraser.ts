@@ -33,7 +33,7 @@ import type { StoredOutline } from '../inspect/source.ts';
 import type { Ending } from '../../flow/core/steps.ts';
 import { signalFieldKey, tracePrefix } from '../../flow/core/user-index.ts';
 import { learnEntries } from './learned.ts';
-import { FINISHED_TABLES, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
+import { FINISHED_TABLES, idsOfContent, idsOfRecord, MESSAGE_TABLES, OPEN_TABLES } from './ownership.ts';
 import { exportPartition } from './partition-export.ts';
 import { mergeTraces, NO_TRACES } from './signals.ts';
 import { readTraces, searchTraces, traceKeys } from './traces.ts';
@@ -117,6 +117,8 @@ class PartitionEraser {
   readonly #subject: Subject;
   readonly #data: UserData;
   readonly #blobs = new Set<string>();
+  /** The readers of the user's signals that had an error or attributes, which the search index copies. */
+  readonly #indexedReaders = new Set<string>();
   readonly #unreached = new Set<string>();
 
   constructor(store: ErasableStore, writer: PartitionWriter, subject: Subject, data: UserData) {
@@ -171,7 +173,12 @@ class PartitionEraser {
     for (const batch of batches(parts, PARTS_PER_ENTRY, ({ length }) => length)) await this.#appendErasureEntry({ parts: batch }); // oxlint-disable-line no-await-in-loop -- in order
     await this.#store.eraseParts(parts);
     // Remove the messages from the message search index.
-    await this.#store.unindex([...this.#data.ids, ...this.#subject.cause, ...(this.#subject.traces?.sender ?? [])]);
+    await this.#store.unindex([
+      ...this.#data.ids,
+      ...this.#subject.cause,
+      ...(this.#subject.traces?.sender ?? []),
+      ...this.#indexedReaders,
+    ]);
     // Each element of `parts` starts with three numbers that identify a journal row. The rest are the positions of its erased
     // parts.
     const journaled = parts.reduce((sum, { length }) => sum + length - 3, 0);
@@ -201,6 +208,7 @@ class PartitionEraser {
       const traces = scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], tracePrefix(user));
       if (!hasNewer) await this.#remove(await Array.fromAsync(traces));
     }
+    if (this.#subject.common === true) await this.#mark([`common-${erasureMark(this.#subject)}`]);
     const entry = {
       kind: 'decision',
       body: { forgot: user, messages: message.length, complete: outcome === 'erased', by },
@@ -284,7 +292,10 @@ class PartitionEraser {
     for await (const row of this.#data.rows()) {
       const positions = new Set<number>();
       for (const [position, { content, text }] of journalParts(row, this.#store.cipher).entries()) {
-        if (content === null || this.#data.relationToUser(content) === null) continue;
+        const relation = content === null ? null : this.#data.relationToUser(content);
+        if (content === null || relation === null) continue;
+        if (relation === 'reader' && /"(?:error|failed|attributes)"/.test(text))
+          for (const id of idsOfContent(content)) this.#indexedReaders.add(id);
         positions.add(position);
         this.#noteBlobs(text);
         if ('write' in content)

@@ -24,7 +24,7 @@ export interface UserErasure {
   /** The ids of the common memories that their messages wrote, and that remain. `unreached` names them too. */
   readonly commonMemories: readonly string[];
   /** The other fleets that their messages called, each with what was erased there. The numbers above leave these out. */
-  readonly called: readonly (ErasedCounts & { readonly fleet: string })[];
+  readonly called: readonly (ErasedCounts & { readonly fleet: string; readonly commonMemories: readonly string[] })[];
   /** What may still hold their data, here or in a called fleet, and what to do about it. */
   readonly unreached: readonly string[];
   /** What no erasure reaches, such as earlier backups. */

@@ -105,7 +105,18 @@ export {
 } from './run-payload.ts';
 export { isKeyedByUser } from './erasure.ts';
 export type { ErasureRequest } from './erasure-request.ts';
-export { hashStateOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
+export {
+  hashStateOwner,
+  type LinkKind,
+  sentSignalName,
+  SIGNAL_FIELD_PREFIX,
+  signalFieldKey,
+  type TraceKind,
+  tracePrefix,
+  USER_TABLE,
+  userPrefix,
+  writersPrefix,
+} from './user-index.ts';
 export { userFromSession, withUser } from './users.ts';
 export { PARTS_MAX, STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';

@@ -10,6 +10,7 @@
  *   unindexed/<hash>             the user had messages from before their contract named a user
  *   blob/<hash>/<name>           a blob that the user's erasure has yet to delete
  *   erasure/<time>-<hash>        an erasure that is complete
+ *   common-erasure/<time>-<hash> that erasure included the user's common memories
  *   signal/<type>/<field>        the field that names the user in a signal's contract; empty if it has none
  *   trace/<hash>/<kind>/<name>   where their data went outside their own messages; see `TraceKind`
  */
