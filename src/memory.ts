@@ -30,6 +30,16 @@ export type {
 } from './features/memory/index.ts';
 export type { Agreement, ConsensusGroup, ConsensusOptions } from './features/memory/index.ts';
 export { connectMemory, type MemoryConnection, type MemoryConnectionOptions } from './features/memory/connection.ts';
+export type {
+  AddMemoryOptions,
+  ConversationMessage,
+  ListMemoryOptions,
+  MemoryChange,
+  MemoryItem,
+  SearchMemoryOptions,
+  UserMemory,
+} from './features/memory/index.ts';
+export type { Metadata, MetadataComparison, MetadataFilter } from './core/contracts/index.ts';
 export { MemoryImportError } from './features/memory/transfer/import.ts';
 export type {
   ExportOptions,

@@ -56,3 +56,5 @@ export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } fro
 export { withUsers } from './users.ts';
 export { applyErasures, exportErasures, type FleetErasure } from './erasure-list.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';
+export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/users.ts';
+export { selectWritableMemories } from './memory/targets.ts';

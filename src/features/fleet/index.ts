@@ -68,6 +68,8 @@ export type { UserReport } from './users/report.ts';
 export type { ProvedFact } from './inspect/proof-check.ts';
 export { askRemoteFleet, remoteUsers, type ServedUsers } from './users/methods.ts';
 export { askEmbeddedFleet, embeddedOutlines, repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
+export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
+export { fleetOfUserToken } from './users/tokens.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
 export { type AgentState, listStates } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';

@@ -1,6 +1,7 @@
 import { learnFacts } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
-import { expect, it } from 'vitest';
+import { simulateFleet } from 'skein/testing';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { opened } from '../fleet/running-fleets.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, PRICE } from './sdks.ts';
@@ -9,7 +10,7 @@ const Say = defineContract('say', Type.Object({ who: Type.String(), text: Type.S
 
 it('extracted facts are paid once, belong to their user, and end earlier values', async () => {
   const job = (value, since) => ({ facts: [{ text: `Ann works at ${value}`, subject: 'Employer', value, since }] });
-  const answers = [job('Acme', '2020-01-01'), job('Globex', null), { facts: [{ text: 7 }] }];
+  const answers = [job('Acme', '2020-01-01'), job('Globex', null), { facts: 7 }];
   const server = await modelServer((_, number) => ({ text: JSON.stringify(answers[number - 1]) }));
   const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
     if (text.startsWith('?'))
@@ -27,4 +28,55 @@ it('extracted facts are paid once, belong to their user, and end earlier values'
   const earlier = `?{"validAt":${Date.UTC(2021, 0)}}`;
   expect([await say('ann', '?{}'), await say('ann', earlier), await say('bob', '?{}')]).toEqual([['Globex'], ['Acme'], []]);
   await expect(say('ann', 'nonsense')).rejects.toThrow('valid list of facts');
+});
+
+it("the model names the fact that a new one replaces, but only among the user's own, and a bad fact loses no other", async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  let facts;
+  const server = await modelServer(() => ({ text: JSON.stringify({ facts }) }));
+  const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) =>
+    text === '?' ? ctx.recall({ limit: 20 }) : learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE }),
+  );
+  const app = await opened(fleet({ name: 'shop', agents: [desk] }));
+  const say = async (...extracted) => {
+    facts = extracted;
+    await app.call(Say, { who: 'ann', text: 'pizza' });
+    await app.settled();
+    return app.call(Say, { who: 'ann', text: '?' });
+  };
+  const common = await (await app.memory()).learn({ text: 'We sell pizza', scope: 'universal' });
+  const first = await say({ text: 'Loves pizza' }, { text: 'Short way', subject: 'way', value: 'left' });
+  const loves = first.find(({ text }) => text === 'Loves pizza').id;
+  const long = 'left and right, '.repeat(20).trim();
+  const second = await say(
+    null,
+    { text: 'x'.repeat(20_000) },
+    { text: 'Dislikes pizza', replaces: [loves, common, 'made up'] },
+    { text: long, subject: 'way', value: long },
+    { text: 'In Lyon', subject: 'city', value: 'Lyon' },
+    { text: 'In Ghent', subject: 'city', value: 'Ghent', since: 'soon' },
+  );
+  expect(second.map(({ text }) => text).toSorted()).toEqual(['Dislikes pizza', 'In Ghent', 'We sell pizza', long]);
+  expect(JSON.stringify(server.requests[1])).toContain(loves);
+  expect(JSON.stringify(server.requests[1])).not.toContain(common);
+  expect(warn.mock.calls.flatMap(([text]) => /^learnFacts left out a fact: (.*)/.exec(text)?.[1] ?? [])).toEqual([
+    'it has no text',
+    'its text has 20000 characters, and the limit is 16384',
+    'the conversation gives a later value for its subject',
+  ]);
+});
+
+it('facts end each other in a simulation too', async () => {
+  const desk = agent('desk', { offers: [Say] }, async ({ text }, ctx) => {
+    const known = await ctx.recall({});
+    if (text === '?') return known.map((one) => one.text);
+    ctx.learn({ text: `in ${text}`, subject: 'city', relation: 'is', object: text });
+    ctx.learn({ text: `loves ${text}`, replaces: known.filter(({ subject }) => subject === null).map(({ id }) => id) });
+    return null;
+  });
+  await simulateFleet(fleet({ name: 'shop', agents: [desk] }), { seeds: 2 }, async (app) => {
+    for (const text of ['Lyon', 'Ghent']) await app.call(Say, { who: 'ann', text }).then(() => app.settled());
+    expect((await app.call(Say, { who: 'ann', text: '?' })).toSorted()).toEqual(['in Ghent', 'loves Ghent']);
+  });
 });

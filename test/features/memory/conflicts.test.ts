@@ -149,7 +149,7 @@ describe('mistaken input', () => {
     const home = temporary('resolve');
     const memory = await open({ home });
     await command(home, 'learn', 'one', '--fact', 'flags = --size=1');
-    await command(home, 'learn', 'two', '--fact', 'flags=a=b');
+    await command(home, 'learn', 'two', '--fact', 'flags=a=b', '--tag', 'other');
     expect(new Set(memory.engrams().map(({ object }) => object))).toEqual(new Set(['--size=1', 'a=b']));
     const [{ id }] = await memory.conflicts();
     for (const words of [['newst'], ['Highest confidence'], ['theirs'], ['0'], ['3'], ['1', '2'], ['both', 'please'], []])

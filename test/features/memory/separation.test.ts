@@ -192,6 +192,16 @@ describe('a later value of a fact', () => {
     expect(await at(9000)).toEqual(['works at Globex']);
   });
 
+  it.each([
+    [{}, 0],
+    [{ config: { conflicts: { belief: 'fork' } } }, 1],
+    [{ onConflict: () => {} }, 1],
+  ])('without a date ends the earlier one, unless the program handles conflicts: %o', async (options, conflicts) => {
+    const { memory, texts } = await open(options);
+    for (const object of ['Acme', 'Globex']) await memory.learn({ text: object, subject: 'cy', relation: 'is', object });
+    expect([(await memory.conflicts()).length, (await texts({})).length]).toEqual([conflicts, 1 + conflicts]);
+  });
+
   it('is a conflict if it has another author or other tags', async () => {
     for (const [more, caller] of [
       [{}, { agent: 'agent:memory/other' }],

@@ -36,6 +36,8 @@ import {
   askOwnNode,
   finishErasures,
   fleetsBeside,
+  serveTokens,
+  tokenMethods,
   userFields,
   userMethods,
 } from '../users/methods.ts';
@@ -83,6 +85,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         isCluster: false,
       });
       const users = userMethods(holders);
+      const answerToken = serveTokens({ definition, directory, memory });
       // The backlog has the messages that clients queued while the fleet was down.
       const backlog = Promise.all([host.flow, host.client]).then(([flow, client]) =>
         serveBacklog(definition, {
@@ -95,7 +98,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           isResponsible: () => true,
         }),
       );
-      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users }));
+      const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
       const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh, shards });
@@ -120,6 +123,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           ...methods,
           ...(await backlog).methods,
           ...applicationMethods(users, (await backlog).methods),
+          ...tokenMethods(answerToken),
           memory: () => memory.open(),
           metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
           readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),

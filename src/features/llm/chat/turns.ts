@@ -8,6 +8,7 @@ import type { AgentContext } from '../../flow/context.ts';
 import { type Agent, agent, type AgentOptions } from '../../flow/open.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { answerTurn, type ChatOptions, type ChatSdk, type Turn } from './answer-turn.ts';
+import { aChatMemory, extractionPrice } from './memory.ts';
 import { chatContract, type ChatMessage } from './message.ts';
 
 // High defaults, because a turn mostly waits for its model. `waitingMax` limits the queued and running turns together.
@@ -44,6 +45,7 @@ const CHAT_RULES: Readonly<Record<keyof ChatOptions<unknown>, OptionRule>> = {
   maxHistoryTokens: is.integer(1),
   compact: is.function,
   messageMetadata: is.function,
+  memory: aChatMemory,
 };
 
 /** Defines the agent, whose handler is `answerTurn`. */
@@ -59,10 +61,13 @@ export function defineChat<Item, O extends DurableOptions>(
     ...CHAT_RULES,
     ...Object.fromEntries(AGENT_OPTIONS.map((key) => [key, is.anything])),
   });
-  if ((options.budget?.usd ?? options.perKey?.budget?.usd) !== undefined && options.price === undefined)
+  const hasDollarBudget = (options.budget?.usd ?? options.perKey?.budget?.usd) !== undefined;
+  if (hasDollarBudget && options.price === undefined)
     throw new InvalidOptionError(
       `${owner}: a budget in dollars needs "price", such as { inputPerMillion: 3, outputPerMillion: 15 }`,
     );
+  if (hasDollarBudget && typeof options.memory === 'object' && extractionPrice(options.memory, options.price) === undefined)
+    throw new InvalidOptionError(`${owner}: a budget in dollars needs "memory.price" for "memory.model"`);
   const pick = (keys: readonly string[]): object =>
     Object.fromEntries(Object.entries(options).filter(([key]) => keys.includes(key)));
   const own = { chat: pick(Object.keys(CHAT_RULES)), adapter: pick(Object.keys(sdk.rules)) as O };

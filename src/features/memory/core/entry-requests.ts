@@ -10,7 +10,7 @@
  * (the cap on its confidence, in thousandths) never exceeds that of the memories that it cites as `sources`. An instance scope
  * belongs to one conversation or process of an agent, or to one end user.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { fromBase64, type Millis } from '../../../core/kernel/index.ts';
 import type { Effects, StoredRecord } from '../../../core/ports/index.ts';
 import { cappedAuthority } from '../trust/index.ts';
@@ -34,6 +34,8 @@ import type { EntryScope, EntryChanges } from './entry-scope.ts';
 import { tombstoneKind } from './tombstones.ts';
 import { Erasures } from './erasures.ts';
 import { type Data, type MessageHandler, type MessageTurn, errorAnswer, on, type MemoryPart, type Turn } from './actor-part.ts';
+import { replacedIds } from './fact-periods.ts';
+import { checkReplaced, withSuccession } from './replace-request.ts';
 import { choosePartition } from './placement.ts';
 import { redact, sharedForm } from './redact.ts';
 import type { PolicyCheck } from './policy-check.ts';
@@ -88,9 +90,7 @@ export class EntryRequests implements MemoryPart {
 
   get handles(): readonly MessageHandler[] {
     return [
-      on(memory.LearnIntent, ({ type = 'semantic', scope, ...input }, incoming) =>
-        this.learn(incoming, scope ?? this.#defaultScope(type, incoming.speaker), { ...input, type }),
-      ),
+      on(memory.LearnIntent, (request, incoming) => this.#onLearn(request, incoming)),
       on(memory.ExperienceIntent, (data, incoming) => this.#experience(data, incoming)),
       on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) =>
         this.attend(incoming, text, incoming.now + keep, links),
@@ -159,6 +159,22 @@ export class EntryRequests implements MemoryPart {
     return requestingUser(requester) === null ? this.#config.defaultScopes[type] : 'instance';
   }
 
+  #onLearn(request: memory.LearnRequest, incoming: MessageTurn): memory.MemoryAnswer {
+    const { speaker: requester } = incoming;
+    const { type = 'semantic', scope = this.#defaultScope(type, requester), ...input } = memory.withReplacesAsLinks(request);
+    const partitions = new Set<string>();
+    for (const id of [request.replaces ?? []].flat()) {
+      const target = this.readIfAllowed(id, requester);
+      const refused = checkReplaced(id, target, resolveScopeName(scope, requester), requester);
+      if (refused !== null) return refused;
+      if (this.#scopes.findByEntryId(id)!.isGoverned)
+        return errorAnswer('denied', `the consensus group decides on ${id}: use the option "replaces" of learnWithConsensus`);
+      if (partitions.add(target!.scope).size > 1)
+        return errorAnswer('invalid', `the memories in "replaces" are in different partitions: ${[...partitions].join(', ')}`);
+    }
+    return this.learn(incoming, scope, { ...input, type });
+  }
+
   /** Creates a memory in `requestedScope`, with the sender as its author, if the sender may write there. */
   learn(incoming: MessageTurn, requestedScope: string, input: EntryInput): memory.MemoryAnswer {
     return isVerification(input.relation)
@@ -176,12 +192,18 @@ export class EntryRequests implements MemoryPart {
     const status = input.status ?? ((input.sources?.length ?? 0) > 0 ? 'inferred' : 'observed');
     const { type = 'semantic', text = '', subject = null, tags = [] } = input;
     // If the scope is split into sub-scopes (partitions), choose one. Otherwise this is the scope itself.
-    const part = choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
+    // A memory can end only those of its own partition, so it joins the ones that it replaces.
+    const part =
+      replacedIds(input)
+        .flatMap((id) => this.#scopes.findScopeName(id) ?? [])
+        .find((each) => baseScopeName(each) === baseScopeName(name)) ??
+      choosePartition(baseScopeName(name), this.#scopes.settings(name).partition, { type, text, subject, tags }, now);
     const scope = this.#scopes.getForCreate(part, draft, out);
     const user = requestingUser(requester);
     const { session } = incoming.envelope;
     const owner = user !== null && isUserScope(name) && session !== '' ? { user: session } : {};
-    const answer = toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...draft, ...owner }, now));
+    const content = withSuccession(draft, scope, requester, this.#config);
+    const answer = toWriteAnswer(scope, scope.create({ confidence: 1000, status, ...content, ...owner }, now));
     if (!answer.ok || user === null || isUserScope(name)) return answer;
     const link = writeLink(this.#scopes, user, answer.id!, requester.name, incoming);
     if (link.ok) return answer;
@@ -221,6 +243,8 @@ export class EntryRequests implements MemoryPart {
     if (input.status === 'verified') {
       return errorAnswer('invalid', 'an agent cannot mark its own memory as verified: another agent must call verify()');
     }
+    const problem = input.metadata === undefined ? null : memoryMetadata.metadataProblem(input.metadata);
+    if (problem !== null) return errorAnswer('invalid', problem);
     const authorities: number[] = [];
     for (const id of input.sources ?? []) {
       const authority = this.#readableScope(id, requester)?.readAuthority(id) ?? null;

@@ -241,7 +241,7 @@ describe('one input', () => {
 
   it('does so where hundreds answer one question, say the same, or follow from each other', async ({ annotate }) => {
     await annotate('eight hundred memories');
-    const net = new MemoryNet(1);
+    const net = new MemoryNet(1, { endsUndated: false });
     const [host] = net.hosts;
     const all = watched(net);
     const learn = (said: object): string =>
