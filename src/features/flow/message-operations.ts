@@ -52,6 +52,7 @@ export class MessageOperations {
         name,
         data: stored,
         barred,
+        ...(contract?.user !== undefined && { userField: contract.user }),
       });
       // Without a user of its own, the handler may mean the message of any user. The actor cannot derive that id.
       const recipient = user === undefined ? flow?.findRecipient?.(to, sender) : undefined;
