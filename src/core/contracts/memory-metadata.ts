@@ -1,5 +1,5 @@
 /** The metadata of a memory, and the filters that select memories by it. */
-import { isPlainObject, type Json } from '../kernel/index.ts';
+import { isPlainObject, isWellFormed, type Json } from '../kernel/index.ts';
 
 export const JSON_CHARS_MAX = 16_384;
 const DEPTH_MAX = 16;
@@ -118,7 +118,7 @@ function comparisonProblem(operator: string, operand: unknown, path: string): st
 }
 
 function jsonProblem(value: unknown, name: string, depth: number): string | null {
-  if (typeof value === 'string') return value.isWellFormed() ? null : `"${name}" contains half of a surrogate pair`;
+  if (typeof value === 'string') return isWellFormed(value) ? null : `"${name}" contains half of a surrogate pair`;
   if (isScalar(value)) return null;
   if (!Array.isArray(value) && !isObject(value))
     return `"${name}" must be JSON: a string, a finite number, a boolean, null, a list or a plain object`;
@@ -133,7 +133,13 @@ function firstProblem(
 ): string | null {
   // `entries` of a list includes its holes.
   for (const [key, value] of Array.isArray(parent) ? (parent as unknown[]).entries() : Object.entries(parent)) {
-    const problem = check(String(key), value, `${name}.${String(key).slice(0, 64).toWellFormed()}`);
+    const problem = check(
+      String(key),
+      value,
+      `${name}.${String(key)
+        .slice(0, 64)
+        .replaceAll(/\p{Cs}/gu, '\uFFFD')}`,
+    );
     if (problem !== null) return problem;
   }
   return null;

@@ -37,6 +37,7 @@ export interface ConversationMessage {
   readonly content?: string | readonly { readonly type: string; readonly text?: string }[] | null;
 }
 
+/** The options of `add`. */
 export interface AddMemoryOptions {
   /** Stored with each memory that the call adds. */
   readonly metadata?: memoryMetadata.Metadata;
@@ -48,6 +49,7 @@ export interface AddMemoryOptions {
   readonly signal?: AbortSignal;
 }
 
+/** The options of `search`. */
 export interface SearchMemoryOptions {
   /** Applies before the limit. */
   readonly filter?: memoryMetadata.MetadataFilter;
@@ -55,6 +57,7 @@ export interface SearchMemoryOptions {
   readonly limit?: number;
 }
 
+/** The options of `list`. */
 export interface ListMemoryOptions {
   /** Applies before the limit. */
   readonly filter?: memoryMetadata.MetadataFilter;
