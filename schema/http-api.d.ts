@@ -778,6 +778,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/users/tokens": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Create a short-lived token for one end user's browser */
+        readonly post: operations["createUserToken"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/members": {
         readonly parameters: {
             readonly query?: never;
@@ -1551,6 +1568,8 @@ export interface components {
             readonly type: string;
             /** @description A list leaves out the data of a large message */
             readonly data?: unknown;
+            /** @description The end user of the message */
+            readonly user?: string;
             readonly messageId: string;
             readonly correlation: string;
             readonly hash: string;
@@ -1748,6 +1767,21 @@ export interface components {
             /** @constant */
             readonly received: true;
         };
+        readonly CreateUserTokenRequest: {
+            readonly user: string;
+            readonly contracts: readonly string[];
+            /** @description The signals that the user may send. Default: any */
+            readonly signals?: readonly string[];
+            /** @description The tools whose own request for approval the user answers. Needs the role approver too */
+            readonly confirms?: readonly string[];
+            /** @description At most a day. Default: 15 minutes */
+            readonly ttlMs?: number;
+        };
+        readonly CreateUserTokenResponse: {
+            readonly token: string;
+            /** @description In milliseconds since the epoch */
+            readonly expiresAt: number;
+        };
         /** DeadLetterAddress */
         readonly DeadLetterAddress: {
             readonly host: string;
@@ -1812,6 +1846,8 @@ export interface components {
             readonly id: string;
             /** @description The id that its sender chose */
             readonly name?: string;
+            /** @description Its end user */
+            readonly user?: string;
             readonly type: string | null;
             /** @enum {string} */
             readonly state: "delayed" | "queued" | "running" | "waiting" | "completed" | "failed" | "cancelled";
@@ -1902,6 +1938,8 @@ export interface components {
                 readonly id: string;
                 /** @description The id that its sender chose */
                 readonly name?: string;
+                /** @description Its end user */
+                readonly user?: string;
                 readonly type: string | null;
                 /** @enum {string} */
                 readonly state: "delayed" | "queued" | "running" | "waiting" | "completed" | "failed" | "cancelled";
@@ -2072,6 +2110,8 @@ export interface components {
         };
         readonly ForgetUserRequest: {
             readonly user: string;
+            /** @description Also erase the common memories that their messages wrote. Default: false */
+            readonly common?: boolean;
         };
         readonly ForgetUserResponse: {
             readonly messages: number;
@@ -2079,6 +2119,8 @@ export interface components {
             readonly journaled: number;
             readonly entries: number;
             readonly memories: number;
+            /** @description The ids of the common memories that their messages wrote, and that remain */
+            readonly commonMemories: readonly string[];
             /** @description What was not reached, and why. Empty if the result is complete */
             readonly unreached: readonly string[];
             /** @description What no erasure reaches, such as earlier backups */
@@ -2636,6 +2678,8 @@ export interface components {
             readonly id: string;
             readonly text: string;
             readonly scope: string;
+            /** @description The end user whose memory it is */
+            readonly user?: string;
             readonly type: string;
             readonly author: string;
             /** @description Whose statement the author adopted */
@@ -3485,6 +3529,7 @@ export interface operations {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
+                readonly user?: string;
                 readonly fleet?: string;
             };
             readonly header?: never;
@@ -4176,6 +4221,7 @@ export interface operations {
     readonly sendMessage: {
         readonly parameters: {
             readonly query?: {
+                readonly user?: string;
                 readonly wait?: number;
             };
             readonly header?: {
@@ -4388,6 +4434,7 @@ export interface operations {
     readonly getResult: {
         readonly parameters: {
             readonly query?: {
+                readonly user?: string;
                 readonly wait?: number;
             };
             readonly header?: never;
@@ -4422,7 +4469,9 @@ export interface operations {
     };
     readonly signalMessage: {
         readonly parameters: {
-            readonly query?: never;
+            readonly query?: {
+                readonly user?: string;
+            };
             readonly header?: {
                 readonly "idempotency-key"?: string;
             };
@@ -4453,7 +4502,9 @@ export interface operations {
     };
     readonly cancelMessage: {
         readonly parameters: {
-            readonly query?: never;
+            readonly query?: {
+                readonly user?: string;
+            };
             readonly header?: never;
             readonly path: {
                 readonly fleet: string;
@@ -4477,7 +4528,9 @@ export interface operations {
     };
     readonly describeMessage: {
         readonly parameters: {
-            readonly query?: never;
+            readonly query?: {
+                readonly user?: string;
+            };
             readonly header?: never;
             readonly path: {
                 readonly fleet: string;
@@ -4503,6 +4556,7 @@ export interface operations {
         readonly parameters: {
             readonly query: {
                 readonly attributes: string;
+                readonly user?: string;
                 readonly state?: "delayed" | "queued" | "running" | "waiting" | "completed" | "failed" | "cancelled";
                 readonly cursor?: string;
                 readonly limit?: number;
@@ -4530,6 +4584,7 @@ export interface operations {
     readonly streamMessage: {
         readonly parameters: {
             readonly query?: {
+                readonly user?: string;
                 readonly after?: string;
                 readonly agent?: string;
             };
@@ -4695,6 +4750,33 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["ExportUserResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly createUserToken: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["CreateUserTokenRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CreateUserTokenResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];

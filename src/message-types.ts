@@ -1,4 +1,4 @@
-/** The types of `describe`, `find` and `stream`, which `skein/fleet` and `skein/client` both export. */
+/** The types of `describe`, `find`, `stream` and `createUserToken`, which `skein/fleet` and `skein/client` both export. */
 export type {
   Attributes,
   ChunkEvent,
@@ -14,4 +14,6 @@ export type {
   MessageWait,
   StreamEvent,
   StreamOptions,
+  UserView,
 } from './features/flow/index.ts';
+export type { UserToken, UserTokenMethods, UserTokenOptions } from './features/fleet/users/token-types.ts';

@@ -16,7 +16,7 @@ export const SLOW: readonly string[] = [
   'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{addressing,calls,client,failure-model,real-failures,flags,gather,memory,schedules,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{addressing,calls,client,failure-model,real-failures,flags,gather,memory,schedules,user-namespaces,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
@@ -33,7 +33,7 @@ export const SLOW: readonly string[] = [
   'test/operations/coding/*.test.ts',
   'test/operations/ledger/{logs,postmortem}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
-  'test/features/memory/{aged,configurations,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
+  'test/features/memory/{aged,configurations,for-user,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,cascade,handlers,join}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/forges/{github,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
@@ -65,7 +65,7 @@ export const LONG: readonly string[] = [
   'examples/delegation/demonstration.test.ts',
   'examples/incident/main.test.ts',
   'examples/{trading,watch}/main.test.ts',
-  'test/operations/watch{,-linear,-waits}.test.ts',
+  'test/operations/watch{,-linear,-restarts,-waits}.test.ts',
   'test/features/flow/killed.test.ts',
   'test/features/memory/{commands,cutting-world}.test.ts',
   'test/features/mesh/{cascade,halted,interrupted,known}.test.ts',
@@ -89,6 +89,7 @@ export const LONG: readonly string[] = [
   'test/surfaces/http/{client,cluster,generated-client,masking,messages,progress}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
+  'test/surfaces/http/user-token*.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
@@ -96,7 +97,7 @@ export const LONG: readonly string[] = [
 export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing}.test.ts',
   'test/core/host/cold-records.test.ts',
-  'src/features/memory/core/convergence.test.ts',
+  'src/features/memory/core/{convergence,fact-periods}.test.ts',
   'test/features/flow/{canary,explicit-identity,storm,storm-handlers}.test.ts',
   'test/features/memory/{consensus/simulation,model}.test.ts',
   'test/features/mesh/{members/simulation,sentences}.test.ts',

@@ -20,7 +20,7 @@ import { socketRequest } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Jobs } from '../users/jobs.ts';
-import type { ServedUsers } from '../users/methods.ts';
+import { type AnswerToken, type UserService, withSignalContract } from '../users/methods.ts';
 import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, type SendRequest } from './wire.ts';
 
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
@@ -33,11 +33,12 @@ const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page alw
  * - `sendAfterBacklog` sends a message after those that were queued while the fleet was down.
  * - `by` names the person on whose behalf a request is made.
  */
-interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, ServedUsers {
+interface ServedFlow extends Pick<Flow, 'host' | 'status' | 'approvals' | 'send' | 'result'>, UserService {
   signal(id: string, name: string, data: unknown, key: string, by: OnBehalf): Promise<boolean>;
   cancel(id: string, by: OnBehalf): Promise<boolean>;
   readonly access: MessageAccess;
   readonly sendAfterBacklog: SendWithChosenId;
+  readonly answerToken: AnswerToken;
 }
 
 export class CommandServer {
@@ -107,21 +108,34 @@ export class CommandServer {
       case 'result':
         return flow.result(request.id, { signal });
       case 'signal':
-        return flow.signal(
-          request.id,
+        return withSignalContract(
+          flow,
           request.name,
-          request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
-          request.token,
-          request,
+          request.userField,
+          flow.signal(
+            request.id,
+            request.name,
+            request.isEncoded === true ? decodeValue(request.data as Json) : request.data,
+            request.token,
+            request,
+          ),
         );
       case 'signals':
         return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await resolveMessageId(flow.access, request.id) });
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':
-        return this.#jobs.answer(request, () => flow.forgetUser(request.user, request));
+        return this.#jobs.answer(request, () =>
+          request.task === undefined
+            ? flow.forgetUser(request.user, { person: request.person, common: request.common === true })
+            : flow.performUserTask(request.task),
+        );
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
+      case 'create-token':
+      case 'check-token':
+      case 'user-memories':
+        return flow.answerToken(request);
       // This case and the next two serve a named subscription to the fleet's outputs.
       case 'start':
         return log.start(request.name, request.from);
@@ -159,7 +173,21 @@ export class CommandServer {
   #sendNow(flow: ServedFlow, request: Omit<SendRequest, 'op' | 'token'>, token: string): Promise<unknown> {
     // The default `traceparent` is empty, so that the message does not join this process's active trace, which is not the
     // client's.
-    const { type, data, key, id, attributes, delayMs, at, priority, person, user, traceparent = '', tracestate } = request;
+    const {
+      type,
+      data,
+      key,
+      id,
+      attributes,
+      delayMs,
+      at,
+      priority,
+      person,
+      user,
+      isUserFixed,
+      traceparent = '',
+      tracestate,
+    } = request;
     const { name, inputs, offers } = this.#definition;
     const contract = [...inputs, ...offers].find((one) => one.type === type);
     if (contract === undefined)
@@ -171,7 +199,18 @@ export class CommandServer {
     // - A message with an `id`, or with a value in its contract's idempotency field, is deduplicated by that and gets no key.
     // - Any other message gets the client's `defaultKey`, or else the request's token.
     const hasOwnKey = contract.idempotency !== 'id' && Object.hasOwn(Object(data) as object, contract.idempotency);
-    const options = { id, attributes, delayMs, at, priority, traceparent, tracestate, person, user };
+    const options = {
+      id,
+      attributes,
+      delayMs,
+      at,
+      priority,
+      traceparent,
+      tracestate,
+      person,
+      isUserFixed,
+      ...(user !== undefined && { user }),
+    };
     const sendOptions = { ...options, key: key ?? (hasOwnKey || id !== undefined ? undefined : (request.defaultKey ?? token)) };
     return flow.send(contract, data, sendOptions);
   }

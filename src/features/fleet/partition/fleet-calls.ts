@@ -18,6 +18,7 @@ import type { FleetAnswer, FleetRequest } from '../client/wire.ts';
 const FIND_MS = 20_000;
 const RETRY_MS = 250;
 const CANCEL_MS = 30_000;
+const BRIEF_RETRIES = 8;
 
 export class FleetCalls {
   readonly #findOfferer: (type: string) => Promise<string | undefined>;
@@ -45,6 +46,11 @@ export class FleetCalls {
     };
   }
 
+  /** Sends one request of an erasure. It gives up if the fleet has no node that answers. */
+  requestBriefly(fleet: string, request: FleetRequest): Promise<unknown> {
+    return this.#request(fleet, request, null);
+  }
+
   async close(): Promise<void> {
     await Promise.allSettled([...this.#links.values()].map(async (link) => (await link).close()));
   }
@@ -52,7 +58,15 @@ export class FleetCalls {
   async #call(type: string, data: unknown, caller: Caller, signal: AbortSignal): ReturnType<RemoteCalls['call']> {
     const fleet = await this.#find(type, signal);
     const key = `shard/${caller.idempotencyKey}`;
-    const send = { op: 'send', type, data, key, token: key, user: caller.userKey, ...activeTrace() } as const;
+    const send = {
+      op: 'send',
+      type,
+      data,
+      key,
+      token: key,
+      ...(caller.userKey !== undefined && { user: caller.userKey }),
+      ...activeTrace(),
+    } as const;
     let id: string | undefined;
     try {
       ({ id } = await this.#request<Receipt>(fleet, send, signal));
@@ -78,13 +92,15 @@ export class FleetCalls {
     );
   }
 
-  /** Sends a request, and retries for as long as the fleet has no node that answers. */
-  async #request<T>(fleet: string, request: FleetRequest, signal: AbortSignal): Promise<T> {
-    for (;;) {
+  /** Sends a request, and retries while the fleet has no node that answers: until `signal` aborts, or else briefly. */
+  async #request<T>(fleet: string, request: FleetRequest, given: AbortSignal | null): Promise<T> {
+    for (let failures = 0; ;) {
+      const signal = given ?? AbortSignal.timeout(CANCEL_MS);
       signal.throwIfAborted();
       const answer = await this.#exchange(fleet, request, signal);
       if (answer !== null && 'value' in answer) return answer.value as T;
       if (answer !== null && 'pending' in answer) continue;
+      if (given === null && (failures += 1) > BRIEF_RETRIES) throw new SkeinError('unreachable', 'none of its nodes answers');
       if (answer !== null && !['closed', 'unreachable', 'overloaded'].includes(answer.error.code))
         throw new NonRetryableError(`the call to the fleet ${fleet} failed: ${answer.error.message}`);
       this.#nodes.delete(fleet);

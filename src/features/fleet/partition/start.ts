@@ -11,6 +11,7 @@ import { Metrics } from '../../../runtime/embedded/index.ts';
 import type { PartitionOptions, RateLimit } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
+import { everyNodeSupports } from '../cluster/roster.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
@@ -22,6 +23,7 @@ import type { ComposedFleet, FleetDefinition, FleetEvent, FleetServices, ShardPr
 import type { PartitionMemory } from '../memory/uncommitted-learns.ts';
 import type { FlowInternals } from '../../flow/description.ts';
 import { runJob } from '../users/jobs.ts';
+import { askRemoteFleet } from '../users/methods.ts';
 import type { Holders } from '../users/types.ts';
 import { FleetCalls } from './fleet-calls.ts';
 import { PartitionLink } from './link.ts';
@@ -72,6 +74,7 @@ export interface Partitions {
   readonly flags: FlagStore;
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
+  readonly otherFleets: Holders['others'];
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
 }
@@ -124,7 +127,9 @@ export async function startPartitions(
       mesh: services.mesh,
       partition,
     });
+  const hasUserAddresses = (): boolean => everyNodeSupports(node.view, 'user-addresses');
   const router = new FleetRouter({
+    hasUserAddresses,
     link,
     layout,
     plan: toFlowPlan(compose(stopping)),
@@ -175,6 +180,7 @@ export async function startPartitions(
       internals: {
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
+        cluster: { hasUserAddresses, parts: (id, user) => router.access.parts(id, user) },
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
@@ -217,6 +223,10 @@ export async function startPartitions(
         name: `the partition ${partitionHost(fleet, number)}`,
         ask: (task) => runJob((job) => link.request(number, { op: 'user', task, ...job })),
       })),
+    otherFleets: {
+      offering: async (type) => ({ fleets: await tables.findOfferers(type), shards: [] }),
+      ask: (name, task) => askRemoteFleet((request) => calls.requestBriefly(name, request), task),
+    },
     close() {
       link.close();
       closed.abort(link.closed.reason);

@@ -7,7 +7,9 @@
  * `UiPart` is unrelated to stream parts: it is a piece of the message that the page displays.
  */
 import { isPlainObject, setField } from '../../../core/kernel/index.ts';
-import { REFUSAL_PART } from './refused-turn.ts';
+
+/** The type of the chunk that ends the answer of a refused turn. The page gets it as a part. */
+export const REFUSAL_PART = 'data-refusal';
 
 export interface UiChunk {
   readonly type: string;
@@ -88,6 +90,7 @@ export class UiChunks {
       if (isRepeated) return before;
       if (previous !== null) before.push({ type: 'finish-step' });
       if (previous !== null) this.#finishedParts.add(previous);
+      return [...before, { type }]; // without `isGuarded`
     }
     if (type === 'tool-input-available') this.#openCalls.set(toolCallId, false);
     if (type === 'tool-input-available' && chunk.isClient === true) return [...before, ...this.#showClientCall(chunk)];

@@ -40,11 +40,13 @@ import {
   fieldElements,
   ENTRY_FIELDS,
   type EntryDraft,
+  fieldMask,
   fitToRecord,
   formatEntryId,
   isGoverned,
   type DerivationRules,
   readRefinement,
+  readSuccession,
   formatAnswer,
   fieldValue,
   readProvenance,
@@ -57,6 +59,7 @@ import type { Scope } from './scope.ts';
 import type { Value } from './value-codec.ts';
 import { liveItems } from './record-view.ts';
 import { type Change, nextWriter, type ScopeWriter, type WriteResult } from './writer.ts';
+import { FactPeriods } from './fact-periods.ts';
 import { withDerivedEnd, type DatedValue, datedValues } from './fact-validity.ts';
 
 export interface ScopeRules extends DerivationRules {
@@ -99,8 +102,8 @@ interface Group {
   /** The members that are compared, newest first. Every replica selects the same ones. */
   newest: readonly LocalDot[];
   /**
-   * The values of the `newest` members that have a `validFrom`. Such a value replaces earlier ones from that date on, so
-   * `withDerivedEnd` uses this list to give those a `validTo`.
+   * The values of the `newest` members that have a `validFrom` and no `succession`. Such a value replaces earlier ones from that
+   * date on, so `withDerivedEnd` uses this list to give those a `validTo`.
    */
   starts?: readonly DatedValue[];
 }
@@ -120,6 +123,7 @@ interface Member {
 export class EntryScope {
   readonly scope: Scope;
   readonly logs: ScopeLogs;
+  readonly periods: FactPeriods;
   /**
    * Whether this host may start writing to a new log. A replica that has not loaded all stored logs cannot tell which names are
    * taken, so it replaces this function with one that checks the store.
@@ -146,6 +150,7 @@ export class EntryScope {
   constructor(scope: Scope, keys: KeyPair, rules: ScopeRules, generation = 0) {
     this.scope = scope;
     this.logs = new ScopeLogs(scope, generation);
+    this.periods = new FactPeriods(rules.functional);
     this.#keys = keys;
     this.#rules = rules;
     scope.fold.backlog = this.#backlog;
@@ -298,6 +303,14 @@ export class EntryScope {
     this.#backlog.enqueueAll(this.scope.fold.records());
   }
 
+  /** Queues the entries that have metadata to be derived again, and returns whether there are any. */
+  invalidateWithMetadata(): boolean {
+    const mask = fieldMask('metadata');
+    const records = [...this.scope.fold.records()].filter((record) => this.scope.read(record, mask) !== null);
+    for (const record of records) this.#backlog.records.set(record, true);
+    return records.length > 0;
+  }
+
   readRecord(record: LocalDot): memory.EngramRecord | null {
     return this.#entry(record);
   }
@@ -311,7 +324,9 @@ export class EntryScope {
     return written;
   }
 
-  update(id: string, draft: EntryDraft, now: Millis): WriteResult {
+  update(id: string, given: EntryDraft, now: Millis): WriteResult {
+    // A fact that is given a date ends the earlier values from then on, like one that was learned with it.
+    const draft = given.validFrom == null || this.periods.isMarked(id) ? given : { ...given, succession: true };
     return this.#writeToRecord(
       id,
       (record, writer) => {
@@ -387,7 +402,8 @@ export class EntryScope {
     const { records } = this.#backlog;
     const localRecords = new Set(this.#localWrites.splice(0).slice(0, LOCAL_WRITES_MAX));
     for (const record of localRecords) if (records.delete(record)) this.#refreshRecord(record, refreshResult, work);
-    for (const record of localRecords) {
+    const affected = this.#updatePeriods(refreshResult, work).slice(0, LOCAL_WRITES_MAX);
+    for (const record of [...localRecords, ...affected]) {
       const group = this.#groupByRecord.get(record) ?? '';
       const changed = this.#dirtyGroups.get(group);
       if (changed === undefined) continue;
@@ -396,11 +412,13 @@ export class EntryScope {
     }
     while (work.left > 0) {
       const record = this.#backlog.next();
+      if (record === null) this.#updatePeriods(refreshResult, work);
       const group = record === null ? this.#dirtyGroups.take() : undefined;
       if (record !== null) this.#refreshRecord(record, refreshResult, work);
       else if (group !== undefined) this.#evaluateGroup(...group, refreshResult, work);
       else break;
     }
+    this.#updatePeriods(refreshResult, work);
     const { engrams: entries, opened, closed } = refreshResult;
     const gone = [...entries].filter(([, entry]) => entry === null).map(([record]) => formatEntryId(this.scope, record));
     return { engrams: [...entries.values()].filter((each) => each !== null).map(fitToRecord), gone, opened, closed };
@@ -426,17 +444,34 @@ export class EntryScope {
       dependents.authority = authority;
       this.#backlog.enqueueLazily(dependents.records.values());
     }
+    if (derived === null || this.isGoverned) this.periods.delete(id);
+    else this.periods.set(derived.engram, this.#timestamp(record), readSuccession(derived.view));
     const before = this.#groupByRecord.get(record);
     const group = derived === null ? undefined : this.#groupKey(derived);
     if (before !== undefined && before !== group) {
       this.#removeFromGroup(before, record);
       this.#markGroupDirty(before);
     }
-    if (group === undefined) refreshResult.engrams.set(record, derived?.engram ?? null);
+    if (group === undefined) refreshResult.engrams.set(record, derived === null ? null : this.periods.apply(derived.engram));
     else {
       this.#addToGroup(group, record, answerKey(derived!.engram));
       this.#markGroupDirty(group).add(record);
     }
+  }
+
+  /** Reports the entries whose validity has changed because of other memories, or queues them. Returns their records. */
+  #updatePeriods({ engrams }: RefreshResult, work: { left: number }): readonly LocalDot[] {
+    const parsed = this.periods.update().flatMap((id) => parseEntryId(this.scope, id) ?? []);
+    const records = parsed.filter((record) => this.scope.fold.has(record));
+    for (const [i, record] of records.entries()) {
+      const group = this.#groupByRecord.get(record);
+      if (group !== undefined) this.#markGroupDirty(group).add(record);
+      else if (i < LOCAL_WRITES_MAX || work.left > 0 || engrams.has(record)) {
+        engrams.set(record, this.#entry(record));
+        work.left -= 1;
+      } else this.#backlog.records.set(record, true);
+    }
+    return records;
   }
 
   /** Evaluates a group and reports its members' entries, because a conflict or a rule's choice affects all of them. */
@@ -521,8 +556,8 @@ export class EntryScope {
   /** Applies the result of the group's evaluation to an entry: its end of validity, and whether it is contested or archived. */
   #withGroupState(record: LocalDot, ungroupedEntry: memory.EngramRecord): memory.EngramRecord {
     const group = this.#groupByRecord.get(record);
-    if (group === undefined) return ungroupedEntry;
-    const entry = withDerivedEnd(this.#groups.get(group)?.starts ?? [], ungroupedEntry);
+    if (group === undefined) return this.periods.apply(ungroupedEntry);
+    const entry = this.#withPeriod(this.#groups.get(group)?.starts ?? [], ungroupedEntry);
     const conflict = this.#conflicts.get(group);
     const rule = conflict === undefined ? null : this.#conflictRule(conflict.kind);
     // A custom rule (an object) only merges revisions of one memory.
@@ -533,7 +568,13 @@ export class EntryScope {
     const chosen = this.#chosen.get(group);
     // The members that the rule did not select appear as archived, and can still be read. A fact that has just been given an end
     // date is exempt, because it is history and not a loser.
-    return chosen === undefined || chosen === record || entry !== ungroupedEntry ? entry : { ...entry, archived: true };
+    return chosen === undefined || chosen === record || entry.validTo !== ungroupedEntry.validTo
+      ? entry
+      : { ...entry, archived: true };
+  }
+
+  #withPeriod(starts: readonly DatedValue[], entry: memory.EngramRecord): memory.EngramRecord {
+    return this.periods.apply(this.periods.isMarked(entry.id) ? entry : withDerivedEnd(starts, entry));
   }
 
   /**
@@ -593,15 +634,23 @@ export class EntryScope {
    */
   #groupConflict(group: string, members: readonly Member[]): FoundConflict | null {
     const isSkillGroup = group.startsWith('skill ');
-    const starts = isSkillGroup ? [] : datedValues(members.map(({ engram: entry }) => entry));
+    const starts = isSkillGroup
+      ? []
+      : datedValues(members.map(({ engram: entry }) => entry).filter(({ id }) => !this.periods.isMarked(id)));
     const known = this.#groups.get(group);
     if (known !== undefined) known.starts = starts;
-    const periods = new Map(members.map((each) => [each, withDerivedEnd(starts, each.engram)]));
+    const periods = new Map(members.map((each) => [each, this.#withPeriod(starts, each.engram)]));
+    // A value that a newer one has ended is history, and needs no decision any more.
+    const latest = Math.max(...members.map(({ engram: entry }) => entry.at));
+    const open = members.filter(({ engram: entry }) => {
+      const { validTo } = this.periods.apply(entry);
+      return validTo === entry.validTo || validTo! >= latest;
+    });
     const conflicting = isSkillGroup
       ? // The versions that no other member refines.
         members.filter(({ engram: entry }) => !members.some(({ improves }) => improves === entry.id))
-      : members.filter((a) =>
-          members.some((b) => a !== b && a.answer.object !== b.answer.object && periodsOverlap(periods.get(a)!, periods.get(b)!)),
+      : open.filter((a) =>
+          open.some((b) => a !== b && a.answer.object !== b.answer.object && periodsOverlap(periods.get(a)!, periods.get(b)!)),
         );
     const sides = conflicting.map(({ answer, engram: entry }) => ({ ...answer, engram: entry.id })).toSorted(newestFirst);
     const { subject = '', relation = '' } = members[0]?.engram ?? {};

@@ -27,7 +27,7 @@ export async function learnPending(
   const tasks = all.length === 0 ? [] : (view()?.tasks ?? []);
   const failures: unknown[] = [];
   for (const pending of all) {
-    const { path, kind, task, author, text } = pending;
+    const { path, kind, task, author, text, tags = [] } = pending;
     const action = pendingMemoryAction(
       pending,
       tasks.find(({ spec }) => spec.id === task),
@@ -40,7 +40,7 @@ export async function learnPending(
         const recalled = await memory.recall({ text, scopes: ['universal'], archived: true }, author).catch(() => null);
         const id =
           recalled?.found.find((one) => one.text === text)?.id ??
-          (await memory.learn({ text, scope: 'universal', tags: [kind] }, author, basename(path, '.json')));
+          (await memory.learn({ text, scope: 'universal', tags: [kind, ...tags] }, author, basename(path, '.json')));
         noteUse(places, run, [id]);
         onLearned({ id, task, author, text });
       }
