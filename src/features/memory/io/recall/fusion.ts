@@ -17,7 +17,7 @@ const AGREEMENT_DEPTH = 5;
  */
 const DOUBTED_WEIGHT = 0.3;
 /** The weight of a reranker's scores beside the first ranking, which knows what the model does not see: authors and dates. */
-const RERANKER_WEIGHT = 1;
+const RERANKER_WEIGHT = 1.5;
 
 /**
  * Adds up each item's BM25 score and its similarity. An item that the semantic search did not return gets `lowest`.
