@@ -31,9 +31,11 @@ import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
 import type { FleetDefinition, OpenFleetOptions } from '../types.ts';
 import {
+  applicationMethods,
   askOpenPartition,
   askOwnNode,
   finishErasures,
+  fleetsBeside,
   serveTokens,
   tokenMethods,
   userFields,
@@ -69,6 +71,8 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const warn = (detail: string): void => process.emitWarning(`the fleet ${name}: ${detail}`, 'SkeinWarning');
       // Everything that may hold an end user's data, for erasure and export.
       const holders = async (): Promise<Holders> => ({
+        fleet: name,
+        others: fleetsBeside(home, name),
         partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
         nodes: [
           {
@@ -118,7 +122,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         methods: {
           ...methods,
           ...(await backlog).methods,
-          ...users,
+          ...applicationMethods(users, (await backlog).methods),
           ...tokenMethods(answerToken),
           memory: () => memory.open(),
           metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),

@@ -9,6 +9,7 @@ import type { LocalRequest } from '../../../core/ports/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import type { Flow } from '../../flow/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
 import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
@@ -16,7 +17,7 @@ import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
 import type { TokenRequest, UserToken, UserTokenMethods, UserTokenOptions } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
-import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
 /** The methods as a server offers them. `person` names the person who asked, for the ledger. */
 export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
@@ -35,8 +36,26 @@ function checkedOptions(options: ForgetOptions | number = {}): ForgetOptions {
   return options;
 }
 
-export function userMethods(holders: () => Promise<Holders>, isRunning = true): ServedUsers {
+/** `ServedUsers` with the requests that only Skein itself makes. */
+export type UserService = ServedUsers & { performUserTask(task: FleetTask): Promise<unknown> };
+
+export function userMethods(holders: () => Promise<Holders>, isRunning = true): UserService {
+  /** The signal contracts that were recorded, or are being recorded. */
+  const recorded = new Map<string, Promise<unknown>>();
+  const perform = async (task: FleetTask): Promise<unknown> =>
+    (await import('./erase.ts')).performFleetTask(await holders(), task, isRunning);
   return {
+    performUserTask(task) {
+      if (task.do !== 'signal-contract') return perform(task);
+      const key = `${task.type}/${task.field}`;
+      // A failure must not fail the signal. An erasure names a signal of an unknown contract, and the next signal tries again.
+      if (!recorded.has(key))
+        recorded.set(
+          key,
+          perform(task).catch(() => recorded.delete(key)),
+        );
+      return recorded.get(key)!;
+    },
     async forgetUser(id, options) {
       checkArgument('forgetUser', 'user', id, is.text);
       const { person = 'the application', common } = checkedOptions(options);
@@ -53,6 +72,29 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
       return (await import('./erase.ts')).exportUser(await holders(), id);
     },
   };
+}
+
+/** The methods for the application. `signal` also records which field of a signal's contract names its user. */
+export function applicationMethods(service: UserService, flow: Pick<Flow, 'signal'>): ServedUsers & Pick<Flow, 'signal'> {
+  return {
+    forgetUser: (user, by) => service.forgetUser(user, by),
+    exportUser: (user) => service.exportUser(user),
+    signal(id: string, given: unknown, ...rest: unknown[]) {
+      const sent = flow.signal(id, given as string, ...(rest as []));
+      return isContract(given) ? withSignalContract(service, given.type, given.user, sent) : sent;
+    },
+  };
+}
+
+/** Resolves like `sent`, once the user field of the signal's contract is recorded too. */
+export function withSignalContract<T>(
+  service: UserService,
+  type: string,
+  field: string | undefined,
+  sent: Promise<T>,
+): Promise<T> {
+  if (field === undefined) return sent;
+  return Promise.all([sent, service.performUserTask({ do: 'signal-contract', type, field })]).then(([outcome]) => outcome);
 }
 
 export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
@@ -74,6 +116,18 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
       return { commonMemories: [], ...erasure, unreached: [...erasure.unreached, ...(isIgnored ? [COMMON_UNSUPPORTED] : [])] };
     },
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
+  };
+}
+
+export async function askRemoteFleet(request: (asked: UserRequest) => Promise<unknown>, task: FleetTask): Promise<unknown> {
+  return (await import('./jobs.ts')).runJob((job) => request({ op: 'forget-user', user: '', task, ...job }));
+}
+
+/** The other embedded fleets of a state directory. */
+export function fleetsBeside(home: string, fleet: string): Holders['others'] {
+  return {
+    offering: async (type) => (await import('./stopped.ts')).findOfferers(home, fleet, type),
+    ask: async (name, task) => (await import('./stopped.ts')).askEmbeddedFleet(home, name, task),
   };
 }
 
