@@ -78,6 +78,10 @@ it.each([
   ['is cut off', () => writeFileSync(index, readFileSync(index).subarray(0, 9000))],
   ['has overwritten pages', () => writeFileSync(index, readFileSync(index).fill(7, 8192))],
   ['lacks a table', () => change('DROP TABLE entry')],
+  [
+    'has the tokens of an earlier release',
+    () => change('UPDATE progress SET position = substr(position, 3); UPDATE entry SET fingerprint = 0; DELETE FROM words'),
+  ],
   ['has the previous layout', () => change("CREATE TABLE record AS SELECT 'xylophonist'; PRAGMA user_version = 3")],
 ])('rebuilds an index that %s', async (_, damage) => {
   await learn('fruit apple');

@@ -28,6 +28,24 @@ it('any instance id finds its own memory only, also after an export and an impor
   }
 });
 
+it("a search's gaps reveal no word of another user", async () => {
+  const { memory } = await open();
+  // The names of these users' scopes have the same CRC-32.
+  const [ann, bob] = [memory.forUser('user-22016'), memory.forUser('user-25028')];
+  const letters = [...'bcdfghjkmp'];
+  const compounds = letters.flatMap((a) => letters.flatMap((b) => letters.map((c) => `datenbank${a}${b}${c}x`)));
+  // As many compounds as a part may have and still match.
+  await bob.add(compounds.slice(0, 500).join(' '));
+  const alone = await bob.search('datenbank diabetes');
+  expect([alone.memories.length, alone.gaps]).toEqual([1, ['no memory matches "diabetes"']]);
+  await ann.add('has diabetes');
+  expect(await bob.search('datenbank diabetes')).toEqual(alone);
+  await ann.add('Produktionsdatenbank');
+  expect(await bob.search('datenbank diabetes')).toEqual(alone);
+  await bob.add(compounds[500]);
+  expect((await bob.search('datenbank')).memories).toEqual([]);
+});
+
 it('no link, conflict, context or export crosses users', async () => {
   const { memory, texts } = await open();
   const links = [{ kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) }];

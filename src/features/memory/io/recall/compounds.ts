@@ -8,9 +8,10 @@ const COMPOUNDS_MAX = 500; // a part that occurs in more words than this is a me
 /**
  * Returns the index terms that contain `word` as a part, such as `Produktionsdatenbank` for `Datenbank`. `longTerms` lists the
  * indexed terms that are long enough to be compounds, separated by spaces. In the index, such terms start with
- * `LONG_TERM_PREFIX`.
+ * `LONG_TERM_PREFIX`. `isSearched` tells whether the searched scopes have a term, so that other users' words do not count towards
+ * the limit.
  */
-export function compoundsWith(word: string, longTerms: string): readonly string[] {
+export function compoundsWith(word: string, longTerms: string, isSearched: (term: string) => boolean): readonly string[] {
   if (!/^\p{L}{4,40}$/u.test(word)) return [];
   const root = stem(word);
   // `part` is the form that the word has inside a compound, where it is not inflected. `start` is its first letters, which are
@@ -29,7 +30,10 @@ export function compoundsWith(word: string, longTerms: string): readonly string[
     const isLast = head !== '' && stem(head + word) === head + tail;
     if ((isInside || isLast) && head + tail !== root) found.add(LONG_TERM_PREFIX + head + tail);
   }
-  return found.size > COMPOUNDS_MAX ? [] : [...found];
+  if (found.size <= COMPOUNDS_MAX) return [...found];
+  const searched: string[] = [];
+  for (const term of found) if (isSearched(term) && searched.push(term) > COMPOUNDS_MAX) return [];
+  return searched;
 }
 
 /**

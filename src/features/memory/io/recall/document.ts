@@ -82,9 +82,11 @@ export function duplicateHash({ text, subject, relation, object, events, values,
 
 /**
  * Returns the filter token for a scope, tag or link target. Tokens can collide, so the caller must check each match against its
- * record.
+ * record. Those of `instance/` scopes, which include all end users', cannot: a search's `gaps` and term statistics are computed
+ * from the index alone, and would reveal the other scope's words.
  */
 export function filterMark(kind: 'scope' | 'tag' | 'link', name: string): string {
+  if (kind === 'scope' && name.startsWith('instance/')) return `@i${hash('sha256', name).slice(0, 32)}`;
   return `@${kind[0]}${crc32(name).toString(36)}`;
 }
 

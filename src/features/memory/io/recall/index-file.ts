@@ -10,6 +10,11 @@ import { duplicateHash, toSearchDocument, indexFingerprint } from './document.ts
 import { LONG_TERM_PREFIX } from './terms.ts';
 
 const LAYOUT = 5; // the file format version; an older file is rebuilt, and a newer one rejected
+/**
+ * Precedes the saved position. A release with other filter tokens thus finds the index out of date, and indexes again the memories
+ * whose fingerprints differ. Unlike a new `LAYOUT`, this lets an earlier release open the file.
+ */
+const TOKENS_VERSION = '2 ';
 /** A length class is a memory's number of terms, rounded on a logarithmic scale. */
 export const LENGTH_CLASSES = 16;
 const CLASSES_PER_DOUBLING = 1.4;
@@ -87,7 +92,8 @@ export class IndexFile {
   }
 
   get position(): string | null {
-    return this.#sql('SELECT position FROM progress').get()!['position'] as string | null;
+    const saved = this.#sql('SELECT position FROM progress').get()!['position'] as string | null;
+    return saved?.startsWith(TOKENS_VERSION) === true ? saved.slice(TOKENS_VERSION.length) : null;
   }
 
   get lastRow(): number {
@@ -128,7 +134,7 @@ export class IndexFile {
       const first = rowSerial(this.lastRow) + 1;
       for (const { row, scope } of stale.toSorted((a, b) => a.row - b.row)) this.#remove(row, scope);
       for (const [i, [record, fingerprint]] of fresh.entries()) this.#insert(first + i, record, fingerprint);
-      this.#sql('UPDATE progress SET position = ?').run(position);
+      this.#sql('UPDATE progress SET position = ?').run(position === null ? null : TOKENS_VERSION + position);
       this.#database.exec('COMMIT');
     } catch (error) {
       if (this.#database.isTransaction) this.#database.exec('ROLLBACK');

@@ -146,7 +146,9 @@ class Lookup {
       if (rows.length === 0) break;
       lists.push({ rows, weight: 1, count });
     }
-    const compounds = word !== undefined && isExpanded ? compoundsWith(word, this.#file.longTerms) : [];
+    const isSearched = (term: string): boolean =>
+      this.#corpus.isWhole || this.#file.rows(matchAny([term]) + this.#inScope).length > 0;
+    const compounds = word !== undefined && isExpanded ? compoundsWith(word, this.#file.longTerms, isSearched) : [];
     if (compounds.length > 0) lists.push({ rows: this.#rows(matchAny(compounds)), weight: COMPOUND_WEIGHT, count: 1 });
     const found = lists.filter(({ rows }) => rows.length > 0);
     if (found.length > 0) {
