@@ -54,6 +54,17 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     await until(async () => (await count(node.database, 'memory_pending')) === 0);
   });
 
+  it("gives every node a user's memories with their metadata and history", async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'b')].map(({ memory }) => memory.forUser('ann'));
+    const [{ id }] = await a.add('likes tea', { metadata: { stars: 4 } });
+    expect((await b.list({ filter: { stars: 4 } })).memories).toMatchObject([{ id }]);
+    await b.update(id, 'likes coffee');
+    expect((await a.history(id)).map((one) => one.text)).toEqual(['likes tea', 'likes coffee']);
+    await a.delete(id);
+    expect(await b.get(id)).toBeNull();
+  });
+
   it('outlives its only node, and a handler that is taken over recalls the same', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const seen = [];

@@ -33,7 +33,7 @@ export const SLOW: readonly string[] = [
   'test/operations/coding/*.test.ts',
   'test/operations/ledger/{logs,postmortem}.test.ts',
   'test/features/memory/consensus/{group,simulation}.test.ts',
-  'test/features/memory/{aged,configurations,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
+  'test/features/memory/{aged,configurations,for-user,forget,separation,instances,model,places,processes,recall-store,runs,scale,secrecy,semantic,sync,uncommitted-learns,vectors}.test.ts',
   'test/features/fleet/mesh/{act,cascade,handlers,join}.test.ts',
   'test/features/mesh/{awaited-calls,isolation,live,module,sentences-live,two-phase}.test.ts',
   'test/features/forges/{github,github-tokens,gitlab,gitlab-watch,linear}.test.ts',
@@ -89,6 +89,7 @@ export const LONG: readonly string[] = [
   'test/surfaces/http/{client,cluster,generated-client,masking,messages,progress}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
+  'test/surfaces/http/user-token*.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
@@ -96,7 +97,7 @@ export const LONG: readonly string[] = [
 export const SEEDED: readonly string[] = [
   'test/features/fleet/{addressing,failure-model,testing}.test.ts',
   'test/core/host/cold-records.test.ts',
-  'src/features/memory/core/convergence.test.ts',
+  'src/features/memory/core/{convergence,fact-periods}.test.ts',
   'test/features/flow/{canary,explicit-identity,storm,storm-handlers}.test.ts',
   'test/features/memory/{consensus/simulation,model}.test.ts',
   'test/features/mesh/{members/simulation,sentences}.test.ts',

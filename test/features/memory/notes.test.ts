@@ -28,6 +28,23 @@ it('edited and deleted notes replace what they said, which stays answerable by d
   expect(await found(memory, 'releases')).toEqual(['Rules: Releases go out on Fridays.']);
 });
 
+it.each([
+  ['a.md', 'b.md', {}],
+  ['b.md', 'a.md', { append: true }],
+])('a paragraph of two notes ends when the last one loses it: %s first', async (first, second, options) => {
+  const { folder, memory, write } = await vault();
+  for (const name of ['a.md', 'b.md']) await memory.import(write(name, 'Releases are signed.'), options);
+  expect(await memory.import(write(first, 'Tests come first.'))).toEqual({ imported: 1, skipped: 0, warnings: [] });
+  expect(await found(memory, 'signed')).toHaveLength(1);
+  // Move it to a third note, in one import.
+  write(second, 'Tests come first.');
+  write('c.md', 'Releases are signed.');
+  expect(await memory.import(folder)).toEqual({ imported: 0, skipped: 3, warnings: [] });
+  rmSync(join(folder, 'c.md'));
+  expect(await memory.import(folder)).toMatchObject({ replaced: 1 });
+  expect(await found(memory, 'signed')).toEqual([]);
+});
+
 it('another file of the same name, other tags and `append` replace nothing', async () => {
   const { folder, memory, write } = await vault();
   mkdirSync(join(folder, 'other'));

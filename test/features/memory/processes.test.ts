@@ -99,7 +99,7 @@ it('runs the subcommands on an open memory, or says that they need it closed', a
     return result;
   };
   const { id } = await ok('learn', 'deep', '--fact', 'depth = 5');
-  await ok('learn', '\u0001潮'.repeat(8000), '--fact', 'depth = 7'); // more than one request holds
+  await ok('learn', '\u0001潮'.repeat(8000), '--fact', 'depth = 7', '--tag', 'chart'); // more than one request holds
   await ok('resolve', (await ok('conflicts')).conflicts[0].id, 'both');
   await ok('share', id, '--scope', 'universal');
   await ok('encrypt', 'team');

@@ -14,6 +14,7 @@ import { agent, NonRetryableError } from '../../flow/open.ts';
 import { asStorageFailure } from '../../flow/failures.ts';
 import type { Agent, AgentContext } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
+import { refuseUndefinedUser } from '../../memory/errors.ts';
 
 /** On whose behalf a fleet uses its memory or another shard. */
 export interface Caller {
@@ -25,6 +26,8 @@ export interface Caller {
   /** The same for every attempt. */
   readonly idempotencyKey: string;
   readonly signal: AbortSignal;
+  /** Selects among the results of a search by their `why`. */
+  readonly accepts?: ((why: string) => boolean) | undefined;
 }
 
 /**
@@ -130,7 +133,13 @@ export function memoryMethods(
       return request.tags === undefined ? found : found.map((one) => withValuesFrom(found, one));
     },
     learn(fact) {
-      const given = parseArgument(memory.LearnIntent, fact, 'the argument of learn()');
+      const what = 'the argument of learn()';
+      const parsed = parseArgument(memory.LearnIntent, fact, what);
+      for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat())
+        if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false)
+          throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
+      // As links, the request can be stored by a node of an earlier release, and also if a replaced memory is erased meanwhile.
+      const given = parseArgument(memory.LearnIntent, memory.withReplacesAsLinks(parsed), what);
       const request = given.instance === undefined ? given : { ...given, scope: given.scope ?? 'instance' };
       // The key depends on the request's content. A replay therefore gets the same key, and an attempt that learns something else
       // gets a different one.
@@ -197,5 +206,6 @@ function rethrowMarkingStorage(error: unknown): never {
 }
 
 function parseArgument<T>(contract: Contract<T>, value: unknown, what: string): T {
+  refuseUndefinedUser(what, value);
   return acceptPayload(typeof value === 'string' ? { text: value } : value, what, contract) as T;
 }

@@ -6,14 +6,17 @@
  *
  * A *note* is a Markdown file, and each of its paragraphs becomes one memory. When a note is imported again, the paragraphs that
  * it no longer has are *ended*: their `validTo` is set to the present. So that they can be found, a paragraph's key contains two
- * *source hashes*: one of its file's path, and one of the path that the caller gave. `sourcesIn` extracts them.
+ * *source hashes*: one of its file's path, and one of the path that the caller gave. `sourcesIn` extracts them. A paragraph that
+ * several notes have is one memory with a key for each of these *holders*, and ends when it has none left.
  */
 import { randomUUID } from 'node:crypto';
 import { Readable } from 'node:stream';
+import { memory } from '../../../core/contracts/index.ts';
 import { checkArgument, checkOptions, is, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { refuseUndefinedUser } from '../errors.ts';
 import { aScope, aTag, type CheckedEntry, checkEntry, type MemoryEntry } from './entries.ts';
 import type { TransferFormat } from './formats.ts';
-import { noteKey, sourceHash, sourcesIn } from './note-keys.ts';
+import { compareHolders, noteKey, sourceHash, sourcesIn } from './note-keys.ts';
 import type { Located } from './sources.ts';
 import type { ImportedNote, NotesPage, Stored, TransferAccess } from './store.ts';
 
@@ -91,6 +94,7 @@ export async function importMemories(
     tags: is.listOf(aTag, 0, 24),
     append: is.boolean,
   };
+  refuseUndefinedUser('import', options);
   checkOptions<ImportOptions>('import', options, rules);
   const paths = sourcePaths(source);
   // Prevent an unhandled error before reading starts; reading reports it.
@@ -164,6 +168,8 @@ class Import {
    * any other entry, it is an empty string.
    */
   readonly #importedOrigins = new Map<string, string>();
+  /** The keys under which this import has read each paragraph, by memory id. */
+  readonly #holders = new Map<string, Set<string>>();
   readonly #references: (References & { readonly id: string; readonly where: string })[] = [];
   readonly #warnings = new Map<string, { readonly where: string; count: number }>();
 
@@ -204,7 +210,7 @@ class Import {
    */
   async finish(roots: readonly string[]): Promise<ImportResult> {
     await this.#flush();
-    const replaced = roots.length === 0 ? 0 : await this.#endRemoved(roots);
+    const replaced = roots.length + this.#holders.size === 0 ? 0 : await this.#updateNotes(roots);
     const localId = (id: string): string => this.#ids.get(id) ?? id;
     for (let i = 0; i < this.#references.length; i += BATCH_ENTRIES) {
       const batch = this.#references.slice(i, i + BATCH_ENTRIES).map(({ id, where, links = [], sources = [], origin = '' }) => {
@@ -227,22 +233,40 @@ class Import {
   }
 
   /**
-   * Ends the previously imported paragraphs that these paths no longer have, and returns their number. Paragraphs that an earlier
+   * Records which notes have each paragraph, ends the paragraphs that were only in these paths and no longer are, and returns
+   * their number. Paragraphs that an earlier
    * release imported have no source hashes. `compareEarlierNotes` finds which of those are `outdated`, and names the files for
    * which it cannot tell (`doubtful`).
    */
-  async #endRemoved(roots: readonly string[]): Promise<number> {
+  async #updateNotes(roots: readonly string[]): Promise<number> {
     const { scope, defaultScope = 'agent', tags = [] } = this.#options;
-    const sources = new Set([...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sourceHashes.values()]);
+    const sources = new Set(
+      roots.length === 0 ? [] : [...roots.map((root) => this.#cachedSourceHash(root)), ...this.#sourceHashes.values()],
+    );
     const validTo = Date.now() - 1;
-    const [removed, earlier]: [string[], ImportedNote[]] = [[], []];
+    const [changes, earlier]: [LocatedEntry[], ImportedNote[]] = [[], []];
+    const change = (id: string, ends: boolean): LocatedEntry => ({
+      id: null,
+      where: `the memory ${id}`,
+      request: { into: id, key: id, text: id, ...(ends && { validTo }) },
+    });
     /* oxlint-disable no-await-in-loop -- page by page */
     for (let after: string | null = ''; after !== null;) {
       const { notes, next }: NotesPage = await this.#access.importedNotes(this.#agent, scope ?? defaultScope, after);
       for (const note of notes) {
-        const noteSources = sourcesIn(note.key);
-        if (noteSources.length === 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
-        else if (!this.#importedOrigins.has(note.id) && noteSources.some((source) => sources.has(source))) removed.push(note.id);
+        if (sourcesIn(note.key).length === 0) {
+          if (roots.length > 0 && tags.every((tag) => note.tags.includes(tag))) earlier.push(note);
+          continue;
+        }
+        const before = [note.key, ...(note.holders ?? [])];
+        const current = [...(this.#holders.get(note.id) ?? [])];
+        // An exported copy of the paragraph in this import keeps it, whichever note it came from.
+        const searched = current.length === 0 && this.#importedOrigins.has(note.id) ? new Set<string>() : sources;
+        const holders = compareHolders(before, current, searched);
+        const count = before.length + holders.added.length - holders.removed.length;
+        if (count > memory.HOLDERS_MAX)
+          this.#warn(note.origin ?? note.id, `only ${memory.HOLDERS_MAX} of the notes that have this paragraph are tracked`);
+        if (holders.added.length + holders.removed.length > 0) changes.push({ ...change(note.id, count === 0), holders });
       }
       after = next;
     }
@@ -250,17 +274,16 @@ class Import {
     const { outdated, doubtful } = compareEarlierNotes(earlier, this.#importedOrigins);
     for (const name of doubtful)
       this.#warn(name, 'paragraphs of an earlier import under this name were kept, because they may be from another file');
-    const ended = [...removed, ...outdated].map((id) => ({
-      id: null,
-      where: `the memory ${id}`,
-      request: { into: id, key: id, text: id, validTo },
-    }));
-    for (let i = 0; i < ended.length; i += BATCH_ENTRIES) {
-      const batch = ended.slice(i, i + BATCH_ENTRIES);
-      this.#throwIfRefused(batch, await this.#send(batch));
+    for (const id of outdated) changes.push(change(id, true));
+    let ended = 0;
+    for (let i = 0; i < changes.length; i += BATCH_ENTRIES) {
+      const batch = changes.slice(i, i + BATCH_ENTRIES);
+      const results = await this.#send(batch);
+      this.#throwIfRefused(batch, results);
+      ended += results.filter((result) => 'state' in result && result.state === 'ended').length;
     }
     /* oxlint-enable no-await-in-loop */
-    return ended.length;
+    return ended;
   }
 
   #cachedSourceHash(path: string): string {
@@ -283,6 +306,8 @@ class Import {
       else this.#skipped += 1;
       if (result.state === 'differs') this.#warn(where, 'the memory has another version of this entry, which is kept');
       this.#importedOrigins.set(result.id, id === null && sourcesIn(request.key).length > 0 ? (request.origin ?? '') : '');
+      if (id === null && sourcesIn(request.key).length > 0)
+        this.#holders.set(result.id, (this.#holders.get(result.id) ?? new Set<string>()).add(request.key));
       if (id !== null) this.#ids.set(id, result.id);
       const { links = [], sources = [], origin = '' } = request;
       if (links.length + sources.length > 0 || originalIdInOrigin(origin) !== '')

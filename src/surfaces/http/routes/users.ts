@@ -1,10 +1,20 @@
-/** The routes that erase and export an end user's data. The user's id is in the body, so that no access log keeps it. */
+/** The routes that erase and export an end user's data, and create a token for them. The user's id is in the body, so that no access log keeps it. */
 import { Type } from '../../../core/protocol/index.ts';
 import { remoteUsers, type ServedUsers } from '../../../features/fleet/users/methods.ts';
-import { FleetParams } from '../fleet-requests.ts';
+import type { UserToken } from '../../../features/fleet/index.ts';
+import { askFleet, ContractName, FleetParams } from '../fleet-requests.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 
 const UserBody = Type.Object({ user: Type.String({ minLength: 1 }) }, { additionalProperties: false });
+const ForgetBody = Type.Object(
+  {
+    ...UserBody.properties,
+    common: Type.Optional(
+      Type.Boolean({ description: 'Also erase the common memories that their messages wrote. Default: false' }),
+    ),
+  },
+  { additionalProperties: false },
+);
 const unreached = Type.Array(Type.String(), { description: 'What was not reached, and why. Empty if the result is complete' });
 const List = Type.Array(Type.Unknown());
 
@@ -16,7 +26,7 @@ export const USER_ROUTES: readonly Route[] = [
     summary: 'Erase an end user',
     role: 'operator',
     params: FleetParams,
-    body: UserBody,
+    body: ForgetBody,
     response: Type.Object({
       // How many messages, stored records, journal items (`journaled`), ledger entries and memories were erased.
       messages: Type.Integer(),
@@ -24,10 +34,17 @@ export const USER_ROUTES: readonly Route[] = [
       journaled: Type.Integer(),
       entries: Type.Integer(),
       memories: Type.Integer(),
+      commonMemories: Type.Array(Type.String(), {
+        description: 'The ids of the common memories that their messages wrote, and that remain',
+      }),
       unreached,
       outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
     }),
-    handle: async (request) => (await connectUsers(request)).forgetUser(request.body.user, { person: request.person.name }),
+    handle: async (request) =>
+      (await connectUsers(request)).forgetUser(request.body.user, {
+        person: request.person.name,
+        common: request.body.common === true,
+      }),
   }),
   route({
     id: 'exportUser',
@@ -49,6 +66,34 @@ export const USER_ROUTES: readonly Route[] = [
       unreached,
     }),
     handle: async (request) => (await connectUsers(request)).exportUser(request.body.user),
+  }),
+  route({
+    id: 'createUserToken',
+    method: 'POST',
+    path: '/fleets/:fleet/users/tokens',
+    summary: "Create a short-lived token for one end user's browser",
+    role: 'operator',
+    params: FleetParams,
+    body: Type.Object(
+      {
+        ...UserBody.properties,
+        contracts: Type.Array(ContractName, { minItems: 1 }),
+        signals: Type.Optional(Type.Array(Type.String(), { description: 'The signals that the user may send. Default: any' })),
+        confirms: Type.Optional(
+          Type.Array(Type.String(), {
+            description: 'The tools whose own request for approval the user answers. Needs the role approver too',
+          }),
+        ),
+        ttlMs: Type.Optional(Type.Integer({ description: 'At most a day. Default: 15 minutes' })),
+      },
+      { additionalProperties: false },
+    ),
+    response: Type.Object({ token: Type.String(), expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }) }),
+    async handle({ context, params, body, signal, authorize }) {
+      // Otherwise an operator could approve through a token what they may not approve themselves.
+      if ((body.confirms ?? []).length > 0) await authorize('approver');
+      return askFleet<UserToken>(await context.fleet(params.fleet), { op: 'create-token', options: body }, signal);
+    },
   }),
 ];
 

@@ -10,6 +10,11 @@ export interface Explained extends Result {
   readonly why: readonly string[];
 }
 
+export interface Scored extends Explained {
+  /** Higher is better. Scores are comparable only within one recall. */
+  readonly score: number;
+}
+
 /**
  * Builds the result that the caller sees. `copies` is the memory together with its duplicates, and `authors` is the number of
  * agents that wrote them. A `contested` memory has conflicting `values`.
@@ -33,6 +38,7 @@ export function formatResult({ engram: record, copies, confidence, authors, why 
     text: truncateText(displayText(record), memory.TEXT_CHARS_MAX), // other replicas can write any length
     author,
     ...(from === undefined || from.length > memory.WHO_CHARS_MAX ? {} : { from }),
+    ...(record.user === undefined ? {} : { user: record.user }),
     status,
     confidence,
     at,
