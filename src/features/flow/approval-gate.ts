@@ -18,6 +18,7 @@ import { referencedBlob } from '../../core/protocol/stored-payload.ts';
 import {
   type ApprovalDecision,
   type ApprovalState,
+  CHAT_USER_PERSON,
   HELD_SUFFIX,
   isHeld,
   messageHash,
@@ -170,7 +171,8 @@ export class FlowGate implements Gate {
       return { verdict: 'ask', id, policy, reason: 'needs-approval', why: reason };
     }
     // The policy was activated after the user was asked.
-    if (isAskedByPolicy && approval.decision.by.startsWith(USER_TOKEN_PERSON))
+    const { by } = approval.decision;
+    if (isAskedByPolicy && (by.startsWith(USER_TOKEN_PERSON) || by.startsWith(CHAT_USER_PERSON)))
       return { verdict: 'deny', id, policy, reason: "approval-invalid (a policy requires an operator's approval)" };
     const isForOtherMessage = approval.decision.hash !== messageHash(names.address, message);
     const problem = isForOtherMessage ? 'it was signed for another message' : this.#options.findForgery(approval.decision);

@@ -45,7 +45,7 @@ export type {
   RateLimit,
   Spend,
 } from './core/index.ts';
-export { CALLBACK_PREFIX, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
+export { CALLBACK_PREFIX, CHAT_USER_PERSON, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
 export {
   describeFlow,
   type FlowDescription,

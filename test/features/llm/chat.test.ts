@@ -2,7 +2,7 @@ import { validateUIMessages } from 'ai';
 import { connectFleet, fleet } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
-import { opened } from '../fleet/running-fleets.ts';
+import { newHome, opened } from '../fleet/running-fleets.ts';
 import { askedIn, eventually, lines, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { QUICK, SDKS } from './sdks.ts';
@@ -132,6 +132,18 @@ describe('the routes of a chat', () => {
     await app.approve((await app.approvals())[0].id);
     await answered;
     expect([lines(chat.messages)[3], refunds]).toEqual(['<output-available>The tool said: refunded M', ['M']]);
+  });
+
+  it.each(['a', 'x'.repeat(95)])("let no user's approval satisfy a policy that came after the request (%#)", async (user) => {
+    const home = newHome();
+    const before = await setUp(sdk, { open: (definition) => opened(definition, { home }) });
+    const chat = await before.page(user);
+    await chat.sendMessage({ text: 'refund A' });
+    await before.app.close();
+    const policy = toolRule('@approval("a manager decides")', 'refund');
+    const { app, request, refunds } = await setUp(sdk, { policy, open: (definition) => opened(definition, { home }) });
+    expect((await request(user, '/main/approvals', { id: askedIn(chat), approved: true })).status).toBe(200);
+    expect([await app.result(chat.lastMessage.id), refunds]).toEqual([expect.stringContaining("an operator's approval"), []]);
   });
 
   it('drop a repeated message, and withdraw an approval when the user writes again', async () => {

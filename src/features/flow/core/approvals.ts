@@ -29,8 +29,9 @@ export const TOOL_TYPE = 'skein.intent.tool.v1';
  */
 export const HELD_SUFFIX = '/held';
 
-/** The start of the name under which a user token acts. Such a decision never satisfies a policy. */
+/** The start of the name under which an end user decides, with a user token or in a chat. Neither ever satisfies a policy. */
 export const USER_TOKEN_PERSON = 'user-token:';
+export const CHAT_USER_PERSON = 'chat-user:';
 
 const ID_DIGITS = 16;
 

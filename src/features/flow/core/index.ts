@@ -6,6 +6,7 @@ export {
   OUTPUT_AGENT,
   TOOL_AGENT,
   TOOL_TYPE,
+  CHAT_USER_PERSON,
   USER_TOKEN_PERSON,
   APPROVAL_TABLE,
   type ApprovalDecision,

@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
+import { CHAT_USER_PERSON } from '../../flow/core/approvals.ts';
 import type { Flow } from '../../flow/open.ts';
 import { isToolApprovalRequest } from '../durable-calls.ts';
 import { fromPieces, omittedFile } from './attachments.ts';
@@ -118,8 +119,9 @@ export class Conversation {
   async decide(turnId: string, approvalId: string, approved: boolean, comment: string | undefined): Promise<boolean> {
     const id = await this.requestFor(turnId, approvalId);
     if (id === undefined) return false;
+    const user = this.#user.toWellFormed();
     const by =
-      this.#user.length <= PERSON_CHARS_MAX ? this.#user.toWellFormed() : `sha256:${sha256Hex(this.#user.toWellFormed())}`;
+      CHAT_USER_PERSON + (CHAT_USER_PERSON.length + user.length <= PERSON_CHARS_MAX ? user : `sha256:${sha256Hex(user)}`);
     try {
       await this.fleet[approved ? 'approve' : 'reject'](id, { by, ...(comment !== undefined && { comment }) });
       return true;
