@@ -7,6 +7,10 @@ export const Audit = defineContract('audit', data, { user: 'from' });
 /** Names no user. */
 export const Ping = defineContract('ping', Type.Object({}));
 
+/** Two signals with the same short name. */
+export const UserReply = defineContract('shop.event.reply.v1', Type.Object({}));
+export const ManagerReply = defineContract('internal.event.reply.v1', Type.Object({}));
+
 export const holds = (tool: string, why: string) => `@approval("${why}")
 forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "${tool}" };`;
 const HOLDS_MESSAGE = `@approval("same")
@@ -18,6 +22,7 @@ export function desk(morePolicy = '') {
     if (verb === 'fail') throw new NonRetryableError('internal password');
     if (verb === 'learn') return ctx.learn(word);
     if (verb === 'tool') return (await ctx.authorize(word, {}, { approval })).allowed;
+    if (verb === 'replies') return Promise.all([ManagerReply, 'reply', UserReply].map((one) => ctx.waitForSignal(one)));
     if (verb !== 'wait') return `${ctx.message.user}: ${text}`;
     await ctx.setAttributes({ score: 'internal' });
     await ctx.write('hello');

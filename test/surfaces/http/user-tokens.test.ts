@@ -1,19 +1,25 @@
 // What the token of one end user can and cannot do.
+import { randomBytes } from 'node:crypto';
+import { EventEmitter } from 'node:events';
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createClient } from '../../../src/client.ts';
-import { connectFleet, fleetProbes, partitionDirectory } from '../../../src/features/fleet/index.ts';
+import { FleetConnection } from '../../../src/features/fleet/client/connection.ts';
+import { connectFleet, fleetProbes, openDatabase, partitionDirectory } from '../../../src/features/fleet/index.ts';
+import { UserTokens } from '../../../src/features/fleet/users/tokens.ts';
 import { chatContract } from '../../../src/features/llm/chat/message.ts';
 import { agent, fleet } from '../../../src/fleet.ts';
+import { Deployments } from '../../../src/operations/index.ts';
 import { serveA2a } from '../../../src/surfaces/a2a/index.ts';
 import { openAccess } from '../../../src/surfaces/http/index.ts';
 import { monitoringMount } from '../../../src/surfaces/http/monitoring.ts';
+import { UserAdmission } from '../../../src/surfaces/http/user-tokens/admission.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { newHome } from '../../features/fleet/running-fleets.ts';
 import { ask } from './access-fixture.ts';
 import { type Api, startApi } from './fixture.ts';
-import { Ask, Audit, desk, holds } from './user-token-fleet.ts';
+import { Ask, Audit, desk, holds, Ping, UserReply } from './user-token-fleet.ts';
 
 const PAGE = 'https://app.example.com';
 const ALLOWED = [
@@ -40,7 +46,7 @@ let api: Api;
 let app;
 
 async function signIn(user: string, options = {}) {
-  const { token } = await app.createUserToken({ user, contracts: [Ask, 'ping'], ...options });
+  const { token } = await app.createUserToken({ user, contracts: [Ask, 'ping'], signals: ['answer'], ...options });
   return { ...clientOf(api, token), token, how: { headers: bearer(token) } };
 }
 
@@ -93,7 +99,7 @@ describe('routes', () => {
   test('every operation of the OpenAPI document is refused, also for CORS, unless it is on the list', async () => {
     const server = await startApi({ home: api.home, access: await accessWith(`origins: [${PAGE}]`) });
     onTestFinished(() => server.close());
-    const { token } = await signIn('ann');
+    const { token } = await signIn('ann', { signals: ['1'] });
     const { paths } = await (await fetch(`${server.origin}/openapi.json`)).json();
     const found = { reached: [], declared: [], preflight: [], shared: [] };
     for (const [template, operations] of Object.entries(paths))
@@ -227,6 +233,70 @@ describe('messages', () => {
     expect(JSON.stringify((await app.exportUser('ann')).entries)).toContain('user-token:ann');
   });
 
+  test('it sends no signal by default, and never that of a callback', async () => {
+    const ann = await signIn('ann', { signals: undefined });
+    const { id } = await ann.send('ask', { text: 'wait' });
+    await soon(async () => expect((await app.describe(id)).waitsFor).toHaveLength(1));
+    expect((await ann.describe(id)).waitsFor).toEqual([]);
+    await expect(ann.signal(id, 'answer', 'mine')).rejects.toMatchObject({ code: 'forbidden' });
+    const wide = await signIn('ann', { signals: ['skein.callback.a', 'skein.callback.b.v1'] });
+    for (const name of ['skein.callback.a', 'b'])
+      await expect(wide.signal(id, name)).rejects.toMatchObject({ code: 'forbidden' });
+    await app.signal(id, 'answer', "the manager's");
+    expect(await ann.result(id)).toBe("the manager's");
+  });
+
+  test('the short name of a listed signal answers no other signal with that name', async () => {
+    const ann = await signIn('ann', { signals: [UserReply] });
+    const { id } = await ann.send('ask', { text: 'replies' });
+    const awaited = async (reader) => (await reader.describe(id)).waitsFor.map(({ name }) => name).toSorted();
+    await soon(async () => expect(await awaited(app)).toHaveLength(3));
+    expect(await awaited(ann)).toEqual([UserReply.type]);
+    await expect(ann.signal(id, 'internal.event.reply.v1', {})).rejects.toMatchObject({ code: 'forbidden' });
+    for (let i = 0; i < 3; i++) await ann.signal(id, 'reply', {});
+    await soon(async () => expect(await awaited(app)).toEqual(['internal.event.reply.v1', 'reply']));
+    await ann.cancel(id);
+  });
+
+  test("it follows a change of the fleet's contracts, and is not told the others", async () => {
+    const own = await startApi();
+    let running = await desk().open({ home: own.home });
+    onTestFinished(async () => void (await Promise.all([own.close(), running.close()])));
+    const { token } = await running.createUserToken({ user: 'ann', contracts: [Ask, Ping] });
+    await running.close();
+    running = await fleet({ name: 'desk', agents: [agent('pong', { offers: [Ping, Audit] }, () => 'pong')] }).open({
+      home: own.home,
+    });
+    // A server that is connected to a cluster keeps the description that it got first.
+    let accepts;
+    const connect = Deployments.prototype.running;
+    const spy = vi.spyOn(Deployments.prototype, 'running').mockImplementation(async function (name) {
+      const connection = await connect.call(this, name);
+      Object.assign(connection.fleet, { accepts });
+      return connection;
+    });
+    onTestFinished(() => spy.mockRestore());
+    for (accepts of [[], [Ask.type]]) {
+      expect(await clientOf(own, token).call('ping', {})).toBe('pong');
+      const { body } = await own.post(
+        '/fleets/desk/messages',
+        { contract: 'ask', data: { text: 'hi' } },
+        { headers: bearer(token) },
+      );
+      expect(body).toMatchObject({ status: 403, detail: 'the fleet does not accept this contract as an input' });
+      expect(JSON.stringify(body)).not.toContain('audit');
+    }
+  });
+
+  test('it is not told which agents offer a contract', async () => {
+    const agents = ['internal-a', 'internal-b'].map((name) => agent(name, { offers: [Ping] }, () => name));
+    const own = await startApi({ fleets: [fleet({ name: 'desk', agents })] });
+    onTestFinished(() => own.close());
+    const { token } = await own.fleets[0].createUserToken({ user: 'ann', contracts: [Ping] });
+    const { body } = await own.post('/fleets/desk/messages', { contract: 'ping', data: {} }, { headers: bearer(token) });
+    expect([body.status, JSON.stringify(body)]).toEqual([403, expect.not.stringContaining('internal')]);
+  });
+
   test('one user cannot use up the connections', async () => {
     const eve = await signIn('eve');
     const { id } = await eve.send('ask', { text: 'wait' });
@@ -304,6 +374,36 @@ describe('confirmations', () => {
   });
 });
 
+describe('tokens that are not checked yet', () => {
+  test('delay no other request to the fleet, and are dropped when their clients leave', async () => {
+    const [checks, left] = [Promise.withResolvers(), new AbortController()];
+    const exchange = vi.fn(async ({ op }) => (op === 'check-token' ? checks.promise : { value: op }));
+    const connection = new FleetConnection({ name: 'desk' }, exchange, 0);
+    const check = (signal) => connection.request({ op: 'check-token', token: 'x' }, signal);
+    const abandoned = Promise.allSettled(Array.from({ length: 9 }, () => check(left.signal)));
+    expect(await connection.request({ op: 'status' })).toBe('status');
+    left.abort();
+    checks.resolve({ value: 'invalid' });
+    await abandoned;
+    expect(await check()).toBe('invalid');
+    expect(exchange).toHaveBeenCalledTimes(8 + 2);
+  });
+
+  test('share one search for a stopped fleet', async () => {
+    const context = { fleet: vi.fn(() => Promise.reject(new Error('stopped'))) };
+    const admission = new UserAdmission(context);
+    const admit = () =>
+      admission.admit({
+        env: { incoming: { headers: bearer('skein_user.desk.x') }, outgoing: new EventEmitter() },
+        req: { param: () => 'desk' },
+      });
+    for (const searches of [1, 2]) {
+      await Promise.all(Array.from({ length: 20 }, () => expect(admit()).rejects.toThrow('stopped')));
+      expect(context.fleet).toHaveBeenCalledTimes(searches);
+    }
+  });
+});
+
 describe('the end of a token', () => {
   test('a changed token is refused, and so is one for another fleet or under a deleted key', async () => {
     const { token } = await signIn('ann');
@@ -357,6 +457,33 @@ describe('the end of a token', () => {
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a user token', () => {
   const servers = useCluster();
+
+  test('has a key that an encrypted cluster does not store in plain text, and ends when encryption begins', async () => {
+    const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
+    const create = async (running) => (await running.createUserToken({ user: 'ann', contracts: [Ping] })).token;
+    const plain = await cluster.open(desk(), { node: 'a' });
+    const old = await create(plain);
+    await plain.close();
+    const security = { keySource: `file:${cluster.write('master.key', randomBytes(32).toString('base64'))}` };
+    const token = await create(await cluster.open(desk(), { node: 'a', security }));
+    await cluster.open(desk(), { node: 'b', security });
+    const server = await startApi({ home: cluster.homeOf('b') });
+    onTestFinished(() => server.close());
+    expect(await clientOf(server, token).call('ping', {})).toBe('ann');
+    await expect(clientOf(server, old).call('ping', {})).rejects.toMatchObject({ code: 'unauthenticated' });
+
+    const database = await openDatabase(cluster.store, {}, { connections: 1 });
+    onTestFinished(() => database.close());
+    const [{ message_key: stored }] = await database.query('SELECT message_key FROM skein.security_fleet');
+    const bytes = Buffer.from(stored, 'base64');
+    expect(bytes.length).toBeGreaterThan(32);
+    for (let at = 0; at + 32 <= bytes.length; at++) {
+      const guess = { secret: async () => bytes.subarray(at, at + 32), erasures: async () => [] };
+      const tokens = new UserTokens({ definition: { name: 'desk' }, directory: cluster.directory, cluster: guess });
+      expect(await tokens.answer({ op: 'check-token', token })).toBe('invalid');
+    }
+    expect(readdirSync(cluster.homeOf('b'), { recursive: true }).filter((name) => name.endsWith('user-tokens.key'))).toEqual([]);
+  });
 
   test('works on every node, and ends with an erasure also on a node that joins later', async () => {
     const cluster = await servers.create({ partitions: 2, leaseMs: 30_000 });

@@ -70,7 +70,7 @@ export class FleetConnection {
   readonly #exchange: Exchange;
   readonly #reconnectMs: number;
   /** Separate concurrency limits, so that long polls never block quick requests. */
-  readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots() };
+  readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots(), tokens: new Slots() };
 
   constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number) {
     this.fleet = fleet;
@@ -87,18 +87,19 @@ export class FleetConnection {
     // - `streams` for a read of streams, which has a `poll` field.
     // - `waiting` for a request with `wait` set, or with one of the listed operations. A mesh request names its operation in
     // `do`.
+    // - `tokens` for the check of a user token, which anybody can cause without credentials.
     // - `quick` for the rest.
     const isLongPoll =
       'wait' in request
         ? request.wait
         : ['result', 'read', 'act', 'forget-user', 'export-user'].includes('do' in request ? request.do : request.op);
-    const slots = 'poll' in request ? this.#slots.streams : isLongPoll ? this.#slots.waiting : this.#slots.quick;
+    const kind = 'poll' in request ? 'streams' : isLongPoll ? 'waiting' : request.op === 'check-token' ? 'tokens' : 'quick';
+    // A check whose client has left while it was queued is dropped, so that abandoned ones cannot pile up.
+    const exchange = (): Promise<FleetAnswer | string> =>
+      kind === 'tokens' && signal?.aborted === true ? Promise.reject(signal.reason) : this.#exchange(request);
     for (let lastAnswerAt = Date.now(); ;) {
       signal?.throwIfAborted();
-      const answer = await unlessAborted(
-        slots.run(() => this.#exchange(request)),
-        signal,
-      );
+      const answer = await unlessAborted(this.#slots[kind].run(exchange), signal);
       if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
         // The node is busy because its database is restarting or failing over. Keep retrying until `reconnectMs` has passed.
         if (Date.now() - lastAnswerAt >= this.#reconnectMs) throw decodeError(answer.error);

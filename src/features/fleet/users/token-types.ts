@@ -5,9 +5,9 @@ import type { Contract } from '../../../core/protocol/index.ts';
 export interface UserTokenOptions {
   /** The end user, as your application has authenticated them. */
   readonly user: string;
-  /** The contracts, or their names, whose messages the user may send, read, signal and cancel. */
+  /** The contracts, or their names, whose messages the user may send, read and cancel. */
   readonly contracts: readonly (Contract | string)[];
-  /** The signals that the user may send. Name them if a handler also waits for somebody else's. Default: any. */
+  /** The signals that the user may send to those messages, by contract or name. Default: none. */
   readonly signals?: readonly (Contract | string)[] | undefined;
   /** The tools whose own request for approval is addressed to the user. Never covers what a policy requires. Default: none. */
   readonly confirms?: readonly string[] | undefined;
@@ -40,7 +40,7 @@ export interface UserGrant {
   readonly user: string;
   /** Contract types. */
   readonly contracts: readonly string[];
-  readonly signals?: readonly string[] | undefined;
+  readonly signals: readonly string[];
   readonly confirms: readonly string[];
   readonly expiresAt: number;
 }

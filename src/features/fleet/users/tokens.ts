@@ -55,7 +55,7 @@ export class UserTokens {
 
   async #create(options: UserTokenOptions): Promise<UserToken> {
     const { definition } = this.#source;
-    const { user, contracts, signals, confirms = [], ttlMs = TTL_MS } = acceptTokenOptions(options);
+    const { user, contracts, signals = [], confirms = [], ttlMs = TTL_MS } = acceptTokenOptions(options);
     const types = [...new Set(contracts.map((name) => resolveContract(definition, name)))];
     const [secret, erasedAt] = await Promise.all([this.#secret(), this.#lastErasure(user)]);
     const grant: SealedGrant = { user, contracts: types, signals, confirms, expiresAt: Date.now() + ttlMs, erasedAt };

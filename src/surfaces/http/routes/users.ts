@@ -78,7 +78,7 @@ export const USER_ROUTES: readonly Route[] = [
       {
         ...UserBody.properties,
         contracts: Type.Array(ContractName, { minItems: 1 }),
-        signals: Type.Optional(Type.Array(Type.String(), { description: 'The signals that the user may send. Default: any' })),
+        signals: Type.Optional(Type.Array(Type.String(), { description: 'The signals that the user may send. Default: none' })),
         confirms: Type.Optional(
           Type.Array(Type.String(), {
             description: 'The tools whose own request for approval the user answers. Needs the role approver too',

@@ -1,5 +1,5 @@
 /** Authenticates requests by their user token, ends them with it, and keeps the operator's details out of their errors. */
-import { fleetOfUserToken, REQUEST_ENDED, type UserGrant } from '../../../features/fleet/index.ts';
+import { type FleetConnection, fleetOfUserToken, REQUEST_ENDED, type UserGrant } from '../../../features/fleet/index.ts';
 import { USER_TOKEN_PERSON } from '../../../features/flow/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { ApiContext } from '../context.ts';
@@ -22,6 +22,7 @@ export class UserAdmission {
   readonly #context: ApiContext;
   /** The number of open requests, by fleet and user. */
   readonly #openRequests = new Map<string, number>();
+  readonly #connecting = new Map<string, Promise<FleetConnection>>();
 
   constructor(context: ApiContext) {
     this.#context = context;
@@ -58,13 +59,20 @@ export class UserAdmission {
 
   async #check(fleet: string, token: string, signal: AbortSignal): Promise<UserGrant> {
     const ask = async (): Promise<UserGrant | 'expired' | 'invalid'> =>
-      askFleet(await this.#context.fleet(fleet), { op: 'check-token', token }, signal);
+      askFleet(await this.#connect(fleet), { op: 'check-token', token }, signal);
     const answer = await ask().catch((error: unknown) => {
       if (error instanceof SkeinError && error.code === 'not-found') return 'invalid' as const;
       throw error;
     });
     if (typeof answer === 'string') throw tokenError(answer);
     return answer;
+  }
+
+  /** Finding a stopped fleet means polling for it. Requests that are not authenticated yet share that work. */
+  #connect(fleet: string): Promise<FleetConnection> {
+    const connecting = this.#connecting.get(fleet) ?? this.#context.fleet(fleet).finally(() => this.#connecting.delete(fleet));
+    this.#connecting.set(fleet, connecting);
+    return connecting;
   }
 
   /** Counts an open request, and returns the function to call when it closes. */

@@ -15,7 +15,7 @@ import { askFleet, FleetParams } from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type ApiRequest, type Route, route } from '../route.ts';
 import { ROUTES } from '../routes/index.ts';
-import { endText, maySignal, TokenView, withoutCauses } from './view.ts';
+import { allowedSignal, endText, maySignal, TokenView, withoutCauses } from './view.ts';
 
 type Fields = Readonly<Record<string, string>>;
 type Request = ApiRequest<Fields, Fields, Fields, Fields>;
@@ -31,14 +31,20 @@ const CLOSED = { additionalProperties: false };
 
 export const USER_TOKEN_ROUTES: readonly Route[] = [
   limited('sendMessage', { query: ['wait'], body: ['contract', 'data', 'id', 'defaultKey'] }, async (request, forward) => {
-    const { context, person, headers, body } = request;
-    const { accepts } = (await context.fleet(person.grant!.fleet)).fleet;
-    const allowed = person.grant!.contracts.filter((type) => accepts.includes(type));
+    const { person, headers, body } = request;
+    const allowed = person.grant!.contracts;
     const type = typeNamed(body['contract']!, allowed, '');
     if (!type.ok) throw new ApiError(403, 'forbidden', 'the token does not allow this contract', { details: allowed });
     // A page must not add spans to the operator's traces.
     const { traceparent: _parent, tracestate: _state, ...others } = headers;
-    return withoutCause(await forward({ headers: others, body: { ...body, contract: type.value } }));
+    const outcome = await forward<Outcome>({ headers: others, body: { ...body, contract: type.value } }).catch(
+      (error: unknown) => {
+        throw isContractRefused(error)
+          ? new ApiError(403, 'forbidden', 'the fleet does not accept this contract as an input')
+          : error;
+      },
+    );
+    return withoutCause(outcome);
   }),
   limited('describeMessage', {}, (request) => ownMessage(request)),
   limited('getResult', { query: ['wait'] }, async (request, forward) => {
@@ -58,9 +64,16 @@ export const USER_TOKEN_ROUTES: readonly Route[] = [
   }),
   limited('signalMessage', { body: ['data'] }, async (request, forward) => {
     const { person, params } = request;
-    if (!maySignal(person.grant!, params['name']!)) throw new ApiError(403, 'forbidden', 'the token does not allow this signal');
+    const allowed = allowedSignal(person.grant!, params['name']!);
+    if (allowed === null)
+      throw new ApiError(403, 'forbidden', 'the token does not allow this signal', {
+        details: person.grant!.signals,
+        next: 'list it in "signals" of createUserToken',
+      });
     const { id } = await ownMessage(request, notOpen);
-    const { received, awaited } = await forward<{ received: boolean; awaited: string[] }>({ params: { ...params, id } });
+    const { received, awaited } = await forward<{ received: boolean; awaited: string[] }>({
+      params: { ...params, id, name: allowed },
+    });
     return { received, awaited: awaited.filter((name) => maySignal(person.grant!, name)) };
   }),
   limited('cancelMessage', {}, async (request, forward) => {
@@ -149,6 +162,12 @@ async function ownMessage(
   const info = await (await TokenView.open(request)).describe(request.params['id']!);
   if (info === null) throw missing();
   return info;
+}
+
+/** Whether a send has failed because its contract is unknown or has several agents. These errors name the other contracts or the agents. */
+function isContractRefused(error: unknown): boolean {
+  if (error instanceof ApiError) return error.problem.code === 'unknown-contract';
+  return error instanceof SkeinError && /^\S+ is (?:not an input of|offered by both) /.test(error.message);
 }
 
 function notOpen(): ApiError {

@@ -60,10 +60,18 @@ export class TokenView {
   }
 }
 
-/** Either name may be a contract's type or the short name in it. */
-export function maySignal({ signals }: Grant, name: string): boolean {
-  if (name.startsWith(CALLBACK_PREFIX)) return false;
-  return signals?.some((listed) => matchesSignal(name, listed) || matchesSignal(listed, name)) ?? true;
+/** Whether the user may answer a wait for this signal. */
+export function maySignal({ signals }: Grant, awaited: string): boolean {
+  return !awaited.startsWith(CALLBACK_PREFIX) && signals.some((listed) => matchesSignal(listed, awaited));
+}
+
+/**
+ * The name under which to send the user's signal, or null if the token does not allow it. The short name of a listed contract
+ * becomes its type, because it would also answer the waits for other signals with that name.
+ */
+export function allowedSignal(grant: Grant, given: string): string | null {
+  const matches = maySignal(grant, given) ? [given] : [...new Set(grant.signals)].filter((type) => matchesSignal(given, type));
+  return matches.length === 1 && maySignal(grant, matches[0]!) ? matches[0]! : null;
 }
 
 /** Replaces the cause of a failure, which may contain a key or an internal address. */
