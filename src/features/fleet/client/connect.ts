@@ -211,7 +211,7 @@ export function createFleetClient(
       const sent =
         typeof signal === 'string'
           ? { name: signal, data: encodeValue(data ?? null, `the signal ${signal}`), isEncoded: true as const }
-          : { name: signal.type, data: signal.parse(data) };
+          : { name: signal.type, data: signal.parse(data), ...(signal.user !== undefined && { userField: signal.user }) };
       const user = by.user ?? (typeof signal === 'string' ? undefined : namedUser(signal, sent.data));
       return connection.request<boolean>({ op: 'signal', id, ...sent, token: key, user, isUserFixed: by.isUserFixed });
     },

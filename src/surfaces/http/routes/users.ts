@@ -37,6 +37,9 @@ export const USER_ROUTES: readonly Route[] = [
       commonMemories: Type.Array(Type.String(), {
         description: 'The ids of the common memories that their messages wrote, and that remain',
       }),
+      called: Type.Optional(
+        Type.Array(Type.Unknown(), { description: 'The other fleets that their messages called, with the same counts' }),
+      ),
       unreached,
       outOfReach: Type.Array(Type.String(), { description: 'What no erasure reaches, such as earlier backups' }),
     }),
@@ -56,6 +59,9 @@ export const USER_ROUTES: readonly Route[] = [
     body: UserBody,
     response: Type.Object({
       user: Type.String(),
+      report: Type.Optional(
+        Type.Object({}, { additionalProperties: true, description: 'Their data in plain sections, to hand to the user' }),
+      ),
       messages: List,
       states: List,
       records: Type.Object({}, { additionalProperties: List }),
