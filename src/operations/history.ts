@@ -51,6 +51,7 @@ export async function verifyEverything(deployments: Deployments): Promise<Combin
       unchecked.push(...unreached.map(({ problem }) => problem));
       if (witnesses !== undefined && all.ledgers.some(({ sound, journal }) => sound && journal === undefined))
         unchecked.push("the journal and the records were not checked without the fleet's key");
+      for (const { name, unchecked: why } of all.memories ?? []) if (why !== null) unchecked.push(`${name}: ${why}`);
       if (uncheckedBlobs > 0) unchecked.push(`${uncheckedBlobs} encrypted blobs were not checked without the fleet's key`);
       if (witnesses?.every(({ problem }) => problem !== null) === true)
         unchecked.push('no witness was reached, so a ledger that was rewritten in the database is not detected');

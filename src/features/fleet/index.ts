@@ -66,3 +66,4 @@ export { repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
 export { type AgentState, listStates } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
+export { countPlainValues } from './cluster/security/encrypt-stored.ts';

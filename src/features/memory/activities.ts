@@ -16,6 +16,8 @@ const DNS_RECORD = /^skein-host=(host:[!-~]{1,250})$/;
 
 export interface ActivityDependencies {
   readonly index: () => MemoryIndex;
+  /** Returns a note if damaged records may have hidden a memory from a recall. */
+  readonly damageGap?: () => Promise<string | null>;
   readonly similar?: Similar | undefined;
   readonly rerank?: Rerank | undefined;
   readonly onConflict?: MergeFunction | undefined;
@@ -23,9 +25,20 @@ export interface ActivityDependencies {
   readonly register: () => Promise<Register | null>;
 }
 
-export function memoryActivities({ index, similar, rerank, onConflict, register }: ActivityDependencies): ActivityTable {
+export function memoryActivities({
+  index,
+  similar,
+  rerank,
+  onConflict,
+  register,
+  damageGap,
+}: ActivityDependencies): ActivityTable {
   return {
-    [memory.RECALL_ACTIVITY]: (search: memory.RecallSearch) => recall(index(), search, similar, rerank),
+    [memory.RECALL_ACTIVITY]: async (search: memory.RecallSearch) => {
+      const recalled = await recall(index(), search, similar, rerank);
+      const gap = (await damageGap?.()) ?? null;
+      return gap === null ? recalled : { ...recalled, gaps: [gap, ...recalled.gaps] };
+    },
     [CONFLICT_ACTIVITY]: async (conflict: memory.ConflictToMerge) => (await onConflict?.(conflict)) ?? null,
     [DISCOVER_ACTIVITY]: async ({ domain }: { readonly domain: string }) => {
       const records = await dns.resolveTxt(domain).catch((cause: Error) => {

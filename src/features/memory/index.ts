@@ -37,3 +37,8 @@ export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/ci
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';
 export { type MemoryTarget, memoryTargets, searchedScopes, withMemory } from './targets.ts';
+export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
+export { resolvePassphrase } from './names.ts';
+export { type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
+export { type SharedContents, verifySharedRows } from './shared/verify.ts';
+export { clusterMemoryCipher } from './shared/cipher.ts';

@@ -11,6 +11,7 @@ import { openCrypto } from '../../runtime/embedded/crypto/index.ts';
 import { openSeed } from '../../runtime/embedded/keys.ts';
 import { deriveMasterKey, SegmentKeys } from '../../runtime/embedded/store/sealed-store.ts';
 import type { MemoryOptions } from './options.ts';
+import { unlockClusterKey } from './cluster-key.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, memoryHostName, resolvePassphrase, readOrCreate } from './names.ts';
 /** The name under which the seed of the signing key is stored in an encrypted memory's key file. */
@@ -33,6 +34,7 @@ export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIden
   const { home, host } = options;
   const [name, address] = [memoryHostName(options), memoryAddress(options)];
   const { crypto } = await openCrypto();
+  await unlockClusterKey(options);
   const path = join(home, 'memory', ...(host === undefined ? [] : [host]), 'author.seed');
   const open = (): Uint8Array => openSeed(path, `the memory in ${home}`, crypto);
   const encryption = encryptionKeys(options);
@@ -44,9 +46,9 @@ export async function memoryIdentity(options: MemoryOptions): Promise<MemoryIden
   return { name, address, keys, box, secret: fromHex(secret) ?? new Uint8Array(32) };
 }
 
-/** Overwrites a file with zeros and deletes it. */
+/** Overwrites a file with zeros in place and deletes it. Truncating it would free its blocks with their old content. */
 export function shred(path: string): void {
-  writeFileSync(path, new Uint8Array(statSync(path).size));
+  writeFileSync(path, new Uint8Array(statSync(path).size), { flag: 'r+', flush: true });
   rmSync(path);
 }
 

@@ -24,6 +24,7 @@ import type { MemoryOptions } from './options.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryHostName, memoryAddress, hostIdFromAddress, operatingAgent, isOtherAgentsScope } from './names.ts';
 import { AUTHOR, type MemoryIdentity, memoryIdentity, shred, encryptionKeys, encryptionSegment } from './keys.ts';
+import { clusterKeyPath, readClusterKey } from './cluster-key.ts';
 import { groupPath } from './group-file.ts';
 import { hostNames } from './list-memories.ts';
 import { decodeRecords } from './storage/encoding.ts';
@@ -60,7 +61,7 @@ export function forgetMemory(options: MemoryOptions): void {
   removeVectors(join(directory, `${name}.vectors`));
   // Delete a fleet's `ctx.learn` requests that are not stored yet.
   rmSync(join(directory, `${name}.pending`), { recursive: true, force: true });
-  rmSync(groupPath(home, name), { force: true });
+  for (const path of [groupPath(home, name), clusterKeyPath({ home, host: name })]) rmSync(path, { force: true });
   if (host === undefined) rmSync(join(directory, 'host'));
   // If this was the last memory store, delete the whole directory, or everything in it but `RUNS_FORGOTTEN_FILE`.
   if (hasMemory(home) || hostNames(home).length > 0) return;
@@ -104,6 +105,11 @@ function isStored({ home, host }: MemoryOptions): boolean {
 
 /** Re-encrypts a memory under new keys, and changes its passphrase unless `passphrase` is null. Close it first. */
 export async function rekeyMemory(options: MemoryOptions, passphrase: string | null): Promise<void> {
+  if (passphrase !== null && readClusterKey(options) !== null)
+    throw new MemoryRefused(
+      'invalid',
+      `the memory in ${options.home} is encrypted under its cluster's master key, and has no passphrase: use skein cluster rotate-key`,
+    );
   await waitUntilClosed(options);
   const identity = await memoryIdentity(options);
   const keys = encryptionKeys(options);

@@ -8,6 +8,7 @@ import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { baseScopeName } from './core/index.ts';
 import { createStateDirectory } from '../../runtime/embedded/state-directory.ts';
+import { clusterPassphrase } from './cluster-key.ts';
 import { MEMORY_REALM } from './location.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
 import { loadDataKey } from '../../runtime/embedded/store/encryption.ts';
@@ -21,11 +22,15 @@ export function memoryHostName({ home, host }: MemoryOptions): string {
 
 /**
  * Returns the memory's passphrase, or an empty string if it has none. The memory of an encrypted fleet derives one from the
- * fleet's data key.
+ * fleet's data key. For a cluster node's replica, await `unlockClusterKey` first.
  */
 export function resolvePassphrase({ home, host = '', passphrase }: MemoryOptions): string {
   const fleet = host.startsWith('fleet-') ? join(home, 'hosts', hostId('flow', host.slice('fleet-'.length))) : null;
-  return passphrase ?? (process.env.SKEIN_MEMORY_KEY || (fleet && loadDataKey(fleet)?.derive('memory')) || '');
+  return (
+    passphrase ??
+    clusterPassphrase({ home, host }) ??
+    (process.env.SKEIN_MEMORY_KEY || (fleet && loadDataKey(fleet)?.derive('memory')) || '')
+  );
 }
 
 export function memoryAddress(options: MemoryOptions): string {

@@ -41,7 +41,7 @@ import { redisSharing } from './shared/redis.ts';
 import { StreamBus } from './stream-bus.ts';
 import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
-import { createDamageHandler } from './storage/repair.ts';
+import { createDamageHandler, DamageNotice } from './storage/repair.ts';
 
 // A scrub is slow, so it waits this long for further erasures, unless a caller is waiting for it.
 const SCRUB_DELAY_MS = 1000;
@@ -94,7 +94,12 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
     `host/${realm}/${id}`,
     `host/${realm}/${identity.name}`,
   ]);
-  const index = new MemoryIndex({ path: keys === null ? path : null, records, followers: [vectors.follower] });
+  const index = new MemoryIndex({
+    path: keys === null ? path : null,
+    records,
+    followers: [vectors.follower],
+    onMissing: (key) => damage.onMissing(key),
+  });
   const metrics = new MemoryMetrics();
   // Carries messages to peers that sync over a byte stream, such as `ssh`.
   const streams = new StreamBus(options);
@@ -103,7 +108,8 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const sharing = options.redis === undefined ? options.shared : redisSharing(options.redis, realm, agent, passphrase);
   // The connection to a shared store, such as Redis, through which replicas sync. Null if there is none.
   const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => client.settled());
-  store.onDamaged = createDamageHandler(home, opened.promise, metrics);
+  const onDamaged = (store.onDamaged = createDamageHandler(home, opened.promise, metrics));
+  const damage: DamageNotice = new DamageNotice(home, opened.promise, () => client.metrics(), onDamaged);
   let file: SqliteStore | null = null;
   let scrubbing: Promise<void> = Promise.resolve();
   let isScrubPending = false; // a pending scrub also covers later erasures
@@ -183,6 +189,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
           similar: vectors.similar,
           rerank: resolveReranker(options.reranker),
           index: () => index,
+          damageGap: () => damage.gap(),
           register: async () => (await opened.promise).register,
         }),
         resultBytesMax: 16 * 1024 * 1024, // a recall returns up to 100 memories of 16,384 characters

@@ -10,6 +10,7 @@ import { errorMessage } from '../../core/kernel/index.ts';
 import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import type { Contract } from '../../core/protocol/index.ts';
 import type { Memory } from './client.ts';
+import { unlockClusterKey } from './cluster-key.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
@@ -155,14 +156,14 @@ export function memoryStorePath(options: MemoryOptions): string {
  * @throws MemoryRefused if the memory is encrypted with another passphrase.
  */
 export async function findHolder(options: MemoryOptions, wanted = false): Promise<Holder | null> {
-  const request = { verb: 'memory', method: 'identify', wanted, proof: proofFor(options) };
+  const request = { verb: 'memory', method: 'identify', wanted, proof: await proofFor(options) };
   const answer = await askHost(memoryStorePath(options), request, IDENTIFY_MS);
   return typeof answer === 'string' || !answer.ok ? null : (parseCallResult(answer)!.value as Holder);
 }
 
 /** Runs one call in the process that has the memory open. */
 export async function callHolder(options: MemoryOptions, method: string, args: readonly unknown[]): Promise<CallResult> {
-  const [store, proof] = [memoryStorePath(options), proofFor(options)];
+  const [store, proof] = [memoryStorePath(options), await proofFor(options)];
   const sendRequest = async (request: object): Promise<CallResult> =>
     parseCallResult(await askHost(store, { verb: 'memory', proof, ...request }, ANSWER_MS));
   // Drop trailing undefined arguments, which JSON would turn into null.
@@ -214,7 +215,8 @@ function parseCallResult(answer: Awaited<ReturnType<typeof askHost>>): CallResul
   return answer['answered'] as CallResult;
 }
 
-function proofFor(options: MemoryOptions): string {
+async function proofFor(options: MemoryOptions): Promise<string> {
+  await unlockClusterKey(options);
   return passphraseProof(resolvePassphrase(options));
 }
 

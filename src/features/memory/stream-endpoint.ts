@@ -16,6 +16,7 @@ import { askHost, type HostCommands } from '../../platform/host-commands.ts';
 import { ensurePrivateDirectory } from '../../runtime/embedded/control/server.ts';
 import { socketHome } from '../../runtime/embedded/places.ts';
 import type { Memory } from './client.ts';
+import { unlockClusterKey } from './cluster-key.ts';
 import { MemoryRefused } from './errors.ts';
 import { memoryAddress, hostIdFromAddress, resolvePassphrase } from './names.ts';
 import type { MemoryOptions } from './options.ts';
@@ -138,6 +139,7 @@ async function serveFrames(opened: Memory, path: string, route: Route): Promise<
 /** Returns access to the memory in the program that has it open, or null if no program serves it. */
 export async function findServed(options: MemoryOptions): Promise<ServedMemory | null> {
   const store = storePath(options);
+  await unlockClusterKey(options);
   const proof = passphraseProof(resolvePassphrase(options));
   // Asking for the region also shows whether any program serves the memory.
   const first = await askHost(store, { verb: COMMAND, method: 'region', proof }, DETECT_MS);

@@ -606,6 +606,8 @@ export interface LedgerReport {
   readonly pruned?: number;
   /** For a fleet or flow: how much of its journal and records the ledger covers. */
   readonly journal?: JournalVerdict;
+  /** For a memory: how many of its memories match their signed logs, and what could not be checked. */
+  readonly memory?: { readonly memories: number; readonly unchecked: string | null };
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
   /** The number of entries that the host's signature covers. */

@@ -19,7 +19,7 @@ import { NOTHING_PRUNED, type PrunedHost, type PruneOptions } from './prune.ts';
 /** The part of a cluster connection that the ledger operations need. */
 export interface Cluster extends CipherSource {
   readonly database: Database;
-  readonly fleet: { readonly name: string };
+  readonly fleet: { readonly name: string; readonly id: string };
   /** The databases of the cluster's regions that could be reached, and the regions that could not (`unreached`). */
   stores(): Promise<FleetStores>;
   nodes(): Promise<readonly { readonly name: string; readonly state: string }[]>;
@@ -52,6 +52,14 @@ export async function findPartitions(
   const unreachedRegion = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(storedName(name)));
   if (unreachedRegion !== undefined) return refuse('missing', unreachedRegion.problem, [], 'skein doctor');
   return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
+}
+
+/** The fleet's cipher, or null if the fleet has none or this process cannot get its key. */
+export function cipherIfAvailable(cluster: Cluster): ReturnType<Cluster['cipher']> {
+  return cluster.cipher().catch((error: unknown) => {
+    if (error instanceof SkeinError && ['key-missing', 'key-wrong'].includes(error.code)) return null;
+    throw error;
+  });
 }
 
 /** Explains a message across all partitions. Each unreachable region adds a line that marks the explanation as incomplete. */

@@ -14,3 +14,4 @@ export { formatEntry } from './entry-text.ts';
 export type { Citation, Counted, EventKind, HaltAccount, Period, Postmortem } from './postmortem/types.ts';
 export { localPostmortem } from './postmortem/local.ts';
 export { clusterPostmortem } from './postmortem/in-cluster.ts';
+export { verifyMemories, withMemories, withMemoryRecords } from './verify-memory.ts';

@@ -10,7 +10,7 @@ import { locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-sto
 import { decrypted, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { proveEntry as proveStoredEntry } from '../../runtime/postgres/ledger-proofs.ts';
 import { readLedger } from '../../runtime/postgres/records.ts';
-import type { Cluster } from './cluster.ts';
+import { cipherIfAvailable, type Cluster } from './cluster.ts';
 import type { EntryProofReport } from './types.ts';
 import { MISSING_LEDGER_TEXT, findLedgerStores } from './verify-all.ts';
 
@@ -67,7 +67,7 @@ export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> 
         const entries = await readLedger(head.database, head.id, { index, count });
         return entries.map((entry) => Object.assign(entry, { body: entry.body && decrypted(host, entry.body) }));
       },
-      prove: (index) => proveStoredEntry(head.database, head, index),
+      prove: async (index) => proveStoredEntry(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index),
     })),
     ...unreached.flatMap((region) =>
       Array.from(unreachedLedgers([region]), (name) => unreadableSource(name, true, region.problem)),

@@ -1,4 +1,5 @@
 /** Results of verifying and forking ledgers. */
+import type { MemoryVerdict } from '../../features/memory/index.ts';
 import type { LedgerReport } from '../../features/run/types.ts';
 
 /**
@@ -25,6 +26,12 @@ export interface FleetLedgers {
   readonly findings: readonly string[];
   /** The signed root and the checkpoints that it covers, as one text to be saved elsewhere. */
   readonly checkpoint: string | null;
+  /** The result of comparing each memory's records with its signed logs. Absent if there is no memory. */
+  readonly memories?: readonly NamedMemoryVerdict[];
+}
+
+export interface NamedMemoryVerdict extends MemoryVerdict {
+  readonly name: string;
 }
 
 /** The result of forking the run `from` at a ledger entry into the new run `run`. */

@@ -5,19 +5,22 @@
  * passed.
  */
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
+import { type SharedContents, verifySharedRows } from '../../features/memory/shared/verify.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { readKeys } from '../../runtime/embedded/store/host-key.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
 import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
-import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
+import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName, streamRows } from '../../runtime/postgres/history-rows.ts';
+import type { Queryable } from '../../runtime/postgres/index.ts';
 import { hostLedgerOrigin, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
 import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
 import { nodeWitnessPath } from '../../runtime/postgres/witness.ts';
-import { type Cluster, findPartitions } from './cluster.ts';
-import type { EntryProofReport, FleetLedgers } from './types.ts';
+import { cipherIfAvailable, type Cluster, findPartitions } from './cluster.ts';
+import type { EntryProofReport, FleetLedgers, NamedMemoryVerdict } from './types.ts';
 import { MISSING_LEDGER_TEXT } from './verify-all.ts';
+import { verifyMemories, withMemories } from './verify-memory.ts';
 
 const ASK_MS = 10_000;
 
@@ -42,6 +45,8 @@ export interface ClusterLedgers extends FleetLedgers {
   readonly blobs: number;
   /** Encrypted blobs that this process has no key for. */
   readonly uncheckedBlobs: number;
+  /** Bodies of ledger entries from before the fleet's key, which are encrypted now and need that key to be checked. */
+  readonly uncheckedBodies: number;
   /** The witnesses that were asked. `problem` says why the ledgers could not be compared with a witness, or is null. */
   readonly witnesses: readonly { readonly name: string; readonly problem: string | null }[];
 }
@@ -72,6 +77,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const keys = options.keys === null ? undefined : readKeys(options.keys);
   const ledgers: ClusterLedgers['ledgers'][number][] = [];
   const notes: string[] = [];
+  let uncheckedBodies = 0;
   for (const host of heads.value) {
     const [name, origin] = [ledgerName(host), hostLedgerOrigin(host)];
     const witnessedNotes = witnesses.flatMap(({ name: witnessName, reading }): KeptNote[] =>
@@ -82,13 +88,16 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     const savedNotes = saved
       .filter((note) => note.startsWith(`${origin}\n`))
       .map((note) => ({ note, what: 'the saved checkpoint' }));
-    const { sound, entries, signed, pruned, checkpoint, findings, journal } = await inSnapshot(host.database, async (snapshot) =>
-      verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, {
-        kept: [...witnessedNotes, ...savedNotes],
-        keys,
-        cipher,
-      }),
+    const { sound, entries, signed, pruned, checkpoint, findings, journal, ...verdict } = await inSnapshot(
+      host.database,
+      async (snapshot) =>
+        verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, {
+          kept: [...witnessedNotes, ...savedNotes],
+          keys,
+          cipher,
+        }),
     );
+    uncheckedBodies += verdict.uncheckedBodies ?? 0;
     const witnessed = Math.max(0, ...witnessedNotes.map(({ note }) => parseNote(note)?.checkpoint.size ?? 0));
     ledgers.push({
       name,
@@ -111,20 +120,47 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     ...findContradictions(heads.value, witnesses, saved, isWholeFleet, unreached),
     ...blobResults.flatMap((one) => one.findings),
   ];
-  return {
-    ok: true,
-    value: {
-      sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
-      root: null,
-      ledgers,
-      findings,
-      checkpoint: notes.length === 0 ? null : notes.join('\n'),
-      unreached,
-      blobs: blobResults.reduce((sum, { blobs }) => sum + blobs, 0),
-      uncheckedBlobs: blobResults.reduce((sum, { unchecked }) => sum + unchecked, 0),
-      witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
-    },
+  const memories: NamedMemoryVerdict[] = [];
+  for (const database of databases) {
+    const contents = await inSnapshot(database, (snapshot) => readMemory(snapshot, fleet.name));
+    if (contents !== null)
+      memories.push({
+        name: `the memory in ${database.name}`,
+        ...(await verifySharedRows(contents, fleet.id, cipher === 'no-key' ? null : cipher)),
+      });
+  }
+  // The replicas of a node that runs in this state directory. A region's replica has the region's name after an underscore.
+  if (isWholeFleet && options.home !== undefined)
+    memories.push(...(await verifyMemories(options.home, ({ host }) => host?.split('_')[0] === `fleet-${fleet.name}`)));
+  const report: ClusterLedgers = {
+    sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
+    root: null,
+    ledgers,
+    findings,
+    checkpoint: notes.length === 0 ? null : notes.join('\n'),
+    unreached,
+    blobs: blobResults.reduce((sum, { blobs }) => sum + blobs, 0),
+    uncheckedBlobs: blobResults.reduce((sum, { unchecked }) => sum + unchecked, 0),
+    witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
+    uncheckedBodies,
   };
+  return { ok: true, value: withMemories(report, memories) };
+}
+
+/** Reads the fleet's memory from one database, or returns null if nothing was ever written to it. */
+async function readMemory(snapshot: Queryable, fleet: string): Promise<SharedContents | null> {
+  const tables = await snapshot.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'memory_row'");
+  if (tables.length === 0) return null;
+  const select = async <Row extends object>(columns: string, table: string): Promise<Row[]> => {
+    const rows: Row[] = [];
+    for await (const row of streamRows<Row>(snapshot, `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`, [fleet]))
+      rows.push(row);
+    return rows;
+  };
+  const [{ version } = { version: 0 }] = await select<{ version: number }>('version::float8', 'memory_head');
+  const rows = await select<SharedContents['rows'][number]>('key, version::float8, bytes', 'memory_row');
+  const claimed = (await select<{ memory: string }>('memory', 'memory_claim')).map(({ memory }) => memory);
+  return version + rows.length + claimed.length === 0 ? null : { version, rows, claimed };
 }
 
 export async function proveInCluster(
@@ -142,7 +178,7 @@ export async function proveInCluster(
       [],
       `skein verify fleet/${cluster.fleet.name} --proof ${index}`,
     );
-  const proof = await proveEntry(head.database, head, index);
+  const proof = await proveEntry(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index);
   return proof === null
     ? refuse('missing', `${ledgerName(head)} has no entry ${index}`, [], 'skein verify')
     : { ok: true, value: proof };

@@ -21,14 +21,16 @@ import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types
 import { hostStore, findLedgerStores, verifyAllLedgers } from '../ledger/verify-all.ts';
 import { type Site, missingRun, runsWithStore } from './run-records.ts';
 
+const memoryChecks = () => import('../ledger/verify-memory.ts');
+
 export function verifyOne(site: Site, run: string, options: VerifyOptions = {}): Promise<Outcome<LedgerReport>> {
-  return withLedger(site, run, () => {
+  return withLedger(site, run, async () => {
     const path = ledgerPath(site, run);
     const { witness } = site.places;
     const isRun = path === site.places.store(run);
     const value = isRun
       ? verifyRun(path, { ...options, witness, name: `run/${run}` })
-      : verifyLedger(path, { ...options, witness });
+      : await (await memoryChecks()).withMemoryRecords(site.places.home, path, verifyLedger(path, { ...options, witness }));
     const [first, ...others] = value.findings;
     // If the only finding is `unnamed`, the ledger is intact, but the checkpoint in `options.against` does not mention it.
     if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
@@ -40,7 +42,9 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
 export async function verifyAll(site: Site, against: string | null): Promise<Outcome<FleetLedgers>> {
   const runs = await runsWithStore(site);
   try {
-    return verifyAllLedgers(site.places, runs, against);
+    const all = verifyAllLedgers(site.places, runs, against);
+    const { verifyMemories, withMemories } = await memoryChecks();
+    return all.ok ? { ok: true, value: withMemories(all.value, await verifyMemories(site.places.home, () => true)) } : all;
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('missing', `the witness cannot be read: ${error.message}`, [], `the file is ${site.places.witness}`);

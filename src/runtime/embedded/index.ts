@@ -179,7 +179,8 @@ export {
   isEncrypted,
   KEY_FILE,
 } from './store/encryption.ts';
-export { keyMissing, localMasterKey } from './crypto/master-key.ts';
+export { type MasterKey, masterKey } from './crypto/key-source.ts';
+export { isKeySource, keyMissing, localMasterKey } from './crypto/master-key.ts';
 export { recordBlobRefs, type JournalVerdict, JournalCheck } from './store/journal-check.ts';
 export {
   digestOfLeaves,
@@ -192,7 +193,7 @@ export {
   withoutParts,
 } from './store/journal-parts.ts';
 export { type ErasableStore, sqliteErasable } from './store/erasable.ts';
-export { unpackWritesTo } from './store/packing.ts';
+export { packWrites, unpackWritesTo } from './store/packing.ts';
 export { searchFile, searchInMemory } from './store/search-file.ts';
 export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search-tables.ts';
 export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search-tables.ts';

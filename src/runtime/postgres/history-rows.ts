@@ -11,6 +11,12 @@ import type { Database, Queryable } from './database.ts';
 const PAGE_BYTES = 2 * 2 ** 20;
 const [FIRST_ROWS, ROWS_MAX] = [16, 500];
 
+/**
+ * Precedes the body of a ledger entry that was encrypted after it was written. The entry's hash covers the plain body, whereas it
+ * otherwise covers the stored one. As white space, the mark leaves the body valid JSON.
+ */
+export const ENCRYPTED_LATER: string = ' ';
+
 export interface CipherSource {
   /** Resolves with null if the fleet is not encrypted. Rejects if this process lacks the key. */
   cipher(): Promise<StoreCipher | null>;
@@ -23,8 +29,8 @@ export interface StoredHost {
   readonly host: string;
   readonly name: string;
   /**
-   * Decrypts the content of entries and inputs, if the fleet is encrypted. Hashes and proofs do not need it, because they cover
-   * the stored bytes.
+   * Decrypts the content of entries and inputs, if the fleet is encrypted. Hashes and proofs need it only for entries
+   * from before the fleet had a key (see `ENCRYPTED_LATER`).
    */
   readonly cipher?: StoreCipher | null;
 }
@@ -77,8 +83,9 @@ export function readableEntry(host: StoredHost, entry: StoredEntry): StoredEntry
   return host.cipher == null || entry.body === null ? entry : { ...entry, body: decrypted(host, entry.body) };
 }
 
-export async function readLedgerHead(from: Queryable, { id }: StoredHost): Promise<LedgerHead | null> {
-  return (await from.query<LedgerHead>(`${HEADS} WHERE id = $1`, [id]))[0] ?? null;
+export async function readLedgerHead(from: Queryable, { id, cipher }: StoredHost): Promise<LedgerHead | null> {
+  const [head] = await from.query<LedgerHead>(`${HEADS} WHERE id = $1`, [id]);
+  return head === undefined ? null : cipher == null ? head : { ...head, cipher };
 }
 
 /** Returns a ledger's name as `skein verify` prints it. */
@@ -126,9 +133,23 @@ export const ENTRIES: string =
  * Converts a row to a ledger entry. A pruned entry has an empty header and no body. `misfit` and `chain` apply only to SQLite
  * stores.
  */
-export function storedEntry({ realm, host }: StoredHost, row: EntryRow): StoredEntry {
+export function storedEntry(from: StoredHost, row: EntryRow): StoredEntry {
+  const { realm, host } = from;
   const isPruned = row.header.length === 0 && row.body === null;
-  return { ...row, realm, host, misfit: null, chain: null, ...(isPruned ? { pruned: true } : {}) };
+  const body = from.cipher != null && isEncryptedLater(row.body) ? originalBody(from, row.body!) : row.body;
+  return { ...row, body, realm, host, misfit: null, chain: null, ...(isPruned ? { pruned: true } : {}) };
+}
+
+export function isEncryptedLater(body: Uint8Array | null): boolean {
+  return body?.[0] === ENCRYPTED_LATER.codePointAt(0) && asBuffer(body!).includes('"sealed.2.');
+}
+
+function originalBody(host: StoredHost, stored: Uint8Array): Uint8Array {
+  try {
+    return decrypted(host, stored.subarray(ENCRYPTED_LATER.length));
+  } catch {
+    return stored; // it was changed, and fails the check of its hash
+  }
 }
 
 export async function* entriesIn(transaction: Queryable, host: StoredHost, { after, last }: Span): AsyncGenerator<StoredEntry> {

@@ -18,6 +18,8 @@ export {
   ledgerName,
   readLedgerHead,
   decrypted,
+  ENCRYPTED_LATER,
+  streamRows,
   FLEET_REALM,
   OF_FLEET,
 } from './history-rows.ts';

@@ -17,7 +17,7 @@ import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
 import type { Queryable } from './database.ts';
-import { ENTRIES, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
+import { ENTRIES, isEncryptedLater, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
 
 type Root = Pick<Checkpoint, 'size' | 'root'>;
 const PLACEHOLDER_NODE = new Uint8Array(32);
@@ -113,7 +113,7 @@ export async function proveEntry(from: Queryable, head: LedgerHead, index: numbe
     index,
     header: hex(entry.header),
     bodyHash: hex(entry.bodyHash),
-    body: entry.body === null ? null : hex(entry.body),
+    body: entry.body === null || isEncryptedLater(entry.body) ? null : hex(entry.body),
     leaf: hex(entry.leaf),
     size,
     root: hex(root),

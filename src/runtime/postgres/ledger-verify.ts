@@ -13,7 +13,16 @@ import { JournalCheck } from '../embedded/store/journal-check.ts';
 import { DIGESTED_REALM } from '../embedded/store/journal.ts';
 import { EntryCheck, type LedgerVerdict, withJournal } from '../embedded/store/ledger-check.ts';
 import type { Queryable } from './database.ts';
-import { entriesIn, FLEET_REALM, journalIn, type LedgerHead, OF_FLEET, streamRows, WHOLE_LOG } from './history-rows.ts';
+import {
+  entriesIn,
+  FLEET_REALM,
+  isEncryptedLater,
+  journalIn,
+  type LedgerHead,
+  OF_FLEET,
+  streamRows,
+  WHOLE_LOG,
+} from './history-rows.ts';
 import { openCheckpoint, recordedKeys } from './ledger-proofs.ts';
 
 const FINDINGS_MAX = 100;
@@ -53,8 +62,11 @@ export async function verifyLedger(
   snapshot: Queryable,
   head: LedgerHead,
   evidence: LedgerEvidence,
-): Promise<Omit<LedgerVerdict, 'witnessed'>> {
+): Promise<Omit<LedgerVerdict, 'witnessed'> & { readonly uncheckedBodies?: number }> {
   const check = new EntryCheck();
+  const { cipher = null } = evidence;
+  const host = { ...head, cipher: cipher === 'no-key' ? null : cipher };
+  let uncheckedBodies = 0;
   const keys = evidence.keys ?? (await recordedKeys(snapshot, head));
   const query = `SELECT note, 'the checkpoint at ' || size AS what FROM skein.ledger_checkpoint WHERE host = $1`;
   const openedCheckpoints: DueCheckpoint[] = [];
@@ -66,14 +78,16 @@ export async function verifyLedger(
   }
   const checkpoints = new CheckpointCheck(openedCheckpoints, check.find);
   // Starts below index 0, so that even a row with a negative index is checked.
-  for await (const entry of entriesIn(snapshot, head, { ...WHOLE_LOG, after: [0, Number.MIN_SAFE_INTEGER] })) {
-    check.next(entry);
+  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, Number.MIN_SAFE_INTEGER] })) {
+    const isBodyUnchecked = cipher === 'no-key' && isEncryptedLater(entry.body);
+    if (isBodyUnchecked) uncheckedBodies += 1;
+    check.next(isBodyUnchecked ? { ...entry, isBodyUnchecked } : entry);
     checkpoints.reached(check.range, null);
   }
   check.endsAt({ length: head.length, root: head.root, chain: null });
   checkpoints.finish(check.range.size);
   const verdict = { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed };
-  const { cipher = null } = evidence;
+  if (uncheckedBodies > 0) return { ...verdict, uncheckedBodies };
   if (!verdict.sound || head.realm !== DIGESTED_REALM || cipher === 'no-key') return verdict;
   return withJournal(verdict, await checkJournal(snapshot, head, cipher));
 }

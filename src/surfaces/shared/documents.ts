@@ -22,7 +22,7 @@ export function verificationDocument(verified: Verification): object {
   if (verified.of === 'cluster') return { schema: 'skein.verify-all.v1', fleet: verified.fleet, ...verified.report };
   if (verified.of === 'directory') return { schema: 'skein.verify-all.v1', ...verified.report };
   const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, checkpoint, findings } = verified.report;
-  const counts = { entries, erased, erasures, pruned };
+  const counts = { entries, erased, erasures, pruned, memory: verified.report.memory };
   return { schema: 'skein.verify.v1', run: verified.name, sound, ...counts, root, signed, witnessed, keys, checkpoint, findings };
 }
 

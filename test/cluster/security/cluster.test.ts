@@ -201,7 +201,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     await a.close();
     expect((await dumpHas(cluster))(CARD)).toBe(true);
     expect(await (await cluster.open(plain, { security })).result(id)).toBe(NOTE);
-    expect(cluster.events.some(({ detail }) => /stays unencrypted/.test(detail))).toBe(true);
+    expect(cluster.events.some(({ detail }) => /encrypt what it has stored so far/.test(detail))).toBe(true);
   });
 });
 

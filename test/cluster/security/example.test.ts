@@ -8,7 +8,7 @@ import { nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { checkCluster } from '../../../src/features/fleet/cluster/checks.ts';
 import { readCredentials } from '../../../src/features/fleet/cluster/security/certificate.ts';
-import { masterKey } from '../../../src/features/fleet/cluster/security/master-key.ts';
+import { masterKey } from '../../../src/runtime/embedded/crypto/key-source.ts';
 import { freePort, NatsServer } from '../../runtime/nats/server.ts';
 import { PostgresServer } from '../../runtime/postgres/server.ts';
 import { hasCluster, TestCluster, until } from '../cluster.ts';

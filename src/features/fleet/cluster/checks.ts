@@ -31,6 +31,8 @@ export interface ClusterCheck {
   readonly ok: boolean;
   /** What was found, or the cause and the fix. It never contains a password. */
   readonly detail: string;
+  /** Of a `key` check that passed: the fleet that the key decrypts. */
+  readonly encryptedFleet?: string;
 }
 
 /**

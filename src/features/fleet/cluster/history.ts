@@ -20,6 +20,7 @@ import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
 import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
 import { clusterPartition } from '../inspect/source.ts';
 import { indexInBackground } from '../search/indexer.ts';
+import { encryptStoredRows } from './security/encrypt-stored.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
 const CLOSING_MS = 5000;
@@ -77,6 +78,18 @@ export async function startHistory(
     for (const [database, [first]] of Map.groupBy(all, (head) => head.database))
       if (isHeld(first!)) await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
   };
+  // In each database, the owner of the first partition encrypts the rows from before the fleet's key.
+  const cipher = await node.cipher();
+  const encrypted = new Set<string>();
+  const encryptRows = async (): Promise<void> => {
+    for (const [database, [first]] of Map.groupBy(await heads(), (head) => head.database))
+      if (
+        isHeld(first!) &&
+        !encrypted.has(first!.name) &&
+        (await encryptStoredRows(database, fleet, cipher!, () => node.nodes(), signal))
+      )
+        encrypted.add(first!.name);
+  };
   // Runs `work` periodically until the node stops. A failure is reported once, not at each repeat.
   const repeat = async (what: string, intervalMs: number, work: () => Promise<void>): Promise<void> => {
     let failure = '';
@@ -99,6 +112,7 @@ export async function startHistory(
     repeat('indexing the history', fleet.leaseMs, indexLedgers),
     repeat('indexing the messages', fleet.leaseMs, indexMessages),
   ];
+  if (cipher !== null) others.push(repeat('encrypting the stored rows', fleet.leaseMs, encryptRows));
   if (retention !== undefined) {
     const intervalMs = Math.min(Math.max(retention.maxAgeMs / 10, RETENTION_MS.min), RETENTION_MS.max);
     others.push(repeat('applying the retention', intervalMs, () => applyRetention(retention.maxAgeMs)));

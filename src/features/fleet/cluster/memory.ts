@@ -6,9 +6,9 @@ import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
-import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
+import { clusterMemoryCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
-import { agentAddress } from '../names.ts';
+import { agentAddress, memoryHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type PartitionMemory, SweptRequests } from '../memory/uncommitted-learns.ts';
@@ -17,6 +17,7 @@ import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
 import { regionalMemory } from './regions/memory.ts';
 import type { OwnRegion } from './regions/start.ts';
+import { encryptReplica } from './security/replica-key.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
@@ -105,6 +106,10 @@ async function startReplica(
   const cipher = await node.cipher();
   const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, region: region?.name };
   const { replica, pending } = await createReplica(parts);
+  const stopFollowingKey =
+    cipher === null || memorySettings.passphrase !== undefined
+      ? null
+      : await encryptReplica(node, memoryHost(replicaName(fleet.name, region?.name)));
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
@@ -113,7 +118,7 @@ async function startReplica(
     settled: () => replica.settled(),
     discardPending: (user) => pending.discardForUser(user),
     metrics: () => replica.metrics(),
-    close: () => replica.close(),
+    close: () => (stopFollowingKey?.(), replica.close()),
     read: (id) => replica.read(id),
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
@@ -165,18 +170,17 @@ async function createReplica(parts: {
   readonly onProblem: (problem: string | null) => void;
 }): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
   const { database, fleet, home, region, onProblem } = parts;
-  const cipher = passphraseCipher(fleet.id) ?? toMemoryCipher(parts.cipher);
+  const cipher = clusterMemoryCipher(fleet.id, parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   // `isAuthoritative` makes every read and write wait for the database. `unlearned` lists the texts that are still pending.
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
-  // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
-  const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
-  return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending };
+  return { replica: new FleetMemory(home, replicaName(fleet.name, region), { ...parts.given, ...options }), pending };
 }
 
-function toMemoryCipher(cipher: StoreCipher | null): Cipher | null {
-  return cipher && { seal: (bytes) => cipher.encryptBytes(bytes), open: (bytes) => cipher.decryptBytes(bytes) };
+/** A region's replica cannot get the name of another fleet, because fleet names have no underscore. */
+function replicaName(fleet: string, region: string | undefined): string {
+  return region === undefined ? fleet : `${fleet}_${region}`;
 }

@@ -51,6 +51,8 @@ export interface NodeInfo {
   readonly isSector?: true;
   /** Whether it supports partitions that were added after the fleet was created. Absent on a node of Skein 0.2.0. */
   readonly seesAddedPartitions?: true;
+  /** Whether it reads ledger entries that were encrypted after they were written. Absent before Skein 0.4.0. */
+  readonly readsEncryptedHistory?: true;
   /** Milliseconds since the epoch, on the database's clock. */
   readonly startedAt: number;
   readonly expiresAt: number;

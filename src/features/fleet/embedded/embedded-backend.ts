@@ -17,7 +17,7 @@ import { serveBacklog } from '../backlog/serve.ts';
 import { recordPath } from '../cluster/node-record.ts';
 import { CLUSTER_RULES } from '../cluster/options.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
-import { isKeySource } from '../cluster/security/options.ts';
+import { isKeySource } from '../../../runtime/embedded/crypto/master-key.ts';
 import { CommandServer } from '../client/command-server.ts';
 import { localProbe } from '../compose.ts';
 import { findFleet } from '../client/connection.ts';

@@ -48,3 +48,5 @@ export { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 export { LoadIntent } from './load-requests.ts';
 export { BadRow, type Outgoing, RelayIndex } from './relay-index.ts';
 export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.ts';
+export { checkRecords } from './record-check.ts';
+export { checkRows } from './row-check.ts';

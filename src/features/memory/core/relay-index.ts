@@ -21,7 +21,8 @@ import type { RelayTurn } from './relay.ts';
 import type { Scope } from './scope.ts';
 import { mergeSnapshot, readSnapshot, Snapshot } from './snapshot.ts';
 
-const [SEGMENT, SNAPSHOT] = [1, 2];
+export const SEGMENT = 1;
+export const SNAPSHOT = 2;
 const SEGMENT_BYTES = 131_072;
 const BATCH_BYTES = 4_194_304;
 const AUTHORS_MAX = 900; // a scope's list of authors is passed on to peers, in a message that allows 1,000
@@ -262,10 +263,13 @@ function* segmentRows(name: string, log: Log, start: number, expected: 0 | null)
   for (let from = start; from < log.signed;) {
     const segment = log.segment(from, SEGMENT_BYTES);
     if (segment === null) return;
-    const key = sha256Hex(`${name} ${logKey(log.name)} ${from} ${segment.count}`);
-    yield { key, bytes: segmentBytes(name, segment), expected };
+    yield { key: segmentRowKey(name, segment), bytes: segmentBytes(name, segment), expected };
     from += segment.count;
   }
+}
+
+export function segmentRowKey(scope: string, { name, from, count }: Segment): string {
+  return sha256Hex(`${scope} ${logKey(name)} ${from} ${count}`);
 }
 
 /** Whether the log has a signed erase operation at or after `from`. */

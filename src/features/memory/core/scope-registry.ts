@@ -54,8 +54,8 @@ const TAG = /^[\da-f]{16}$/;
 /** How often to check whether future-dated operations have become due. */
 const FUTURE_CHECK_MS: Millis = 1000;
 /** By scope, the recovery mark that says which operations have not been derived into entries yet. */
-const BACKLOG_MARK_TABLE = 'unshown';
-const GENERATION_TABLE = 'generation';
+export const BACKLOG_MARK_TABLE = 'unshown';
+export const GENERATION_TABLE = 'generation';
 /** Tables whose keys start with the scope's hash. Those in `PEER_KEYED_TABLES` are keyed by host and scope name. */
 const HASH_KEYED_TABLES: ReadonlySet<string> = new Set(['log', BACKLOG_MARK_TABLE, GENERATION_TABLE]);
 const PEER_KEYED_TABLES: ReadonlySet<string> = new Set(['peer', 'held']);
@@ -655,7 +655,7 @@ export function scopeRecordFilter(
   };
 }
 
-function memoryScopeTerms(name: string, sealed = false): ScopeTerms {
+export function memoryScopeTerms(name: string, sealed = false): ScopeTerms {
   // Deletes win, because a concurrent edit would otherwise restore part of a memory, without its type or subject.
   return { name, fields: ENTRY_FIELDS, deleteWins: true, sealed };
 }

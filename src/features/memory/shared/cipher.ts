@@ -4,10 +4,12 @@
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
 import { errorMessage } from '../../../core/kernel/index.ts';
+import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { deriveMasterKey } from '../../../runtime/embedded/store/sealed-store.ts';
 import { MemoryRefused } from '../errors.ts';
 
-const [PLAIN, ENCRYPTED] = [0, 1];
+const PLAIN = 0;
+export const ENCRYPTED = 1;
 const [NONCE_BYTES, TAG_BYTES] = [12, 16];
 
 /** Authenticated encryption. `context` identifies the value and is authenticated with it. `open` throws if the key is wrong. */
@@ -32,6 +34,14 @@ export function passphraseCipher(name: string, passphrase: string = process.env.
       return Buffer.concat([cipher.update(sealed.subarray(NONCE_BYTES, -TAG_BYTES)), cipher.final()]);
     },
   };
+}
+
+/** The cipher for a memory in a cluster's database. `SKEIN_MEMORY_KEY` takes the place of the fleet's keys. */
+export function clusterMemoryCipher(fleetId: string, keys: StoreCipher | null): Cipher | null {
+  return (
+    passphraseCipher(fleetId) ??
+    (keys && { seal: (bytes) => keys.encryptBytes(bytes), open: (bytes) => keys.decryptBytes(bytes) })
+  );
 }
 
 export async function sealValue(cipher: Cipher | null, bytes: Uint8Array, context: string): Promise<Uint8Array> {

@@ -29,7 +29,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ],
   ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$/],
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
-  ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|group)|[^/]+\.pending\/[0-9a-f]{64})$/],
+  ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|cluster-key|group)|[^/]+\.pending\/[0-9a-f]{64})$/],
   ['file', /^memory\/proposals\/\d{1,9}\/[0-9a-f-]{50}\.json$|^runs\/\d{1,9}\/(?:memories|memory-supplied)$/],
   ['file', /^(?:(?:reputation|skills)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/],
   ['file', /^skills\/(?:proposed|accepted|rejected)\/[a-z0-9-]{1,64}\/SKILL\.md$/],

@@ -4,6 +4,11 @@ import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { StreamKey } from './stream-key.ts';
 
 const PURPOSE = Buffer.from('skein data key');
+const KEY_SOURCE = /^(env:[A-Za-z_]\w*|file:.+|vault:[\w-][\w.-]*(\/[\w-][\w.-]*)+)$/;
+
+export function isKeySource(text: string): boolean {
+  return KEY_SOURCE.test(text);
+}
 
 /** `source` is `env:NAME` or `file:PATH`, and is reread on each use. `unwrap` returns null if a different master key was used. */
 export function localMasterKey(source: string): { wrap(key: Uint8Array): string; unwrap(wrapped: string): Uint8Array | null } {

@@ -270,13 +270,15 @@ export function findEntryDefect({
   bodyHash,
   leaf,
   misfit,
+  isBodyUnchecked,
 }: Omit<StoredEntry, 'chain'>): string | null {
   // Header byte 0 is the header's own format version, byte 1 the kind, and offset 4 the body's length. The host id is at offset
   // 72, and half of the realm's hash at offset 80.
   if (header.length !== LEDGER_HEADER_BYTES || header[0] !== 1) return 'its header is not in layout 1';
   if (!equalBytes(ledgerLeafFromHash(header, bodyHash, sha256), leaf)) return 'its header, body hash and leaf do not match';
-  if (body !== null && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
-  if (body !== null && asDataView(header).getUint32(4) !== body.length) return 'its body length does not match its header';
+  const hasBody = body !== null && isBodyUnchecked !== true;
+  if (hasBody && !equalBytes(sha256(body), bodyHash)) return 'its body does not match its hash';
+  if (hasBody && asDataView(header).getUint32(4) !== body.length) return 'its body length does not match its header';
   if (!KINDS.has(header[1]!)) return `its kind ${header[1]} does not exist`;
   if (misfit !== null) return misfit;
   if (hex(header.subarray(72, 78)) !== host) return 'its header names another host';

@@ -199,6 +199,8 @@ export interface StoredEntry extends LedgerEntry, Owner {
   readonly chain: Uint8Array | null;
   /** Set if the entry was pruned, so that only its leaf and nodes remain. */
   readonly pruned?: true;
+  /** Set if the body's hash covers its plain text, and the key is not available. */
+  readonly isBodyUnchecked?: true;
 }
 
 /**

@@ -9,6 +9,7 @@ import { openDatabase } from '../../../features/fleet/cluster/client.ts';
 import type { Finding } from '../../../operations/repo/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { examineRegions } from './doctor-regions.ts';
+import { examineEncryption } from './doctor-encryption.ts';
 import { examineDatabase } from './doctor-database.ts';
 
 const HOUR_MS = 3_600_000;
@@ -23,6 +24,7 @@ const ABOUT: Partial<Record<ClusterCheck['name'], string>> = { node: 'node name'
 export async function examineCluster(options: CheckClusterOptions, now: number): Promise<Finding[]> {
   const checks = await checkCluster(options);
   const passed = (name: ClusterCheck['name']): boolean => checks.some((one) => one.name === name && one.ok);
+  const encrypted = checks.flatMap(({ encryptedFleet }) => encryptedFleet ?? []);
   const { tlsCa, tlsCert } = options.security ?? {};
   return [
     ...checks.map(({ name, ok, detail }): Finding => ({
@@ -31,6 +33,7 @@ export async function examineCluster(options: CheckClusterOptions, now: number):
       what: detail,
       next: '',
     })),
+    ...(await Promise.all(encrypted.map((fleet) => examineEncryption(options, fleet)))).flat(),
     ...(passed('certificate') ? [...expiryWarning(tlsCert, 'first', now), ...expiryWarning(tlsCa, 'last', now)] : []),
     ...(passed('postgres') ? [...(await examineStore(options)), ...(await examineRegions(options))] : []),
   ];

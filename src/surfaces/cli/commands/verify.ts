@@ -43,7 +43,7 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
   const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings, journal } = report;
   // The headline if the ledger itself is intact, but verification failed on the data that it covers.
   const mismatch = findings.some(({ problem }) => problem === 'record')
-    ? 'the stored records do not match the ledger'
+    ? `the stored records do not match ${report.memory === undefined ? 'the ledger' : 'their signed logs'}`
     : 'stored files were changed or are missing';
   return [
     sound
@@ -65,6 +65,7 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
       : []),
     ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records; their hashes are kept`] : []),
     ...(sound ? journalText(journal, '') : []),
+    ...(report.memory === undefined ? [] : [memoryText(report.memory)]),
     style.paint(
       'dim',
       'Verification detects changes made after an entry was written; it does not prove that the entry was true.',
@@ -72,7 +73,7 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
   ];
 }
 
-function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: Style): string[] {
+function directoryText({ sound, root, ledgers, findings, memories }: FleetLedgers, style: Style): string[] {
   return [
     sound && ledgers.length === 0
       ? 'there are no ledgers yet: skein run creates the first'
@@ -86,6 +87,7 @@ function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: 
         ...(finding === null ? journalText(journal, '    ') : []),
       ];
     }),
+    ...memoriesText(memories),
     ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(root === null ? [] : [`combined root  ${style.paint('dim', root)}`]),
   ];
@@ -97,7 +99,7 @@ function directoryText({ sound, root, ledgers, findings }: FleetLedgers, style: 
  */
 function clusterText(
   fleet: string,
-  { sound, ledgers, findings, blobs, uncheckedBlobs, witnesses, unreached }: ClusterLedgers,
+  { sound, ledgers, findings, blobs, uncheckedBlobs, uncheckedBodies, witnesses, unreached, memories }: ClusterLedgers,
   style: Style,
 ): readonly string[] {
   const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
@@ -105,7 +107,7 @@ function clusterText(
   const verdict =
     findings.length === 0 && ledgers.every((one) => one.sound)
       ? 'is incomplete'
-      : 'failed: a ledger or blob was changed or is missing';
+      : `failed: a ${memories?.some((one) => one.findings.length > 0) === true ? 'memory' : 'ledger or blob'} was changed or is missing`;
   return [
     sound
       ? `${style.paint('strong', `fleet ${fleet}`)}  ${plural(ledgers.length, 'ledger')} and ${plural(blobs, 'blob')}, none changed, truncated or missing`
@@ -117,11 +119,15 @@ function clusterText(
         ...(finding === null ? journalText(journal, '    ') : []),
       ];
     }),
+    ...memoriesText(memories),
     ...[...findings, ...unreached.map(({ problem }) => problem)].map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(ledgers.some((one) => one.sound && one.journal === undefined)
       ? ["not checked without the fleet's key: the journal and the records"]
       : []),
     ...(uncheckedBlobs > 0 ? [`not checked without the fleet's key: ${plural(uncheckedBlobs, 'encrypted blob')}`] : []),
+    ...(uncheckedBodies > 0
+      ? [`not checked without the fleet's key: the bodies of ${plural(uncheckedBodies, 'entry', 'entries')}`]
+      : []),
     ...witnesses.flatMap(({ name, problem }) =>
       problem === null ? [] : [`not compared with ${clean(name)}: ${clean(problem)}`],
     ),
@@ -145,6 +151,15 @@ function journalText(journal: LedgerReport['journal'], indent: string): string[]
       ? [`not covered: ${plural(uncoveredRecords, 'record')} from pruned history or an earlier release`]
       : []),
   ].map((line) => indent + line);
+}
+
+function memoriesText(memories: FleetLedgers['memories'] = []): string[] {
+  return memories.flatMap((one) => (one.findings.length > 0 ? [] : [`  ${clean(displayName(one.name))}  ${memoryText(one)}`]));
+}
+
+function memoryText({ memories, unchecked }: NonNullable<LedgerReport['memory']>): string {
+  const matching = `${plural(memories, 'memory matches', 'memories match')} the signed logs`;
+  return unchecked === null ? matching : `${memories === 0 ? '' : `${matching}; `}${clean(unchecked)}`;
 }
 
 function formatTime(ms: number): string {

@@ -66,7 +66,9 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
   const hasEnabledEncryption =
     security.keySource !== undefined && existingKeyring === null && (await enableEncryption(database, fleet, security.keySource));
   if (hasEnabledEncryption && (await hasStoredData(database, fleet)))
-    options.onWarning(`the fleet ${fleet} is encrypted from now on; what it has stored so far stays unencrypted`);
+    options.onWarning(
+      `the fleet ${fleet} is encrypted from now on; its nodes encrypt what it has stored so far, and skein doctor shows what is left`,
+    );
   const cipher = existingKeyring ?? (await openKeyring());
   const seal = await openSeal(database, fleet, cipher);
 

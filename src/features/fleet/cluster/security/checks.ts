@@ -3,16 +3,18 @@
  * returned, never thrown.
  */
 import { errorMessage } from '../../../../core/kernel/index.ts';
+import { masterKey } from '../../../../runtime/embedded/crypto/key-source.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import { readCredentials, usesTls } from './certificate.ts';
 import { Keyring } from './keyring.ts';
-import { masterKey } from './master-key.ts';
 import type { SecurityOptions } from './options.ts';
 
 export interface SecurityCheck {
   readonly name: 'certificate' | 'key';
   readonly ok: boolean;
   readonly detail: string;
+  /** The fleet that the key decrypts. */
+  readonly encryptedFleet?: string;
 }
 
 /** Returns no check if TLS is not configured. */
@@ -41,7 +43,9 @@ export async function checkKey(
   try {
     const tables = await database.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'security_key'");
     if (fleet !== null && tables.length > 0 && (await Keyring.open(database, fleet, keySource)) !== null)
-      return [{ name: 'key', ok: true, detail: `the master key ${keySource} decrypts the fleet ${fleet}` }];
+      return [
+        { name: 'key', ok: true, detail: `the master key ${keySource} decrypts the fleet ${fleet}`, encryptedFleet: fleet },
+      ];
     if (keySource === undefined) return [];
     const master = masterKey(keySource);
     await master.unwrap(await master.wrap(new Uint8Array(32)));

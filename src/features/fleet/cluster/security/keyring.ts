@@ -7,10 +7,10 @@
  */
 import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
+import { type MasterKey, masterKey } from '../../../../runtime/embedded/crypto/key-source.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { asBuffer, StreamKey } from '../../../../runtime/embedded/crypto/stream-key.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
-import { type MasterKey, masterKey } from './master-key.ts';
 import { fieldSealer, openSealed, sealWhole } from './sealed-json.ts';
 import { changeSecurity, dropMessageKey, migrateSecurity } from './tables.ts';
 
@@ -159,6 +159,11 @@ async function unwrap(master: MasterKey, fleet: string, { source, wrapped }: Key
   if (key !== null) return key;
   const why = `the master key ${master.source} is wrong: the fleet ${fleet} is encrypted under another, last given as ${source}`;
   throw new SkeinError('key-wrong', why);
+}
+
+/** The fleet's first data key as it is stored, or null if the fleet is not encrypted. Rotations change only how it is wrapped. */
+export async function firstDataKey(database: Queryable, fleet: string): Promise<Pick<KeyRow, 'source' | 'wrapped'> | null> {
+  return (await readKeys(database, fleet))[0] ?? null;
 }
 
 function readKeys(from: Queryable, fleet: string, after = 0): Promise<KeyRow[]> {

@@ -26,8 +26,6 @@ export interface SecurityOptions {
   readonly encrypt?: 'all' | 'fields';
 }
 
-const KEY_SOURCE = /^(env:[A-Za-z_]\w*|file:.+|vault:[\w-][\w.-]*(\/[\w-][\w.-]*)+)$/;
-
 const RULES: OptionRules<SecurityOptions> = {
   tlsCa: is.path,
   tlsCert: is.path,
@@ -52,10 +50,6 @@ export const SECURITY_VARIABLES: Readonly<Record<keyof SecurityOptions, string>>
   keySource: 'SKEIN_KEY_SOURCE',
   encrypt: 'SKEIN_ENCRYPT',
 };
-
-export function isKeySource(text: string): boolean {
-  return KEY_SOURCE.test(text);
-}
 
 /** @throws InvalidOptionError */
 export function checkSecurityOptions(options: SecurityOptions): void {

@@ -20,6 +20,8 @@ const DELAY_MS = 500;
 const DAMAGE = new Set([1, 11, 19, 26]);
 
 export interface MemoryIndexOptions {
+  /** Called when a memory that the index has cannot be read from the store. */
+  readonly onMissing?: (id: string) => void;
   /** The index file. Null keeps the index in RAM, where the first search builds it. */
   readonly path: string | null;
   readonly records: RecordSource;
@@ -67,7 +69,9 @@ export class MemoryIndex implements Follower {
 
   /** Reads a memory's committed record. */
   readRecord(id: string): memory.EngramRecord | null {
-    return this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+    const record = this.#options.records.get(memory.ENGRAM_TABLE, id) as unknown as memory.EngramRecord | null;
+    if (record === null && this.#file?.idsBetween(id.slice(0, -1), id).includes(id) === true) this.#options.onMissing?.(id);
+    return record;
   }
 
   /** Calls `search` with an index that holds every acknowledged commit. A damaged index is rebuilt first. */

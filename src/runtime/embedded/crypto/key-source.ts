@@ -1,7 +1,6 @@
 /** The master key, which wraps a fleet's data keys: 32 bytes in a variable or a file, or a key of Vault's transit engine. */
-import { InvalidOptionError, errorMessage, SkeinError } from '../../../../core/kernel/index.ts';
-import { keyMissing, localMasterKey } from '../../../../runtime/embedded/crypto/master-key.ts';
-import { isKeySource } from './options.ts';
+import { InvalidOptionError, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { isKeySource, keyMissing, localMasterKey } from './master-key.ts';
 
 const VAULT_MS = 10_000;
 
