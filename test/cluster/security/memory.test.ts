@@ -3,6 +3,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { encryptStoredRows } from '../../../src/features/fleet/cluster/security/encrypt-stored.ts';
 import { enableEncryption, rotateKeys } from '../../../src/features/fleet/cluster/security/keyring.ts';
+import { agent, fleet } from '../../../src/fleet.ts';
 import { cli, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { hasCluster, until, useCluster } from '../cluster.ts';
@@ -80,7 +81,9 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     });
 
     const late = 'get_byte(body, 0) = 32 AND index = (SELECT min(index) FROM skein.ledger_entry WHERE get_byte(body, 0) = 32)';
-    await database.query(`UPDATE skein.ledger_entry SET body = overlay(body PLACING 'AAAA' FROM 40) WHERE ${late}`);
+    await database.query(
+      `UPDATE skein.ledger_entry SET body = overlay(body PLACING 'AAAAAAAA' FROM length(body) - 16) WHERE ${late}`,
+    );
     expect(await inHome(cluster, 'a', 'verify', '--all')).toMatchObject({ code: 1, out: expect.stringContaining('its hash') });
   });
 
@@ -106,6 +109,33 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     await again.close();
     rmSync(second.slice(5));
     expect((await command('recall', 'note')).stdout).toContain("is encrypted under its cluster's master key");
+  });
+
+  it("encrypts a region's database and replica", async () => {
+    const cluster = await servers.create({ partitions: 1, leaseMs: 3000 });
+    const store = await servers.postgres.createDatabase();
+    const desk = agent('desk', { offers: [Tell], placement: { region: 'eu' } }, async ({ text, how }, ctx) =>
+      how === 'recall' ? (await ctx.recall('note')).map((one) => one.text) : void ctx.learn(`note ${text}`),
+    );
+    const open = (security) =>
+      cluster.open(fleet({ name: 'shop', agents: [desk] }), {
+        node: 'a',
+        labels: { region: 'eu' },
+        regionStores: { eu: store },
+        security,
+      });
+    const before = await open({});
+    await before.call(Tell, { who: 'ann', text: 'Quixobar' });
+    await before.settled();
+    await before.close();
+    expect(await dumpHas({ store }, 'Quixobar')).toBe(true);
+    const app = await open({ keySource: newKey(cluster, 'key') });
+    const { databases } = await (await cluster.link({ regionStores: { eu: store } })).stores();
+    await until(() => isFinished(databases[1]));
+    expect(await recall(app, 'ann')).toEqual(['note Quixobar']);
+    expect([await dumpHas({ store }, 'Quixobar'), filesWith(app.home, 'Quixobar')]).toEqual([false, []]);
+    const { code, memories } = await inHome(cluster, 'a', 'verify');
+    expect([code, memories.filter((one) => one.memories === 1).length]).toEqual([0, 2]);
   });
 
   it('verify names each edit to the memory in the database', async () => {
