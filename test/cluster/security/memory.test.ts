@@ -112,7 +112,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
   });
 
   it("encrypts a region's database and replica", async () => {
-    const cluster = await servers.create({ partitions: 1, leaseMs: 3000 });
+    const cluster = await servers.create({ partitions: 2, leaseMs: 3000 });
     const store = await servers.postgres.createDatabase();
     const desk = agent('desk', { offers: [Tell], placement: { region: 'eu' } }, async ({ text, how }, ctx) =>
       how === 'recall' ? (await ctx.recall('note')).map((one) => one.text) : void ctx.learn(`note ${text}`),

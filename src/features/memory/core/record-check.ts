@@ -64,13 +64,13 @@ export function checkRecords(
   crypto: Crypto,
   boxes: KeyBoxes | null,
 ): RecordsChecked {
-  const tables = Map.groupBy(records, ({ table }) => table);
+  const tables = groupBy(records, ({ table }) => table);
   const read = <T>(table: string): Map<string, T> => new Map(tables.get(table)?.map(({ key, value }) => [key, value as T]));
   const [allSettings, summaries] = [read<ScopeSettings>('scope'), read<ScopeSummary>(SUMMARY_TABLE)];
   const [marks, generations] = [read<Json>(BACKLOG_MARK_TABLE), read<number>(GENERATION_TABLE)];
   const entries = read<memory.EngramRecord>(memory.ENGRAM_TABLE);
   const keyEntries = [...entries.values()].filter(({ relation }) => relation === GROUP_KEY);
-  const logs = Map.groupBy((tables.get('log') ?? []).toSorted(byKey), ({ key }) => key.slice(0, 16));
+  const logs = groupBy((tables.get('log') ?? []).toSorted(byKey), ({ key }) => key.slice(0, 16));
   const names = new Set([...allSettings.keys(), ...summaries.keys(), ...Array.from(entries.values(), ({ scope }) => scope)]);
   const findings: string[] = [];
   const rebuilding = new Set<string>();
@@ -156,4 +156,15 @@ function groupKeys(name: string, keyEntries: readonly memory.EngramRecord[], cry
     if (key != null) keys.addKey(boxed!.number, key);
   }
   return keys;
+}
+
+/** `Map.groupBy`, which is newer than the language level of the cores. */
+export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key)!.push(item);
+  }
+  return groups;
 }

@@ -3,7 +3,7 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Crypto } from '../../../core/protocol/index.ts';
 import { ByteReader } from './byte-codec.ts';
 import { readSegment, type Segment } from './log.ts';
-import { END_OF_TIME, scratchScope } from './record-check.ts';
+import { END_OF_TIME, groupBy, scratchScope } from './record-check.ts';
 import { SEGMENT, segmentRowKey, SNAPSHOT } from './relay-index.ts';
 import type { Scope } from './scope.ts';
 import { mergeSnapshot, readSnapshot } from './snapshot.ts';
@@ -28,7 +28,7 @@ export function checkRows(rows: readonly Row[], learned: readonly string[], cryp
   const parsed = rows.flatMap((row) => parseRow(row) ?? (findings.push(`the row ${row.key} was changed: it is malformed`), []));
   const lengths = new Map<string, number>();
   let memories = 0;
-  for (const [name, own] of Map.groupBy(parsed, (row) => row.name)) {
+  for (const [name, own] of groupBy(parsed, (row) => row.name)) {
     const changed = (key: string, why: string): void => void findings.push(`the row ${key} of the scope ${name} ${why}`);
     const scope = scratchScope(name, crypto);
     for (const { key, segment, rest } of own.toSorted((a, b) => (a.segment?.from ?? -1) - (b.segment?.from ?? -1))) {

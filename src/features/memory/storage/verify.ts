@@ -54,7 +54,14 @@ export async function verifyStoredMemory(home: string, { host, realm, store }: S
   const hasSeed = keys === null ? existsSync(seedPath) : [...keys.segments].includes(AUTHOR);
   const readSeed = (): Uint8Array => openSeed(seedPath, `the memory in ${home}`, crypto);
   const boxes = hasSeed ? new KeyBoxes(crypto, crypto.keyPair(keys?.getOrAdd(AUTHOR, readSeed) ?? readSeed())) : null;
-  const { memories, pending, ...checked } = checkRecords(records, unreadable, crypto, boxes);
+  let checked: ReturnType<typeof checkRecords>;
+  try {
+    checked = checkRecords(records, unreadable, crypto, boxes);
+  } catch (error) {
+    // Records without a checksum, such as a scope's settings, can have been given any shape.
+    checked = { memories: 0, pending: 0, findings: [`a record is malformed: ${errorMessage(error)}`] };
+  }
+  const { memories, pending } = checked;
   return {
     memories,
     findings: limitFindings([...findings, ...checked.findings]),
