@@ -45,6 +45,7 @@ export type {
   RateLimit,
   Spend,
 } from './core/index.ts';
+export { CALLBACK_PREFIX, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
 export {
   describeFlow,
   type FlowDescription,
@@ -95,6 +96,7 @@ export {
   openSigners,
 } from './approval-store.ts';
 export {
+  type ClusterServices,
   type FlowClient,
   inputContracts,
   type Input,
@@ -104,7 +106,10 @@ export {
   requireInputContract,
   idempotencyKeyForName,
 } from './client.ts';
-export { warnOfConflict } from './key-conflict.ts';
+export { calledId, warnOfConflict } from './key-conflict.ts';
+export { ambiguousId, findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
+export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
+export { findOwnMessage, requireOwnMessage, type UserMethodName, type UserView, userView } from './user-view.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';
@@ -135,6 +140,7 @@ export {
 } from './message-access.ts';
 export {
   type DecideOptions,
+  type DescribesForUser,
   type FindOptions,
   type FoundMessages,
   type MessageInfo,

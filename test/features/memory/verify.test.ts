@@ -36,7 +36,7 @@ async function stored(more = {}) {
   const ids = [];
   for (const text of ['the ferry leaves at ten', 'the harbour closes at six', 'the pilot is on call']) {
     const memory = await openMemory(options);
-    ids.push(await memory.learn({ text, tags: ['port'] }));
+    ids.push(await memory.learn({ text, tags: ['port'], metadata: { berth: 'north' } }));
     await memory.close();
   }
   return { options, home: options.home, id: ids[1] };
@@ -49,6 +49,7 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
     ['another author', [replaced(agent, 'agent:memory/bob')], 'signed log in: author'],
     ['another scope', [replaced('"agent/ann"', '"universal"')], 'signed log in: scope'],
     ['another tag', [replaced('"port"', '"sport"')], 'signed log in: tags'],
+    ['other metadata', [replaced('north', 'south')], 'signed log in: metadata'],
     ['a deleted entry', ['DELETE FROM record WHERE key = ?'], 'its record was deleted'],
     ['a deleted log', [`DELETE FROM record WHERE "table" = 'log' AND instr(key, substr(?, 1, 16))`], 'is in no signed log'],
     ['a deleted entry and log', ['DELETE FROM record WHERE instr(key, substr(?, 1, 16))'], 'operations were deleted'],
@@ -87,7 +88,8 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
     const home = temporary('verify');
     const memory = await openMemory({ home, agent, config: { retention: 0, ceilings: { [agent]: 700 } } });
     const [kept, erased] = [await memory.learn({ text: 'kept' }), await memory.learn({ text: 'erased' })];
-    await memory.learn({ text: 'a conclusion', sources: [kept] });
+    const conclusion = await memory.learn({ text: 'a conclusion', sources: [kept] });
+    await memory.learn({ text: 'a later conclusion', replaces: [conclusion] });
     for (const [object, validFrom] of [
       ['Lyon', 1000],
       ['Ghent', 2000],
@@ -105,7 +107,7 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
       })
       .not.toEqual([]);
     await memory.close();
-    expect(await verify(home)).toMatchObject({ code: 0, memories: [{ memories: 5, unchecked: null }] });
+    expect(await verify(home)).toMatchObject({ code: 0, memories: [{ memories: 6, unchecked: null }] });
   });
 
   it.each(['plain', 'encrypted'])('accepts a memory of 0.1.0, before and after it is opened: %s', async (kind) => {

@@ -21,6 +21,7 @@ import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/api.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
 import type { UserRequest } from '../users/jobs.ts';
+import type { TokenRequest } from '../users/token-types.ts';
 
 export type { SignalState } from '../../flow/core/steps.ts';
 
@@ -37,6 +38,7 @@ export const INLINE_BYTES_MAX = 60_000;
 export type FleetRequest =
   | AccessRequest
   | UserRequest
+  | TokenRequest
   | MeshRequest
   | FlagRequest
   | GatherWireRequest
@@ -49,6 +51,8 @@ export type FleetRequest =
       readonly op: 'signal';
       /** Set if `data` is not plain JSON but was serialized by `encodeValue`, so that the fleet must decode it. */
       readonly isEncoded?: true;
+      /** The field that names the user in the signal's contract. */
+      readonly userField?: string;
       readonly id: string;
       readonly name: string;
       readonly data: unknown;

@@ -2,6 +2,7 @@
  * A fleet's memory on a cluster node: a local replica that syncs from PostgreSQL, and writes to PostgreSQL before it
  * acknowledges. A node in a region with its own database has a second replica, for that region's memory.
  */
+import { dirname, join } from 'node:path';
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
@@ -15,6 +16,8 @@ import { type PartitionMemory, SweptRequests } from '../memory/uncommitted-learn
 import type { UserMemory } from '../users/node-data.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
+import { recordPath } from './node-record.ts';
+import { trackReplicaPosition } from './replica-position.ts';
 import { regionalMemory } from './regions/memory.ts';
 import type { OwnRegion } from './regions/start.ts';
 import { encryptReplica } from './security/replica-key.ts';
@@ -105,11 +108,18 @@ async function startReplica(
   const { database } = region ?? node;
   const cipher = await node.cipher();
   const parts = { database, fleet, home, cipher, given: memorySettings, stopping, onProblem, region: region?.name };
-  const { replica, pending } = await createReplica(parts);
-  const stopFollowingKey =
-    cipher === null || memorySettings.passphrase !== undefined
-      ? null
-      : await encryptReplica(node, memoryHost(replicaName(fleet.name, region?.name)));
+  const { replica, pending, rows, name } = await createReplica(parts);
+  rows.onHead = await trackReplicaPosition(
+    database,
+    fleet.name,
+    join(dirname(recordPath(home, fleet.name)), `${name}.position`),
+    async () => {
+      (await import('../../memory/maintenance.ts')).forgetMemory({ home, host: memoryHost(name) });
+      node.report('warn', `PostgreSQL at ${database.name} was restored, so this node fetches its memory from there again`);
+    },
+  );
+  const hasFleetKey = cipher !== null && memorySettings.passphrase === undefined;
+  const stopFollowingKey = hasFleetKey ? await encryptReplica(node, memoryHost(name)) : null;
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
@@ -168,7 +178,12 @@ async function createReplica(parts: {
   readonly given: Partial<MemoryOptions>;
   readonly stopping: AbortSignal;
   readonly onProblem: (problem: string | null) => void;
-}): Promise<{ readonly replica: FleetMemory; readonly pending: PendingRows }> {
+}): Promise<{
+  readonly replica: FleetMemory;
+  readonly pending: PendingRows;
+  readonly rows: PostgresRows;
+  readonly name: string;
+}> {
   const { database, fleet, home, region, onProblem } = parts;
   const cipher = clusterMemoryCipher(fleet.id, parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
@@ -177,10 +192,7 @@ async function createReplica(parts: {
   const stores = [{ rows, cipher, selects: (scope: string) => !/^(control|collective)\//.test(scope) }];
   // `isAuthoritative` makes every read and write wait for the database. `unlearned` lists the texts that are still pending.
   const options = { shared: { stores, isAuthoritative: true, onProblem }, unlearned: () => pending.unlearned() };
-  return { replica: new FleetMemory(home, replicaName(fleet.name, region), { ...parts.given, ...options }), pending };
-}
-
-/** A region's replica cannot get the name of another fleet, because fleet names have no underscore. */
-function replicaName(fleet: string, region: string | undefined): string {
-  return region === undefined ? fleet : `${fleet}_${region}`;
+  // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
+  const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
+  return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending, rows, name };
 }

@@ -72,7 +72,11 @@ export class World {
     const settings = new Map(
       Object.entries(flags).map(([flag, value]) => [flag, { value, percent: 100, by: '', reason: '', at: 0 }]),
     );
-    const services = { memory: new SimulatedMemories(), remote: { call }, flags: { read: () => Promise.resolve(settings) } };
+    const services = {
+      memory: new SimulatedMemories(() => this.now),
+      remote: { call },
+      flags: { read: () => Promise.resolve(settings) },
+    };
     const shards = localProbe((use) => this.attempt(({ queries }) => use(queries)));
     const mesh: HandlerMesh | undefined = onMesh && {
       run: async ({ kind, type, data }) => (await onMesh(kind, type, data)) ?? null,

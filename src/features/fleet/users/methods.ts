@@ -4,28 +4,66 @@
  */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, is, errorMessage } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
+import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import type { Flow } from '../../flow/index.ts';
 import type { OnBehalf } from '../../flow/send-options.ts';
+import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
-import type { Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
+import type { TokenRequest, UserToken, UserTokenMethods, UserTokenOptions } from './token-types.ts';
+import type { TokenSource, UserTokens } from './tokens.ts';
+import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
-/** The methods as a server offers them. `by` names the person who asked, for the ledger. */
-export type ServedUsers = Pick<UserMethods, 'exportUser'> & { forgetUser(user: string, by?: OnBehalf): Promise<UserErasure> };
+/** The methods as a server offers them. `person` names the person who asked, for the ledger. */
+export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
+  forgetUser(user: string, options?: ForgetUserOptions & OnBehalf): Promise<UserErasure>;
+};
 
-export function userMethods(holders: () => Promise<Holders>, isRunning = true): ServedUsers {
+type ForgetOptions = ForgetUserOptions & OnBehalf;
+
+const TOKEN_MS_MAX = 86_400_000;
+const COMMON_UNSUPPORTED = 'the fleet runs an earlier release, which cannot erase common memories: upgrade it and repeat this';
+
+/** `ids.map(app.forgetUser)` passes an index in place of the options. */
+function checkedOptions(options: ForgetOptions | number = {}): ForgetOptions {
+  if (typeof options === 'number') return {};
+  checkOptions('forgetUser', options, { common: is.boolean, person: is.string });
+  return options;
+}
+
+/** `ServedUsers` with the requests that only Skein itself makes. */
+export type UserService = ServedUsers & { performUserTask(task: FleetTask): Promise<unknown> };
+
+export function userMethods(holders: () => Promise<Holders>, isRunning = true): UserService {
+  /** The signal contracts that were recorded, or are being recorded. */
+  const recorded = new Map<string, Promise<unknown>>();
+  const perform = async (task: FleetTask): Promise<unknown> =>
+    (await import('./erase.ts')).performFleetTask(await holders(), task, isRunning);
   return {
-    async forgetUser(id, by) {
+    performUserTask(task) {
+      if (task.do !== 'signal-contract') return perform(task);
+      const key = `${task.type}/${task.field}`;
+      // A failure must not fail the signal. An erasure names a signal of an unknown contract, and the next signal tries again.
+      if (!recorded.has(key))
+        recorded.set(
+          key,
+          perform(task).catch(() => recorded.delete(key)),
+        );
+      return recorded.get(key)!;
+    },
+    async forgetUser(id, options) {
       checkArgument('forgetUser', 'user', id, is.text);
+      const { person = 'the application', common } = checkedOptions(options);
       const { eraseUser } = await import('./erase.ts');
-      const note = { user: userHash(userKey(id)), at: Date.now() };
-      const erasure = await eraseUser(await holders(), note, { by: by?.person ?? 'the application', isRunning });
+      const note = { user: userHash(userKey(id)), at: Date.now(), ...(common === true && { common }) };
+      const erasure = await eraseUser(await holders(), note, { by: person, isRunning });
       // Long user ids are displayed shortened. If such a form was passed and nothing was found, add a note about that.
-      return erasure.messages + erasure.memories === 0 && looksShortened(id)
+      return erasure.messages + erasure.memories + erasure.commonMemories.length === 0 && looksShortened(id)
         ? { ...erasure, unreached: [...erasure.unreached, SHORTENED_ID] }
         : erasure;
     },
@@ -36,15 +74,94 @@ export function userMethods(holders: () => Promise<Holders>, isRunning = true): 
   };
 }
 
+/** The methods for the application. `signal` also records which field of a signal's contract names its user. */
+export function applicationMethods(service: UserService, flow: Pick<Flow, 'signal'>): ServedUsers & Pick<Flow, 'signal'> {
+  return {
+    forgetUser: (user, by) => service.forgetUser(user, by),
+    exportUser: (user) => service.exportUser(user),
+    signal(id: string, given: unknown, ...rest: unknown[]) {
+      const sent = flow.signal(id, given as string, ...(rest as []));
+      return isContract(given) ? withSignalContract(service, given.type, given.user, sent) : sent;
+    },
+  };
+}
+
+/** Resolves like `sent`, once the user field of the signal's contract is recorded too. */
+export function withSignalContract<T>(
+  service: UserService,
+  type: string,
+  field: string | undefined,
+  sent: Promise<T>,
+): Promise<T> {
+  if (field === undefined) return sent;
+  return Promise.all([sent, service.performUserTask({ do: 'signal-contract', type, field })]).then(([outcome]) => outcome);
+}
+
 export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
-  const ask = async <T>(op: UserRequest['op'], owner: string, user: string, person?: string): Promise<T> => {
+  const ask = async <T>(op: UserRequest['op'], owner: string, user: string, options: ForgetOptions = {}): Promise<T> => {
     checkArgument(owner, 'user', user, is.text);
-    return (await import('./jobs.ts')).runJob((job) => request({ op, user, person, ...job }));
+    return (await import('./jobs.ts')).runJob((job) => request({ op, user, ...options, ...job }));
   };
   return {
-    forgetUser: (user, by) => ask<UserErasure>('forget-user', 'forgetUser', user, by?.person),
+    async forgetUser(user, given) {
+      const options = checkedOptions(given);
+      const erasure = await ask<Omit<UserErasure, 'commonMemories'> & Partial<UserErasure>>(
+        'forget-user',
+        'forgetUser',
+        user,
+        options,
+      );
+      // A fleet of an earlier release ignores `common`, and its result lacks `commonMemories`.
+      const isIgnored = options.common === true && erasure.commonMemories === undefined;
+      return { commonMemories: [], ...erasure, unreached: [...erasure.unreached, ...(isIgnored ? [COMMON_UNSUPPORTED] : [])] };
+    },
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
   };
+}
+
+export async function askRemoteFleet(request: (asked: UserRequest) => Promise<unknown>, task: FleetTask): Promise<unknown> {
+  return (await import('./jobs.ts')).runJob((job) => request({ op: 'forget-user', user: '', task, ...job }));
+}
+
+/** The other embedded fleets of a state directory. */
+export function fleetsBeside(home: string, fleet: string): Holders['others'] {
+  return {
+    offering: async (type) => (await import('./stopped.ts')).findOfferers(home, fleet, type),
+    ask: async (name, task) => (await import('./stopped.ts')).askEmbeddedFleet(home, name, task),
+  };
+}
+
+export type AnswerToken = (request: TokenRequest) => Promise<unknown>;
+
+/** The fleet's side of user tokens. */
+export function serveTokens(source: TokenSource): AnswerToken {
+  let tokens: Promise<UserTokens> | undefined;
+  return async (request) =>
+    (await (tokens ??= import('./tokens.ts').then((code) => new code.UserTokens(source)))).answer(request);
+}
+
+export function tokenMethods(request: AnswerToken): UserTokenMethods {
+  return {
+    createUserToken: async (options) =>
+      (await request({ op: 'create-token', options: acceptTokenOptions(options) })) as UserToken,
+  };
+}
+
+/** Validates the options, and replaces contracts by their types. */
+export function acceptTokenOptions(
+  options: UserTokenOptions,
+): Omit<UserTokenOptions, 'contracts' | 'signals'> & { readonly contracts: string[]; readonly signals: string[] | undefined } {
+  const names = is.listOf(is.rule('a name or a contract', (one) => (typeof one === 'string' && one !== '') || isContract(one)));
+  checkOptions<UserTokenOptions>('createUserToken', options, {
+    user: is.required(is.text),
+    contracts: is.required(names),
+    signals: names,
+    confirms: is.listOf(is.text),
+    ttlMs: is.integer(1, TOKEN_MS_MAX),
+  });
+  if (options.contracts.length === 0) throw new InvalidOptionError('createUserToken: "contracts" is empty');
+  const nameOf = (one: Contract | string): string => (typeof one === 'string' ? one : one.type);
+  return { ...options, contracts: options.contracts.map(nameOf), signals: options.signals?.map(nameOf) };
 }
 
 /**

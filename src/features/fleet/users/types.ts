@@ -4,8 +4,10 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import type { LinkKind } from '../../flow/core/user-index.ts';
+import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
+import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
+import type { UserReport } from './report.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {
@@ -19,11 +21,17 @@ export interface UserErasure {
   readonly entries: number;
   /** The number of their memories. */
   readonly memories: number;
-  /** What may still hold their data, and what to do about it. */
+  /** The ids of the common memories that their messages wrote, and that remain. `unreached` names them too. */
+  readonly commonMemories: readonly string[];
+  /** The other fleets that their messages called, each with what was erased there. The numbers above leave these out. */
+  readonly called: readonly (ErasedCounts & { readonly fleet: string; readonly commonMemories: readonly string[] })[];
+  /** What may still hold their data, here or in a called fleet, and what to do about it. */
   readonly unreached: readonly string[];
   /** What no erasure reaches, such as earlier backups. */
   readonly outOfReach: readonly string[];
 }
+
+export type ErasedCounts = Pick<UserErasure, 'messages' | 'records' | 'journaled' | 'entries' | 'memories'>;
 
 /** A record of a user, as it is stored now or was last written. */
 export interface ExportedRecord {
@@ -37,6 +45,8 @@ export interface ExportedRecord {
 export interface UserExport {
   /** The id that was asked for. */
   readonly user: string;
+  /** Their data in plain sections, to hand to the user. The other fields have it in the form in which it is stored. */
+  readonly report: UserReport;
   /** Their messages, the oldest first. */
   readonly messages: readonly { readonly id: string; readonly type: string; readonly time: number; readonly data: Json }[];
   /** The present state of each agent and ordering key that only they have written, under `<agent>/<key>`. */
@@ -47,7 +57,7 @@ export interface UserExport {
   readonly inputs: readonly Json[];
   /** The ledger entries about their messages, with what was spent and approved. */
   readonly entries: readonly Json[];
-  /** Their memories. */
+  /** Their memories, and the common memories that their messages wrote. `scope` tells them apart. */
   readonly memories: readonly memory.EngramRecord[];
   /** Their messages that were sent while the fleet was down, and that it has not accepted yet. */
   readonly queued: readonly Json[];
@@ -60,11 +70,12 @@ export interface UserMethods {
   /**
    * Erases an end user: cancels their open messages, and removes their memories, messages, steps, state, streams, outputs and dead
    * letters, also from the history. The ledger still verifies. It can be repeated, and a crash does not lose it.
+   * Common memories that their messages wrote are named in `unreached`, or erased with `{ common: true }`.
    *
    * @example
    * const { unreached } = await app.forgetUser('auth0|123');
    */
-  forgetUser(user: string): Promise<UserErasure>;
+  forgetUser(user: string, options?: ForgetUserOptions): Promise<UserErasure>;
   /** Everything that the fleet holds about an end user. */
   exportUser(user: string): Promise<UserExport>;
 }
@@ -81,13 +92,31 @@ export interface Subject extends Links {
   readonly user: string;
   /** When the erasure began. */
   readonly at: number;
+  /** Whether the common memories that their messages wrote are erased too. */
+  readonly common?: boolean;
+  /** Absent if a node of release 0.3.0 coordinates. */
+  readonly traces?: Traces;
 }
 
+/**
+ * The user's data outside their own messages. Besides each `TraceKind` it has:
+ * - `field`: `<type>/<field>` for each known contract of a signal
+ * - `target`: the messages of others to which their signals were sent
+ * - `sender`: the messages of others that sent a signal which names them
+ * - `blob`: the hashes of their large signals
+ * - `unclear`: the messages with a signal that has their id in some field, but no known contract
+ */
+export type Traces = Readonly<Record<TraceKind | 'field' | 'target' | 'sender' | 'blob' | 'unclear', readonly string[]>>;
+
 export type PartitionTask =
-  | { readonly do: 'links'; readonly user: string }
+  /** Returns `Links` with `traces`. With `subject`, it also searches the history for them. */
+  | { readonly do: 'links'; readonly user: string; readonly subject?: Subject }
+  | SignalContractTask
   /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
-  | { readonly do: 'stop' | 'erase' | 'export'; readonly subject: Subject }
+  | { readonly do: 'stop' | 'erase'; readonly subject: Subject }
+  /** With `only`, the result has only ledger entries. An earlier release ignores it, and returns everything. */
+  | { readonly do: 'export'; readonly subject: Subject; readonly only?: 'learned' }
   | {
       readonly do: 'finish';
       readonly subject: Subject;
@@ -100,13 +129,38 @@ export type PartitionTask =
       readonly by: string;
     };
 
+/** Records which field of a signal's contract names its user. */
+export interface SignalContractTask {
+  readonly do: 'signal-contract';
+  readonly type: string;
+  readonly field: string;
+}
+
+/** What one fleet asks of another, or the CLI of a fleet. It names users by their hashes. */
+export type FleetTask =
+  /** Erases a user whose messages called this fleet. `via` are the fleets that the erasure has reached already. */
+  | { readonly do: 'follow'; readonly erasure: ErasureNote; readonly by: string; readonly via: readonly string[] }
+  /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
+  | { readonly do: 'repeat'; readonly erasures: readonly ErasureNote[] }
+  | SignalContractTask;
+
+/** The names of the fleets and the standalone shards that offer a contract. */
+export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
+
+/** The other fleets of the state directory or the database. */
+export interface OtherFleets {
+  offering(type: string): Promise<Offerers>;
+  ask(fleet: string, task: FleetTask): Promise<unknown>;
+}
+
+/** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
 export type NodeTask =
-  | { readonly do: 'note'; readonly erasure: ErasureNote }
+  | { readonly do: 'note'; readonly erasure: ErasureNote; readonly learned?: readonly string[] }
   | { readonly do: 'erase'; readonly subject: Subject }
-  | { readonly do: 'export'; readonly user: string };
+  | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
 /** An erasure as it is recorded in a state directory. */
-export type ErasureNote = Pick<Subject, 'user' | 'at'>;
+export type ErasureNote = Pick<Subject, 'user' | 'at' | 'common'>;
 
 /** A partition or a node that stores some of a fleet's data. */
 export interface Holder<Task> {
@@ -117,6 +171,8 @@ export interface Holder<Task> {
 
 /** Everything that stores a fleet's data. */
 export interface Holders {
+  readonly fleet: string;
+  readonly others: OtherFleets;
   readonly partitions: readonly Holder<PartitionTask>[];
   readonly nodes: readonly Holder<NodeTask>[];
   readonly backlogs: readonly Backlog[];

@@ -6,6 +6,7 @@ export {
   OUTPUT_AGENT,
   TOOL_AGENT,
   TOOL_TYPE,
+  USER_TOKEN_PERSON,
   APPROVAL_TABLE,
   type ApprovalDecision,
   type ApprovalRecord,
@@ -69,6 +70,8 @@ export {
 export {
   readLabel,
   type Layout,
+  orderingKeyOfLane,
+  readLane,
   readOrderingKey,
   OUTPUT_PARTITION,
   owningPartition,
@@ -103,7 +106,18 @@ export {
 } from './run-payload.ts';
 export { isKeyedByUser } from './erasure.ts';
 export type { ErasureRequest } from './erasure-request.ts';
-export { hashStateOwner, type LinkKind, USER_TABLE, userPrefix, writersPrefix } from './user-index.ts';
+export {
+  hashStateOwner,
+  type LinkKind,
+  sentSignalName,
+  SIGNAL_FIELD_PREFIX,
+  signalFieldKey,
+  type TraceKind,
+  tracePrefix,
+  USER_TABLE,
+  userPrefix,
+  writersPrefix,
+} from './user-index.ts';
 export { userFromSession, withUser } from './users.ts';
 export { PARTS_MAX, STATE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';
@@ -136,6 +150,9 @@ export {
 } from './steps.ts';
 export type { FlowActorOptions } from './workload.ts';
 export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
+export { namesUsers } from './plan.ts';
+export { NAME_ATTRIBUTE } from './views.ts';
+export { namedUser } from './users.ts';
 export { receiptAnswer, isReceiptForOther } from './receipt.ts';
 export type { SignalState } from './steps.ts';
 export { personSession } from './person.ts';

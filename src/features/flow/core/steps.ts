@@ -184,6 +184,8 @@ export interface Leftovers {
 export interface MessageTarget {
   readonly id?: Id;
   readonly stem?: string;
+  /** The stem of that id in the namespace of the handler's user, which takes precedence over `stem`. */
+  readonly userStem?: string;
 }
 
 /** What a handler asks of another message. `barred` are the agents that the policies do not let receive the signal. */
@@ -196,6 +198,8 @@ export type MessageRequest =
       readonly name: string;
       readonly data: Json;
       readonly barred: readonly string[];
+      /** The field that names the user in the signal's contract. */
+      readonly userField?: string;
     };
 
 /** A request to the actor. `tookMs`, and the `at` and `outputTokens` of a `spend`, are only used by timelines. */
@@ -218,6 +222,8 @@ export type StepRequest =
       readonly until?: Millis;
       readonly date?: number;
       readonly rank?: number;
+      /** For a signal with a contract: the field that names its user, or empty if it has none. */
+      readonly userField?: string;
     })
   /**
    * Starts a call. Its arguments were sent before in `stage` requests. If `isRepeated` is set, each argument is a `RepeatedCall`.
@@ -232,7 +238,7 @@ export type StepRequest =
       readonly reserve?: Spend;
     })
   /** Asks whether the budgets allow the operation. If not, it is paused. */
-  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend })
+  | (Operation & { readonly do: 'admit'; readonly reserve?: Spend; readonly isOptional?: boolean })
   | (Operation & {
       readonly do: 'pause';
       readonly ms: number;

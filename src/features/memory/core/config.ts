@@ -13,9 +13,12 @@ export interface MemoryConfig {
   readonly defaultScopes: Readonly<Record<memory.MemoryType, string>>;
   readonly conflicts: ConflictRules;
   /**
-   * Relations that have only one value per subject at a time, so that different values conflict. Must be the same on every host.
+   * Relations that have only one value per subject at a time, so that a new value ends its author's earlier one, and other values
+   * conflict. Must be the same on every host.
    */
   readonly functional: readonly string[];
+  /** @internal False if the program has set a rule for `belief`. A value without a date then conflicts with the earlier one. */
+  readonly endsUndated: boolean;
   readonly trust: memory.TrustRules;
   /**
    * By author, the maximum authority of their memories, in thousandths. Authority caps the confidence that any reader sees. Must
@@ -68,6 +71,7 @@ export const DEFAULTS: MemoryConfig = {
   defaultScopes: { instant: 'instance', episodic: 'instance', semantic: 'agent', procedural: 'agent' },
   conflicts: DEFAULT_RULES,
   functional: ['is'],
+  endsUndated: true,
   trust: DEFAULT_TRUST,
   ceilings: {},
   operators: [],

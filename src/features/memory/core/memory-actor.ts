@@ -20,10 +20,22 @@ import { memory } from '../../../core/contracts/index.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
-import { DEFAULT_SCOPE_SETTINGS, eligibleHosts, parseRequester } from './access.ts';
+import {
+  DEFAULT_SCOPE_SETTINGS,
+  eligibleHosts,
+  isLinkScope,
+  isScopeOfUser,
+  isUserScope,
+  mayRead,
+  parseRequester,
+  resolveScopeName,
+  userInstance,
+} from './access.ts';
+import { entryPositions, type EntryVersion, entryVersions } from './entry-history.ts';
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { inMemoryRecordSource } from './cold-source.ts';
+import { type CommonLink, readLinks, storageState } from './common-links.ts';
 import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Agreements, type ProposalStatus } from './consensus/agreements.ts';
@@ -91,8 +103,17 @@ export type MemoryQuestion =
   /** Up to a hundred problems with peers and authors, such as a log with two signed histories or an exceeded quota. */
   | { readonly ask: 'troubles' }
   | { readonly ask: 'federations' }
-  /** The ids of a scope's memories that are not erased, including withdrawn ones. */
-  | { readonly ask: 'unerased'; readonly scope: string }
+  /** The ids of an end user's memories that are not erased, including withdrawn ones. `user` is the hash of their id. */
+  | { readonly ask: 'unerased'; readonly user: string }
+  /** The links to the common memories that were written for an end user. */
+  | { readonly ask: 'common-links'; readonly user: string }
+  /** Those of the ids that belong to no end user's scope, and whose text is still stored. */
+  | { readonly ask: 'stored-common'; readonly ids: readonly string[] }
+  /** The scopes of an end user that an agent may read. `user` is their id in stored form. */
+  | { readonly ask: 'user-scopes'; readonly agent: string; readonly user: string }
+  /** See `entry-history.ts`. */
+  | { readonly ask: 'positions'; readonly scopes: readonly string[]; readonly before: string | null }
+  | { readonly ask: 'versions'; readonly id: string }
   /**
    * For a consensus group: `standing` returns a proposal's status, and `chain` the ids of the memories decided for one subject
    * and relation, oldest first.
@@ -119,6 +140,8 @@ export type MemoryReply =
   | null
   | readonly memory.Conflict[]
   | readonly string[]
+  | readonly CommonLink[]
+  | readonly EntryVersion[]
   | readonly PeerState[]
   | readonly Offer[]
   | readonly ReplicaProblem[]
@@ -308,7 +331,23 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
   query(question: MemoryQuestion): MemoryReply {
     if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
     if (question.ask === 'unerased')
-      return [this.#scopes.get(question.scope)].flatMap((one) => (one === null ? [] : unerasedIds(one)));
+      return [...this.#scopes.names()]
+        .filter((name) => isScopeOfUser(name, question.user))
+        .flatMap((name) => unerasedIds(this.#scopes.get(name)!));
+    if (question.ask === 'common-links') return readLinks(this.#scopes, question.user);
+    if (question.ask === 'stored-common')
+      return question.ids.filter(
+        (id) => storageState(this.#scopes, id) === 'stored' && !isUserScope(this.#scopes.findByEntryId(id)!.name),
+      );
+    if (question.ask === 'user-scopes') return this.#userScopes(question.agent, question.user);
+    if (question.ask === 'positions')
+      return question.scopes
+        .flatMap((name) => this.#scopes.get(name) ?? [])
+        .flatMap((one) => entryPositions(one, question.before));
+    if (question.ask === 'versions') {
+      const scope = this.#scopes.findByEntryId(question.id);
+      return scope === null ? [] : entryVersions(scope, question.id);
+    }
     if (question.ask === 'troubles') return this.#replicas.problems().slice(0, PAGE_SIZE);
     if (question.ask === 'transfers') return this.#replicas.transfers().slice(0, PAGE_SIZE);
     if (question.ask === 'checkpoint') return this.#checkpoint(question.scope, question.of);
@@ -321,9 +360,23 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
     if (question.ask === 'federations') return this.#federations.views().slice(0, PAGE_SIZE);
     const { after = '' } = question;
     if (question.ask === 'peers') return this.#syncs.peers(after, PAGE_SIZE);
-    if (question.ask === 'scopes') return pageAfter(this.#scopes.names(), after, (each) => each);
+    if (question.ask === 'scopes')
+      return pageAfter(
+        [...this.#scopes.names()].filter((name) => !isLinkScope(name)),
+        after,
+        (each) => each,
+      );
     if (question.ask === 'offers') return pageAfter(this.#shares.offers(), after, offerKey);
     return pageAfter(this.#conflicts.conflicts(), after, ({ id }) => id);
+  }
+
+  #userScopes(agent: string, user: string): readonly string[] {
+    const requester = parseRequester(agent, userInstance(user), this.#operators);
+    const shared = resolveScopeName('instance', requester);
+    const scopes = [shared];
+    for (const name of this.#scopes.names())
+      if (name.startsWith(shared) && name !== shared && mayRead(requester, name, this.#scopes.settings(name))) scopes.push(name);
+    return scopes;
   }
 
   #checkpoint(name: string, expected: Uint8Array | undefined): MemoryReply {

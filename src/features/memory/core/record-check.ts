@@ -14,6 +14,7 @@ import { baseScopeName, DEFAULT_SCOPE_SETTINGS, type ScopeSettings, validOperati
 import { Backlog } from './backlog.ts';
 import { byKey } from './cold-source.ts';
 import { type DerivationRules, type DerivedEntry, deriveEntry, fitToRecord, formatEntryId } from './entry-derivation.ts';
+import { replacedIds } from './fact-periods.ts';
 import { GroupKeys, type KeyBoxes, readBoxed } from './group-keys.ts';
 import { ScopeLogs } from './log-storage.ts';
 import { Scope, type ScopeOptions } from './scope.ts';
@@ -31,7 +32,6 @@ const FIXED_FIELDS = [
   'subject',
   'relation',
   'tags',
-  'validFrom',
   'links',
   'sources',
   'origin',
@@ -70,6 +70,7 @@ export function checkRecords(
   const [marks, generations] = [read<Json>(BACKLOG_MARK_TABLE), read<number>(GENERATION_TABLE)];
   const entries = read<memory.EngramRecord>(memory.ENGRAM_TABLE);
   const keyEntries = [...entries.values()].filter(({ relation }) => relation === GROUP_KEY);
+  const replaced = new Set([...entries.values()].flatMap((entry) => replacedIds(entry)));
   const logs = groupBy((tables.get('log') ?? []).toSorted(byKey), ({ key }) => key.slice(0, 16));
   const names = new Set([...allSettings.keys(), ...summaries.keys(), ...Array.from(entries.values(), ({ scope }) => scope)]);
   const findings: string[] = [];
@@ -104,7 +105,7 @@ export function checkRecords(
       } else if (stored === undefined) {
         if (!unreadable.has(id)) findings.push(`the memory ${id} in ${name} is in the signed log, but its record was deleted`);
       } else {
-        const changed = changedFields(stored, derived);
+        const changed = changedFields(stored, derived, replaced.has(id), summaries.get(name)?.hasPeriods !== true);
         if (changed.length === 0) memories += 1;
         else findings.push(`the memory ${id} in ${name} differs from its signed log in: ${changed.join(', ')}`);
       }
@@ -117,13 +118,21 @@ export function checkRecords(
   return { memories, pending, findings };
 }
 
-function changedFields(stored: memory.EngramRecord, { engram, answers }: DerivedEntry): string[] {
+/** `mayBeEarlier` is true if an earlier release, which knew no metadata, may have derived the entry. */
+function changedFields(
+  stored: memory.EngramRecord,
+  { engram, answers }: DerivedEntry,
+  isReplaced: boolean,
+  mayBeEarlier: boolean,
+): string[] {
   const signed = fitToRecord(engram);
-  const differs = (field: keyof memory.EngramRecord): boolean => !equalJson(stored[field] as Json, signed[field] as Json);
+  const differs = (field: keyof memory.EngramRecord): boolean =>
+    !equalJson((stored[field] ?? null) as Json, (signed[field] ?? null) as Json);
   // An author is shown by their key if the key may not write under their name.
   const shown = answers.filter(({ author, key }) => [author, `key/${hex(key.subarray(0, 8))}`].includes(stored.author));
   // Other memories can end a fact, and can win against a fact or a skill.
   const isInGroup = signed.type === 'procedural' || (signed.subject !== null && signed.relation !== null);
+  const mayGetPeriod = isInGroup || isReplaced || signed.object !== null || replacedIds(signed).length > 0;
   const others = {
     author: shown.length === 0,
     // A merge function can turn concurrent values into any text.
@@ -132,7 +141,9 @@ function changedFields(stored: memory.EngramRecord, { engram, answers }: Derived
     status: answers.length === 1 && differs('status'),
     confidence: stored.confidence > Math.max(...answers.map(({ confidence }) => confidence)),
     authority: stored.authority > signed.authority,
-    validTo: !isInGroup && differs('validTo'),
+    validFrom: (!mayGetPeriod || signed.validFrom !== null) && differs('validFrom'),
+    validTo: mayGetPeriod ? (stored.validTo ?? Infinity) > (signed.validTo ?? Infinity) : differs('validTo'),
+    metadata: !(mayBeEarlier && stored.metadata === undefined) && differs('metadata'),
     archived: (!isInGroup || signed.archived) && differs('archived'),
     events: stored.document === signed.document && differs('events'),
     document: signed.document !== null && differs('document'),

@@ -35,6 +35,7 @@ import { scopeKeyPrefix } from './log-storage.ts';
 import { ENTRY_FIELDS, type EntryDraft } from './entry-derivation.ts';
 import { EntryScope, type EntryChanges, type ScopeRules } from './entry-scope.ts';
 import { GroupKeys, type KeyBoxes, readBoxed } from './group-keys.ts';
+import { hasValue, replacedIds } from './fact-periods.ts';
 import { LazyScope } from './lazy-scope.ts';
 import type { Log } from './log.ts';
 import { openScope, type Quota } from './scope.ts';
@@ -184,7 +185,13 @@ export class ScopeRegistry {
     for (const name of this.#settings.keys()) {
       const [summary, mark] = [this.#summaries.get(name), marks.get(this.#keyForName(name))];
       this.#lazy.set(name, new LazyScope(summary ?? emptySummary(name), stored, mark));
-      if (summary?.isEager !== false || mark !== undefined || !this.#options.isLazy(name, this.settings(name))) eager.push(name);
+      const settings = this.settings(name);
+      // An earlier release may have received facts from newer replicas, so a replicated scope is loaded once after an upgrade.
+      const isOutdated =
+        summary?.hasPeriods !== true &&
+        (settings.isRelayed === true || settings.replicas.length > 0 || settings.members !== null);
+      if (summary?.isEager !== false || mark !== undefined || isOutdated || !this.#options.isLazy(name, settings))
+        eager.push(name);
     }
     for (const name of cold?.dormant ?? []) {
       this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
@@ -296,8 +303,7 @@ export class ScopeRegistry {
 
   /** Like `getForWrite`, but only to create this memory. The scope is not loaded unless the memory depends on others in it. */
   getForCreate(name: string, draft: EntryDraft, out: Out): EntryScope {
-    const { type, relation = null, sources = [] } = draft;
-    if (this.#dependsOnOthers({ type, relation, sources })) return this.getForWrite(name, out);
+    if (this.#dependsOnOthers(draft)) return this.getForWrite(name, out);
     const isNew = !this.#settings.has(name) && !this.#loadedScopes.has(name);
     if (isNew && this.#options.isLazy(name, this.settings(name))) {
       this.#setSettings(name, DEFAULT_SCOPE_SETTINGS);
@@ -473,11 +479,16 @@ export class ScopeRegistry {
     // `isEager` makes the next start load this scope too. That is needed if it is damaged, or if loading has removed erased text
     // from a log. The store still has that text, and the host may stop before it rewrites the log.
     const isEager = damaged.length > 0 || scope.scope.changed.size > 0;
-    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager });
     const isUnfinished = lazy.mark !== undefined || scope.scope.changed.size > 0 || scope.scope.early().length > 0;
     if (lazy.mark !== undefined) this.#recovering.add(scope);
-    else scope.refresh();
-    if (isUnfinished) this.#dirty.add(scope); // `flush` finishes the work
+    const refreshed = lazy.mark === undefined ? scope.refresh() : null;
+    // The summary is stored before any corrections are, so only a later load can confirm them.
+    const hasPeriods =
+      lazy.summary.hasPeriods === true ||
+      (refreshed !== null && (!scope.periods.isInUse || !this.#correctPeriods(scope, refreshed)));
+    this.#summarize(scope, scope.scope.logs, deferred, { ...emptySummary(name), isEager, hasPeriods });
+    const hasHiddenMetadata = lazy.summary.hasPeriods !== true && scope.invalidateWithMetadata();
+    if (isUnfinished || hasHiddenMetadata) this.#dirty.add(scope); // `flush` finishes the work
     onLoaded(name, wasDormant);
   }
 
@@ -496,14 +507,28 @@ export class ScopeRegistry {
 
   /**
    * Whether a memory's entry depends on other memories of its scope: it is a skill (which has versions), cites sources, or is a
-   * fact that other facts can contradict.
+   * fact that other facts can contradict, or replaces other memories.
    */
-  #dependsOnOthers({
-    type,
-    relation,
-    sources,
-  }: Pick<memory.EngramRecord, 'relation' | 'sources'> & { readonly type: string | undefined }): boolean {
-    return type === 'procedural' || sources.length > 0 || (relation !== null && this.#options.rules.functional.has(relation));
+  #dependsOnOthers(entry: Pick<EntryDraft, 'type' | 'subject' | 'relation' | 'object' | 'sources' | 'links'>): boolean {
+    const { type, sources = [] } = entry;
+    return type === 'procedural' || sources.length > 0 || hasValue(entry) || replacedIds(entry).length > 0;
+  }
+
+  /**
+   * Corrects the entries and conflicts that an earlier release derived from facts that newer replicas had written. Returns whether
+   * any entry was wrong.
+   */
+  #correctPeriods(scope: EntryScope, { engrams, opened }: EntryChanges): boolean {
+    const status = (entry: memory.EngramRecord | null): string =>
+      JSON.stringify([entry?.validFrom, entry?.validTo, entry?.archived, entry?.values]);
+    const wrong = engrams.filter(
+      (entry) =>
+        status(entry) !== status(this.#stored.get(contract.ENGRAM_TABLE, entry.id) as unknown as memory.EngramRecord | null),
+    );
+    for (const { id } of wrong) scope.invalidate(id);
+    this.#dirty.add(scope);
+    this.#unreported.push({ scope, engrams: [], gone: [], opened, closed: [], moved: false, whole: true });
+    return wrong.length > 0;
   }
 
   #store({ engrams, gone }: EntryChanges, out: Out): void {

@@ -21,7 +21,9 @@ export async function examineEncryption(options: CheckClusterOptions, fleet: str
         );
         if (counts.length > 0) left.push(`up to ${counts.join(', ')} at ${database.name}`);
       }
-      const earlier = (await link.nodes()).filter((node) => node.readsEncryptedHistory !== true).map(({ name }) => name);
+      const earlier = (await link.nodes())
+        .filter((node) => node.features?.includes('encrypted-history') !== true)
+        .map(({ name }) => name);
       if (earlier.length > 0)
         left.push(`the replicas of the nodes of an earlier release (${earlier.join(', ')}), unless they have SKEIN_MEMORY_KEY`);
       if (left.length === 0)

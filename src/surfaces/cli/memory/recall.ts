@@ -50,7 +50,7 @@ export async function recall(
     ...(days === undefined ? {} : { since: Date.now() - days * DAY_MS }),
     ...(confidence === undefined ? {} : { confidenceMin: confidence * 10 }),
   };
-  const recalled = await recallFrom(targets, request, flags.text('scope'));
+  const recalled = await recallFrom(targets, request, flags.text('scope'), flags.text('user'));
   const { found, gaps } = recalled;
   return done(
     print(recalledDocument(recalled), (style) => [
@@ -64,7 +64,7 @@ export async function recall(
           ...wrap(style, clean(origin), 2).map((line) => style.paint('dim', line)),
           style.paint(
             'dim',
-            `  ${each.id} in ${each.scope}${each.host === undefined ? '' : ` of ${clean(each.host)}`}, ${Math.round(each.confidence / 10)} % confidence`,
+            `  ${each.id} ${each.user === undefined ? `in ${each.scope}` : `of the user ${clean(each.user)}`}${each.host === undefined ? '' : ` of ${clean(each.host)}`}, ${Math.round(each.confidence / 10)} % confidence`,
           ),
         ];
       }),

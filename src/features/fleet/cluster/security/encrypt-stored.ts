@@ -8,6 +8,7 @@
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 import { clusterMemoryCipher } from '../../../memory/shared/cipher.ts';
+import { everyNodeSupports } from '../roster.ts';
 import type { FleetSettings, NodeInfo } from '../types.ts';
 import { type Ciphers, PLAIN_COLUMNS, type PlainColumn } from './plain-rows.ts';
 
@@ -30,8 +31,7 @@ export async function encryptStoredRows(
   await migrate(database, 'encrypted', MIGRATIONS);
   const ciphers = { store: cipher, memory: clusterMemoryCipher(fleet.id, cipher)! };
   for (const column of await unfinishedColumns(database, fleet.name)) {
-    if (column.table === 'ledger_entry' && !(await nodes()).every((one) => one.state === 'dead' || one.readsEncryptedHistory))
-      return false;
+    if (column.table === 'ledger_entry' && !everyNodeSupports({ nodes: await nodes() }, 'encrypted-history')) return false;
     while (!(await encryptColumn(database, fleet.name, column, ciphers, signal)));
     const finish = 'INSERT INTO skein.security_encrypted VALUES ($1, $2) ON CONFLICT DO NOTHING';
     await database.query(finish, [fleet.name, columnName(column)]);
