@@ -8,6 +8,7 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { errorMessage } from '../../core/kernel/index.ts';
 import { syncPathSync, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
+import { localMasterKey } from '../../runtime/embedded/crypto/master-key.ts';
 import { MemoryRefused } from './errors.ts';
 
 interface Place {
@@ -60,15 +61,15 @@ export function addClusterKey(dataKey: Uint8Array): string {
 }
 
 /**
- * Unwraps the replica's key, if it has one, with the first master key that fits. It is asynchronous because the master key may be
- * in Vault, so call it before `clusterPassphrase`.
+ * Unwraps the replica's key, if it has one, with the first master key that fits. Call it before `clusterPassphrase`, which
+ * cannot wait for a master key in Vault.
  */
 export async function unlockClusterKey(place: Place, ...moreSources: readonly string[]): Promise<void> {
   const file = readClusterKey(place);
   if (file === null || passphrases.has(file.id)) return;
   const { masterKey } = await import('../../runtime/embedded/crypto/key-source.ts');
   const problems: string[] = [];
-  for (const source of new Set([...moreSources, ...file.sources, process.env['SKEIN_KEY_SOURCE'] || 'env:SKEIN_ENCRYPTION_KEY']))
+  for (const source of new Set([...moreSources, ...sourcesOf(file)]))
     try {
       const key = await masterKey(source).unwrap(file.wrapped); // oxlint-disable-line no-await-in-loop -- until one fits
       if (key !== null && addClusterKey(key) === file.id) return;
@@ -82,8 +83,22 @@ export async function unlockClusterKey(place: Place, ...moreSources: readonly st
 /** Returns null if the memory is not encrypted under a cluster's master key. */
 export function clusterPassphrase(place: Place): string | null {
   const file = readClusterKey(place);
-  if (file !== null && !passphrases.has(file.id)) throw locked(place, '');
-  return file && passphrases.get(file.id)!;
+  if (file === null) return null;
+  let cause = '';
+  for (const source of passphrases.has(file.id) ? [] : sourcesOf(file).filter((one) => /^(env|file):/.test(one)))
+    try {
+      const key = localMasterKey(source).unwrap(file.wrapped);
+      if (key !== null) addClusterKey(key);
+    } catch (error) {
+      cause ||= ` (${errorMessage(error)})`;
+    }
+  const passphrase = passphrases.get(file.id);
+  if (passphrase === undefined) throw locked(place, cause);
+  return passphrase;
+}
+
+function sourcesOf({ sources }: ClusterKeyFile): string[] {
+  return [...sources, process.env['SKEIN_KEY_SOURCE'] || 'env:SKEIN_ENCRYPTION_KEY'];
 }
 
 function locked({ home, host }: Place, cause: string): MemoryRefused {

@@ -54,5 +54,6 @@ export { LoadIntent } from './load-requests.ts';
 export { BadRow, type Outgoing, RelayIndex } from './relay-index.ts';
 export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.ts';
 export type { EntryVersion } from './entry-history.ts';
-export { checkRecords } from './record-check.ts';
-export { checkRows } from './row-check.ts';
+// Only verification needs these two. It imports their files directly, so that opening a memory does not load them.
+export type { checkRecords } from './record-check.ts';
+export type { checkRows } from './row-check.ts';
