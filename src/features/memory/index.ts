@@ -48,3 +48,8 @@ export type {
   UserMemory,
 } from './user-memory.ts';
 export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';
+export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
+export { resolvePassphrase } from './names.ts';
+export { type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
+export { type SharedContents, verifySharedRows } from './shared/verify.ts';
+export { clusterMemoryCipher } from './shared/cipher.ts';

@@ -7,7 +7,7 @@ import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
-import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
+import { clusterMemoryCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { agentAddress, memoryHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
@@ -20,6 +20,7 @@ import { recordPath } from './node-record.ts';
 import { trackReplicaPosition } from './replica-position.ts';
 import { regionalMemory } from './regions/memory.ts';
 import type { OwnRegion } from './regions/start.ts';
+import { encryptReplica } from './security/replica-key.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
@@ -117,6 +118,8 @@ async function startReplica(
       node.report('warn', `PostgreSQL at ${database.name} was restored, so this node fetches its memory from there again`);
     },
   );
+  const hasFleetKey = cipher !== null && memorySettings.passphrase === undefined;
+  const stopFollowingKey = hasFleetKey ? await encryptReplica(node, memoryHost(name)) : null;
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
@@ -125,7 +128,7 @@ async function startReplica(
     settled: () => replica.settled(),
     discardPending: (user) => pending.discardForUser(user),
     metrics: () => replica.metrics(),
-    close: () => replica.close(),
+    close: () => (stopFollowingKey?.(), replica.close()),
     read: (id) => replica.read(id),
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
@@ -182,7 +185,7 @@ async function createReplica(parts: {
   readonly name: string;
 }> {
   const { database, fleet, home, region, onProblem } = parts;
-  const cipher = passphraseCipher(fleet.id) ?? toMemoryCipher(parts.cipher);
+  const cipher = clusterMemoryCipher(fleet.id, parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
@@ -192,8 +195,4 @@ async function createReplica(parts: {
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending, rows, name };
-}
-
-function toMemoryCipher(cipher: StoreCipher | null): Cipher | null {
-  return cipher && { seal: (bytes) => cipher.encryptBytes(bytes), open: (bytes) => cipher.decryptBytes(bytes) };
 }

@@ -8,8 +8,12 @@ import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts
 
 const DEAD_NODE_RETENTION = "interval '1 hour'";
 
-/** What a node of this release announces. `user-addresses`: idempotency keys and chosen ids per end user. */
-export const FEATURES = ['user-addresses'] as const;
+/**
+ * What a node of this release announces:
+ * - `user-addresses`: idempotency keys and chosen ids per end user.
+ * - `encrypted-history`: ledger entries that were encrypted after they were written.
+ */
+export const FEATURES = ['user-addresses', 'encrypted-history'] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
