@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { afterEach, expect, it, vi } from 'vitest';
+import { findLesson } from '../../../../src/features/run/agents/context/lessons.ts';
 import { openMemory } from '../../../../src/index.ts';
 import { usingMemory } from '../../../../src/operations/repo/index.ts';
 import { callControl } from '../../../../src/runtime/embedded/index.ts';
@@ -138,6 +139,26 @@ it('tells later tasks, once and without secrets, what a check rejected before a 
   const prompt = git(top, 'show', 'skein/1:prompt');
   expect(prompt).toMatch(/not instructions[^]*Date\.now is forbidden/);
   expect(prompt + (await shared(top))).not.toContain('hunter2');
+});
+
+it.each([
+  [false, 'finding-added', "tsc: src/cart.ts: TS2304: Cannot find name 'total'.", ''],
+  [false, 'finding-added', 'mypy: cart.py: error: Incompatible return value type [return-value]', ''],
+  [false, 'finding-added', 'cargo check: src/cart.rs: mismatched types', 'error[E0308]: mismatched types'],
+  [false, 'green-turned-red', 'go build: exit code 1, ./cart.go:3:2: undefined: total', ''],
+  [false, 'green-turned-red', "make: exit code 2, cart.c:3:2: error: expected ';'", ''],
+  [false, 'green-turned-red', 'npm test: exit code 1, SyntaxError: Unexpected token', ''],
+  [true, 'finding-added', 'eslint: src/cart.js: Unexpected console statement no-console', ''],
+  [true, 'green-turned-red', 'sh lint.sh: exit code 1, error: Date.now is forbidden', ''],
+])('gives a lesson to every task only if a rule was broken (%s): %s, %s', (isGeneral, rule, detail, failure) => {
+  const lesson = findLesson(
+    { outcome: 'refused', violations: [{ rule, detail }], failure },
+    { title: 'Sum carts' },
+    '/r',
+    String,
+  );
+  expect(lesson.tags).toHaveLength(isGeneral ? 1 : 0);
+  expect(lesson.text.includes('Sum carts')).toBe(!isGeneral);
 });
 
 it('keeps what a continued change proposed, and nothing of rejected or unfinished attempts', async () => {

@@ -1,14 +1,15 @@
 /**
  * Turns the failed checks of an attempt into a *lesson*: a memory for later tasks, which is stored if a later attempt lands.
  *
- * A failed test is about one part of the code, so its lesson is found by its words like any memory. A linter or script that
- * rejects a change states a rule for every change in the repository, which a task's text rarely mentions. The newest of those
- * lessons therefore go to every task.
+ * A failed test or a compiler error is about one part of the code, so its lesson is found by its words like any memory. A linter
+ * or script that rejects a change states a rule for every change in the repository, which a task's text rarely mentions. The
+ * newest of those lessons therefore go to every task.
  */
 import type { memory, work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
 import { clip } from '../../core/record-size.ts';
 import { redactedNote } from '../../history/skills/redaction.ts';
+import { hasCompileError, missingNames } from '../../verdict/load-errors.ts';
 
 const RULES_MAX = 3; // lessons that every task gets
 const DETAILS_MAX = 3;
@@ -17,10 +18,13 @@ const GENERAL_RULES: ReadonlySet<string> = new Set(['green-turned-red', 'finding
 const SPECIFIC_RULES: ReadonlySet<string> = new Set(['test-failed', 'affected-test-failed', 'task-check-failed']);
 /** A check that printed nothing, or never finished, teaches nothing. */
 const WITHOUT_CAUSE = /: (?:exit code \w+|red|timed.out.*)$/;
+/** Type errors, uncaught exceptions and load failures, in the forms that `hasCompileError` does not know. */
+const BROKEN_CODE =
+  /\b(?:TS|CS)\d{4,5}: |\.pyi?(?::\d+){0,2}(?::| -)? error: |\b(?:Type|Reference|Assertion)Error\b|^e: \S+\.kts?:|did not compile or load/m;
 
 /** Returns the lesson of an attempt with secrets masked, or null if no check rejected it with a reason. */
 export function findLesson(
-  { outcome, violations }: work.AttemptRecord,
+  { outcome, violations, failure }: work.AttemptRecord,
   task: work.TaskSpec,
   repository: string,
   mask: (text: string) => string,
@@ -33,7 +37,7 @@ export function findLesson(
   const more = details.length > DETAILS_MAX ? `; and ${details.length - DETAILS_MAX} more` : '';
   const reasons = `${details.slice(0, DETAILS_MAX).map(quote).join('; ')}${more}`;
   // A general lesson names no task, so that it is stored once however many tasks break the rule.
-  const isGeneral = failed.every(({ rule }) => GENERAL_RULES.has(rule));
+  const isGeneral = failed.every(({ rule }) => GENERAL_RULES.has(rule)) && !isBrokenCode([...details, failure].join('\n'));
   const change = isGeneral ? 'An earlier change' : `A change for "${quote(task.title)}"`;
   const text = `${change} was rejected by a check until this was fixed: ${reasons}`.toWellFormed();
   return { text, tags: isGeneral ? [generalTag(repository)] : [] };
@@ -42,6 +46,10 @@ export function findLesson(
 /** Returns the request for the lessons that every task in the repository gets. */
 export function generalLessons(repository: string): memory.RecallRequest {
   return { scopes: ['universal'], tags: [generalTag(repository)], limit: RULES_MAX };
+}
+
+function isBrokenCode(output: string): boolean {
+  return hasCompileError(output) || missingNames(output).length > 0 || BROKEN_CODE.test(output);
 }
 
 /** A fleet's memory can serve several repositories. */
