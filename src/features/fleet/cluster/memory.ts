@@ -2,6 +2,7 @@
  * A fleet's memory on a cluster node: a local replica that syncs from PostgreSQL, and writes to PostgreSQL before it
  * acknowledges. A node in a region with its own database has a second replica, for that region's memory.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
@@ -17,7 +18,10 @@ import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
 import { regionalMemory } from './regions/memory.ts';
 import type { OwnRegion } from './regions/start.ts';
+import { everyNodeSupports } from './roster.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
+
+const UPGRADE_POLL_MS = 250;
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
   /** Opens the fleet's memory or, with `region`, that of the node's region. */
@@ -95,6 +99,7 @@ async function startReplica(
   region: OwnRegion | null,
 ): Promise<Replica> {
   let problem: string | null = null;
+  let hasReportedWait = false;
   const onProblem = (detail: string | null): void => {
     problem =
       detail === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${detail}`;
@@ -115,6 +120,14 @@ async function startReplica(
     metrics: () => replica.metrics(),
     close: () => replica.close(),
     read: (id) => replica.read(id),
+    async untilSupported({ metadata }, signal) {
+      const isSupported = (): boolean => everyNodeSupports(node.view, 'memory-metadata');
+      if (metadata === undefined || isSupported()) return;
+      if (!hasReportedWait) node.report('warn', 'handlers that learn with "metadata" wait until every node has been upgraded');
+      hasReportedWait = true;
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      while (!isSupported()) await sleep(UPGRADE_POLL_MS, undefined, { signal });
+    },
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
       retryDuringOutage(async () => {

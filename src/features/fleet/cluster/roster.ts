@@ -8,8 +8,12 @@ import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts
 
 const DEAD_NODE_RETENTION = "interval '1 hour'";
 
-/** What a node of this release announces. `user-addresses`: idempotency keys and chosen ids per end user. */
-export const FEATURES = ['user-addresses'] as const;
+/**
+ * What a node of this release announces.
+ * - `user-addresses`: idempotency keys and chosen ids per end user.
+ * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
+ */
+export const FEATURES = ['user-addresses', 'memory-metadata'] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;

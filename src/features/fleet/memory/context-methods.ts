@@ -6,7 +6,7 @@
  * 2. When the handler completes, a `Learn` message with that key is committed.
  * 3. The system agent `skein-memory` receives the message and writes the entry to the memory.
  */
-import { memory } from '../../../core/contracts/index.ts';
+import { memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import { canonicalJson, sha256Hex } from '../../../core/kernel/index.ts';
 import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
 import { userHash } from '../../../core/protocol/user-key.ts';
@@ -50,6 +50,8 @@ export interface RecallStore {
    * Stores an entry once per idempotency key, and returns its id. `since` is the time at which the handler committed the request.
    */
   learn(request: memory.LearnRequest | Promise<memory.LearnRequest>, caller: Caller, since: number): Promise<string>;
+  /** In a cluster: waits until any node that may take over the request can store it. */
+  untilSupported?(request: memory.LearnRequest, signal: AbortSignal): Promise<void>;
   /** Revises an entry, or erases it if `revision` is null. Returns false if the caller cannot see such an entry. */
   change(id: string, revision: memory.Revision | null, caller: Caller): Promise<boolean>;
   /** The store for one agent. It differs from this store if the agent runs in a region that has its own database. */
@@ -135,6 +137,9 @@ export function memoryMethods(
     learn(fact) {
       const what = 'the argument of learn()';
       const parsed = parseArgument(memory.LearnIntent, fact, what);
+      // The memory would refuse it only after the handler has completed.
+      const problem = parsed.metadata === undefined ? null : memoryMetadata.metadataProblem(parsed.metadata);
+      if (problem !== null) throw new NonRetryableError(`${what} is invalid: ${problem}`);
       for (const id of ctx.message.user === undefined ? [] : [parsed.replaces ?? []].flat())
         if ((rootStore.of?.(address) ?? rootStore).read(id)?.scope.startsWith('instance/') === false)
           throw new NonRetryableError(`the memory ${id} is common to all users, so a user's message cannot replace it`);
@@ -147,13 +152,11 @@ export function memoryMethods(
       ctx.emit(Learn, { author: address, key });
       const item = `${address.slice(address.indexOf('/') + 1)}/${ctx.message.id}`;
       const { user } = ctx.message;
-      beforeCommit(() =>
-        (rootStore.of?.(address) ?? rootStore).pending.put(
-          key,
-          user === undefined ? request : { ...request, user: userHash(user) },
-          item,
-        ),
-      );
+      beforeCommit(async () => {
+        if (rootStore.untilSupported !== undefined) await rootStore.untilSupported(request, ctx.signal);
+        const { pending } = rootStore.of?.(address) ?? rootStore;
+        await pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item);
+      });
     },
   };
 }
