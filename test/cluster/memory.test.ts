@@ -65,6 +65,50 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(await b.get(id)).toBeNull();
   });
 
+  it("recognises a user's learn that a node of 0.3.0 stored, and still stores another user's", async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'b')].map(({ memory }) => memory);
+    const sender = { agent: 'agent:notes/writer', idempotencyKey: 'k' };
+    // With `userKey`, the key is used as given, as in 0.3.0.
+    const id = await a.learn({ text: 'tea' }, { ...sender, userKey: 'ann' });
+    expect(await b.learn({ text: 'tea' }, { ...sender, user: 'ann' })).toBe(id);
+    expect(await b.learn({ text: 'tea' }, { ...sender, user: 'bob' })).not.toBe(id);
+    expect(textsOf(b)).toEqual(['tea', 'tea']);
+  });
+
+  it('commits a request with metadata only when no node of 0.3.0 could take it over', async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    let started = 0;
+    const tagger = agent('tagger', { offers: [Note], concurrency: 2 }, (note, ctx) => {
+      ctx.learn({ text: note.text, ...(note.text === 'new' && { metadata: { stars: 4 } }) });
+      started += 1;
+    });
+    const app = await cluster.open(fleet({ name: 'notes', agents: [tagger] }));
+    const { database } = await cluster.join('notes', { node: 'observer' });
+    await database.query(
+      `INSERT INTO skein.cluster_node SELECT fleet, 'old', session, started_at, now() + interval '1 hour', (info::jsonb - 'features')::json
+       FROM skein.cluster_node WHERE name = 'observer'`,
+    );
+    await until(() =>
+      app
+        .forUser('ann')
+        .describe('none')
+        .then(
+          () => false,
+          ({ code }) => code === 'unavailable',
+        ),
+    );
+    const memory = await app.memory();
+    const waiting = app.call(Note, { text: 'new' });
+    await until(() => started === 1);
+    await app.call(Note, { text: 'plain' });
+    await until(async () => textsOf(memory).length > 0 && (await count(database, 'memory_pending')) === 0);
+    expect(textsOf(memory)).toEqual(['plain']);
+    await database.query(`DELETE FROM skein.cluster_node WHERE name = 'old'`);
+    await waiting;
+    await until(() => memory.engrams().some(({ metadata }) => metadata?.stars === 4));
+  });
+
   it('outlives its only node, and a handler that is taken over recalls the same', async () => {
     const cluster = await servers.create({ partitions: 1 });
     const seen = [];

@@ -75,6 +75,7 @@ const aReplica = is.rule(
 );
 
 const aWait = is.number(0);
+const aUserCaller = is.shape<UserCaller>({ agent: is.required(is.text), user: is.required(is.text) });
 
 /** How a scope is replicated: the replication factor, write strategy, partitioning, and the region that it must stay in. */
 export type Placing = memory.Placing & { readonly region?: string };
@@ -166,6 +167,9 @@ export class Memory {
 
   /** @internal Runs a method of `UserStore`. */
   async callForUser(caller: UserCaller, method: string, args: readonly unknown[]): Promise<unknown> {
+    checkArgument('forUser', 'caller', caller, aUserCaller);
+    checkArgument('forUser', 'method', method, is.text);
+    checkArgument('forUser', 'arguments', args, is.rule('a list', Array.isArray));
     const { UserStore } = await import('./user-store.ts');
     const ask = (question: MemoryQuestion): Promise<unknown> => this.#host.ask(memory.MEMORY_ROOM, question);
     const store = new UserStore({ client: this, home: this.#home, ask }, caller);

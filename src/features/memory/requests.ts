@@ -73,7 +73,7 @@ export class MemoryRequests {
     agent: string = this.#agent,
     idempotencyKey?: string,
   ): Promise<memory.MemoryAnswer> {
-    refuseUndefinedUser(verbOf(contract), data);
+    refuseUndefinedUser('say', data);
     const headers = { source: agent, ...(idempotencyKey === undefined ? {} : { idempotencyKey }) };
     return this.#host.say(contract, data, headers) as unknown as Promise<memory.MemoryAnswer>;
   }
@@ -81,7 +81,13 @@ export class MemoryRequests {
   /** Like `say`, for a caller. */
   async sayFor<T>(caller: MemoryCaller, contract: Contract<T>, data: T): Promise<memory.MemoryAnswer> {
     const request = forCaller(contract, data, caller);
+    const { agent = this.#agent, user, idempotencyKey } = caller;
     const headers = { ...this.#callerHeaders(caller), ...ownerHeader(contract, data, caller) };
+    if (contract.type === memory.LearnIntent.type && user !== undefined && idempotencyKey !== undefined) {
+      const sender = { agent, user: userHash(userKey(user)), idempotencyKey };
+      const { repeatsUnscopedLearn } = await import('./unscoped-keys.ts');
+      if (await repeatsUnscopedLearn(this.#host, request, sender)) headers.idempotencyKey = idempotencyKey;
+    }
     return (await this.#host.say(contract, request, headers)) as unknown as memory.MemoryAnswer;
   }
 

@@ -183,3 +183,34 @@ it('learn creates no memory beside a cluster that has no node here', async () =>
   const { code, out, err } = await skein(['memory', 'learn', 'x', '--home', newHome()], { tty: 'none', env }).done;
   expect([code, out + err]).toEqual([2, expect.stringContaining('none of its nodes')]);
 });
+
+it("recognises a user's learn that 0.3.0 stored under a shared key, and still stores another user's", async () => {
+  const home = newHome();
+  const requests = [{ text: 'tea' }, { text: 'erased' }, { text: 'milk', scope: 'agent' }, { text: 'jam', scope: 'universal' }];
+  const before = await openMemory({ home });
+  const ids = [];
+  // With `userKey`, the key is used as given, as in 0.3.0.
+  for (const [i, request] of requests.entries())
+    ids.push(await before.learn(request, { ...(request.scope === undefined && { userKey: 'ann' }), idempotencyKey: `k${i}` }));
+  await before.erase(ids[1]);
+  await before.close();
+
+  const memory = await closing(openMemory({ home }));
+  for (const [i, request] of requests.entries()) {
+    const bobs = () =>
+      memory.learn(request.scope ? { ...request, text: 'other' } : request, { user: 'bob', idempotencyKey: `k${i}` });
+    const id = await bobs();
+    expect(ids).not.toContain(id);
+    expect(await bobs()).toBe(id);
+    expect(await memory.learn(request, { user: 'ann', idempotencyKey: `k${i}` })).toBe(ids[i]);
+  }
+  expect(memory.engrams({ user: 'ann' })).toMatchObject([{ text: 'tea' }]);
+  expect(memory.engrams()).toHaveLength(7);
+});
+
+it('fails the handler that passes invalid metadata to ctx.learn', async () => {
+  const Note = defineContract('notes.intent.note.v1', Type.Object({}));
+  const writer = agent('writer', { offers: [Note] }, (_, ctx) => ctx.learn({ text: 'x', metadata: { big: 'x'.repeat(20_000) } }));
+  const app = await closing(fleet({ name: 'notes', agents: [writer] }).open({ home: newHome() }));
+  await expect(app.call(Note, {})).rejects.toThrow('the limit is 16384');
+});

@@ -109,3 +109,22 @@ describe('what is remembered', () => {
     ]);
   });
 });
+
+it.for([{ text: 'order' }, {}])(
+  'finds what a metadata filter selects behind 5,000 better matches: %j',
+  async (request, { annotate }) => {
+    await annotate('indexes 5,100 memories');
+    const others = Array.from({ length: 5100 }, (_, n) => engram(n + 1, `order n${n}`, { metadata: { open: false } }));
+    const wanted = engram(9000, 'the oldest order, with a long text that ranks last', {
+      metadata: { open: true },
+      confidence: 900,
+    });
+    const search = searchIn([...others, wanted]);
+    expect((await search({ ...request, filter: { open: true } })).found).toMatchObject([{ id: wanted.id }]);
+    // Other filters stop at the limit, which shows that the memory lies beyond it.
+    expect(await search({ ...request, confidenceMin: 900 })).toMatchObject({
+      found: [],
+      gaps: expect.arrayContaining([expect.stringContaining('only the best 5000')]),
+    });
+  },
+);

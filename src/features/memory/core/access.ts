@@ -117,10 +117,6 @@ export function isUserInstance(instance: string): boolean {
   return instance.startsWith(USER_PREFIX);
 }
 
-export function userScope(user: string): string {
-  return scopeOfUserHash(userHash(user));
-}
-
 export function scopeOfUserHash(hash: string): string {
   return instanceScope({ path: '', instance: USER_PREFIX + hash });
 }

@@ -13,7 +13,6 @@ export {
   linkScope,
   mayRead,
   userInstance,
-  userScope,
   userScopeFor,
   scopeOfUserHash,
   type ScopeSettings,

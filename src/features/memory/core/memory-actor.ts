@@ -111,6 +111,8 @@ export type MemoryQuestion =
   | { readonly ask: 'stored-common'; readonly ids: readonly string[] }
   /** The scopes of an end user that an agent may read. `user` is their id in stored form. */
   | { readonly ask: 'user-scopes'; readonly agent: string; readonly user: string }
+  /** A list with the name of a memory's scope, also after the memory was erased. Empty if the scope is unknown. */
+  | { readonly ask: 'scope-name'; readonly id: string }
   /** See `entry-history.ts`. */
   | { readonly ask: 'positions'; readonly scopes: readonly string[]; readonly before: string | null }
   | { readonly ask: 'versions'; readonly id: string }
@@ -330,6 +332,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
 
   query(question: MemoryQuestion): MemoryReply {
     if (question.ask === 'engram') return this.#scopes.findByEntryId(question.id)?.read(question.id) ?? null;
+    if (question.ask === 'scope-name') return [this.#scopes.findByEntryId(question.id)?.name ?? []].flat();
     if (question.ask === 'unerased')
       return [...this.#scopes.names()]
         .filter((name) => isScopeOfUser(name, question.user))

@@ -27,7 +27,10 @@ export interface Sharing {
   readonly close?: () => void;
 }
 
-export type MemoryHost = Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'>;
+export interface MemoryHost extends Pick<OpenHost, 'say' | 'ask' | 'bus' | 'address' | 'close'> {
+  /** The id of the memory that any replica has learned under the agent's idempotency key, or null. It is fetched first. */
+  findClaimed?(agent: string, idempotencyKey: string): Promise<string | null>;
+}
 
 export class StoreLink {
   /** Lets the exchanges run code inside turns of the memory actor. */
@@ -82,6 +85,12 @@ export class StoreLink {
       ask: (actor, question) => host.ask(actor, question),
       say: (contract, data, headers) =>
         this.#sharing.isAuthoritative ? this.#sendWithSync(host, contract, data, headers) : host.say(contract, data, headers),
+      findClaimed: async (agent, idempotencyKey) => {
+        if (!this.#sharing.isAuthoritative) return null;
+        const id = await this.#exchanges[0]!.store.rows.claimed(claimKey(agent, idempotencyKey));
+        if (id !== null) await this.sync();
+        return id;
+      },
       close: async () => {
         const wasRunning = this.#isRunning;
         this.#isRunning = false;
