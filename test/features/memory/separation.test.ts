@@ -145,7 +145,8 @@ it('a filter by tags also applies to linked memories, and consolidation keeps di
 });
 
 it('filters apply before the nearest vectors are chosen', async () => {
-  const doEmbed = async ({ values }) => ({ embeddings: values.map((text) => (text.includes('van') ? [0.8, 0.6] : [1, 0])) });
+  const vector = (text) => (/\bvan\b/.test(text) ? [0.8, 0.6, 0] : /\b(?:car|automobile)\b/.test(text) ? [1, 0, 0] : [0, 0, 1]);
+  const doEmbed = async ({ values }) => ({ embeddings: values.map(vector) });
   const { memory, texts } = await open({ embeddings: { provider: 'mock', modelId: 'two', doEmbed } });
   await Promise.all(Array.from({ length: 250 }, (_, i) => memory.learn({ text: `car ${i}`, tags: [`user ${i}`] })));
   await memory.learn({ text: 'a van', tags: ['ann'], type: 'procedural' });
