@@ -18,7 +18,6 @@ import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
 import { reviewerObjection } from '../../verdict/reviewer.ts';
 import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
-import { isRelevant } from './relevant-notes.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
 const PROPOSALS_MAX = 10; // per attempt
@@ -157,6 +156,7 @@ export class SharedMemory {
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
     const text = clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX);
+    const { isRelevant } = await import('./relevant-notes.ts');
     return this.#recall(payload, text, PROMPT_LIMITS, (why) => isRelevant(why, spec.title, text));
   }
 
