@@ -17,7 +17,9 @@ import { redactedNote } from '../../history/skills/redaction.ts';
 import type { AgentMemory, RememberedMemory, RunView } from '../../types.ts';
 import { reviewerObjection } from '../../verdict/reviewer.ts';
 import { learnLeftovers, learnPending, suppliedMemoryMarker } from './learn-pending.ts';
+import { findLesson, generalLessons } from './lessons.ts';
 import { addPending, isContinued, noteUse, readPending } from './pending-memories.ts';
+import { isRelevant } from './relevant-notes.ts';
 import { repositoryMemory } from './repository-memory.ts';
 
 const PROPOSALS_MAX = 10; // per attempt
@@ -156,7 +158,6 @@ export class SharedMemory {
     await Promise.all([this.learn(), (this.#otherRunsLearning ??= learnLeftovers(repository, run))]);
     const spec = task?.spec ?? payload.task; // a reviewer's payload has the diff in place of the task's text
     const text = clip([taskText(spec), ...spec.claims].join('\n'), QUESTION_CHARS_MAX);
-    const { isRelevant } = await import('./relevant-notes.ts');
     return this.#recall(payload, text, PROMPT_LIMITS, (why) => isRelevant(why, spec.title, text));
   }
 
@@ -216,7 +217,6 @@ export class SharedMemory {
 
   async #generalLessons(agent: work.AgentSpec): Promise<readonly contract.Remembered[]> {
     const { repository, supplied } = this.#options;
-    const { generalLessons } = await import('./lessons.ts');
     return (await (supplied ?? this.#repositoryMemory).recall(generalLessons(repository), memoryIdentity('coding', agent.name)))
       .found;
   }
@@ -224,7 +224,6 @@ export class SharedMemory {
   /** Saves why a check rejected the attempt `failed`. Its author is that attempt's agent, whose code influences the output. */
   async #saveLesson(failed: work.AttemptRecord, { task, fence }: work.AgentPayload): Promise<void> {
     const { places, repository, run, mask } = this.#options;
-    const { findLesson } = await import('./lessons.ts');
     const lesson = findLesson(failed, task, repository, mask);
     if (lesson === null || readPending(places, run).some((one) => one.task === task.id && one.text === lesson.text)) return;
     const pending = { kind: 'lesson', task: task.id, fence, author: memoryIdentity('coding', failed.agent), ...lesson } as const;
