@@ -25,7 +25,12 @@ it('a user observes the same through a user token', LONG, async ({ annotate }) =
     const api = await startApi();
     onTestFinished(() => api.close());
     const view = async (app, user) => {
-      const { token } = await app.createUserToken({ user, contracts: Object.values(contracts), confirms: ['refund'] });
+      const { token } = await app.createUserToken({
+        user,
+        contracts: Object.values(contracts),
+        signals: ['reply'],
+        confirms: ['refund'],
+      });
       const client = createClient({ url: api.origin, fleet: app.name, token });
       // A token cannot delay a message.
       const byType = (method) => (contract, data, options) =>
