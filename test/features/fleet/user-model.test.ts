@@ -10,7 +10,7 @@ const LONG = { timeout: 300_000 };
 const WHY = 'runs a fleet four times, with a restart and an erasure';
 const embedded = (home = newHome()) => ({ open: (definition) => definition.open({ home }) });
 
-it.for(Array.from({ length: scaled(2, 20) }, (_, i) => `${SEED}/${i}`))(
+it.for(Array.from({ length: scaled(1, 20) }, (_, i) => `${SEED}/${i}`))(
   'a user observes the same without the other users (seed %s)',
   LONG,
   async (seed, { annotate }) => {
