@@ -40,16 +40,17 @@ export async function findByChosenId(lookup: IdLookup, name: string, user: strin
 }
 
 /**
- * The own id of the message that receives a signal, or null if none has the id `given`. If the signal is from a user, their own
- * message takes precedence.
+ * The own id of the message that receives a signal, or null if none has the id `given`. A user's signal reaches their own
+ * namespace or else the common one, and never another user's.
  */
 export async function findRecipient(
   access: Pick<MessageAccess, 'parts'>,
+  lookup: Pick<IdLookup, 'byName'>,
   given: string,
   from: string | undefined,
 ): Promise<string | null> {
-  const own = from === undefined ? [] : await access.parts(given, from);
-  return (own[0] ?? (await access.parts(given))[0])?.id ?? null;
+  const own = await access.parts(given, from);
+  return (own.length > 0 || from === undefined ? own : await lookup.byName(given, undefined, undefined))[0]?.id ?? null;
 }
 
 export function ambiguousId(name: string): SkeinError {

@@ -475,7 +475,7 @@ export class FlowClient {
   /** Looks up a chosen id after the sends and lookups that were started before. */
   async #findInOrder(name: string, sender: string | undefined): Promise<string | null> {
     if (!this.#sends.isIdle) await this.#sends.add(noop);
-    const find = (): Promise<string | null> => findRecipient(this.access, name, sender);
+    const find = (): Promise<string | null> => findRecipient(this.access, this.#ids, name, sender);
     return this.#noteUse(name, this.#lastUse.get(name)?.then(find) ?? find());
   }
 

@@ -37,7 +37,6 @@ import { connectGroup, withGroup } from './group-member.ts';
 import { MemoryMetrics } from './metrics.ts';
 import { followInstances } from './instances.ts';
 import { StoreLink } from './shared/link.ts';
-import { redisSharing } from './shared/redis.ts';
 import { StreamBus } from './stream-bus.ts';
 import { acceptStreams, syncCommands } from './stream-endpoint.ts';
 import { MemoryStore } from './storage/memory-store.ts';
@@ -105,7 +104,10 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
   const streams = new StreamBus(options);
   const opened = Promise.withResolvers<OpenHost>();
   const ready = Promise.withResolvers<Memory>();
-  const sharing = options.redis === undefined ? options.shared : redisSharing(options.redis, realm, agent, passphrase);
+  const sharing =
+    options.redis === undefined
+      ? options.shared
+      : (await import('./shared/redis.ts')).redisSharing(options.redis, realm, agent, passphrase);
   // The connection to a shared store, such as Redis, through which replicas sync. Null if there is none.
   const link = sharing === undefined ? null : new StoreLink(sharing, opened.promise, () => client.settled());
   const onDamaged = (store.onDamaged = createDamageHandler(home, opened.promise, metrics));

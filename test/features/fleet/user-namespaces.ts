@@ -74,13 +74,18 @@ export function userNamespaceTests(run) {
     expect((await app.forUser('ann').describe('x')).state).not.toBe('cancelled');
   });
 
-  test("a signal goes to its user's message, or else to the only one with the id", async (app) => {
-    await app.send(Hold, { from: 'ann' }, { id: 'only' });
-    for (const from of ['manager', 'manager', 'deputy']) expect(await app.signal('only', Reply, { from }, 'key')).toBe(true);
+  test("a signal goes to its user's message, and to another user's only by the id that send returned", async (app) => {
+    const { id } = await app.send(Hold, { from: 'ann' }, { id: 'only' });
+    expect(await app.signal('only', Reply, { from: 'eve' })).toBe(false);
+    for (const from of ['manager', 'manager', 'deputy']) expect(await app.signal(id, Reply, { from }, 'key')).toBe(true);
     expect(await app.result('only')).toEqual(['manager', 'deputy']);
 
+    await app.send(Hold, {}, { id: 'common' });
+    for (const from of ['ann', 'bob']) expect(await app.signal('common', Reply, { from })).toBe(true);
+    expect(await app.result('common')).toEqual(['ann', 'bob']);
+
     for (const from of ['ann', 'bob']) await app.send(Hold, { from }, { id: 'x' });
-    expect(await codeOf(app.signal('x', Reply, { from: 'eve' }))).toBe('ambiguous');
+    expect(await app.signal('x', Reply, { from: 'eve' })).toBe(false);
     expect(await app.call(Relay, { from: 'eve', text: 'x' })).toBe(false);
     expect(await app.call(Hook, { text: 'x' })).toBe('ambiguous');
     expect(await app.call(Hook, { from: 'ann', text: 'x' })).toBe(true);

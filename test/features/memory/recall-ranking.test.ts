@@ -148,7 +148,10 @@ describe('with a semantic search', () => {
   it('ranks clearly similar memories above a match on one word of the query', async () => {
     const similar = others.slice(0, 8).map((each, i) => [each, 7 - i / 10]);
     const { found } = await ask('does 17 make the website sluggish at dawn', scored(...similar, [others[8], 1]));
-    expect([ids(found).slice(0, 8), texts({ found }).slice(8).toSorted()]).toEqual([ids(others.slice(0, 8)), ['cache eviction 17', 'unrelated 17']]);
+    expect([ids(found).slice(0, 8), texts({ found }).slice(8).toSorted()]).toEqual([
+      ids(others.slice(0, 8)),
+      ['cache eviction 17', 'unrelated 17'],
+    ]);
   });
 
   it('ranks a match on the whole query above memories that are a little more similar', async () => {

@@ -17,12 +17,14 @@ import { remoteAccess } from '../client/remote-access.ts';
 import type { PartitionLink } from './link.ts';
 import { partitionOfInput } from './sender.ts';
 
+export type ClusterAccess = MessageAccess & Pick<IdLookup, 'byName'>;
+
 export function clusterAccess(
   link: PartitionLink,
   layout: Layout,
   hasUsers: boolean,
   hasUserAddresses: () => boolean,
-): MessageAccess {
+): ClusterAccess {
   const opened: MessageAccess[] = [];
   // A stream read waits for as long as a partition has no owner. Other requests time out.
   const partitionAccess = (partition: number): MessageAccess =>
@@ -85,6 +87,7 @@ export function clusterAccess(
       const parts = isId(id) ? await byId(id, user) : [];
       return parts.length > 0 ? parts : findByChosenId(ids, id, user);
     },
+    byName,
     search,
     read: (cursor, stop) => partitionAccess(cursor.partition!).read(cursor, stop),
     deliver: (to, name, data, key) => partitionAccess(to.partition!).deliver(to, name, data, key),

@@ -33,7 +33,6 @@ import {
 } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
 import { calledId, warnOfConflict } from '../../flow/key-conflict.ts';
-import type { MessageAccess } from '../../flow/message-access.ts';
 import { messageMethods, withMessageId } from '../../flow/message-methods.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
@@ -44,7 +43,7 @@ import { notUpgraded } from '../../flow/user-addresses.ts';
 import { encodeValue } from '../../flow/values.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { OutputLog } from '../subscriptions.ts';
-import { clusterAccess } from './access.ts';
+import { type ClusterAccess, clusterAccess } from './access.ts';
 import type { PartitionLink } from './link.ts';
 import type { PartitionRequest } from './requests.ts';
 import { ResultPoller } from './result-poller.ts';
@@ -74,7 +73,7 @@ export interface RouterOptions {
 export class FleetRouter {
   readonly methods: RoutedMethods;
   readonly log: OutputLog;
-  readonly access: MessageAccess;
+  readonly access: ClusterAccess;
   /** The calls that the fleet's own components use. Unlike `methods`, they do not validate inputs. */
   readonly calls: AgentCalls = {
     submit: (input) => this.#sender.send(requireInputContract(this.#inputs, input.type), { ...input, isCall: true }),
@@ -170,7 +169,7 @@ export class FleetRouter {
   async #withResolvedId<T>(owner: string, given: string, use: (id: string) => Promise<T>, sender?: string): Promise<T> {
     checkArgument(owner, 'id', given, aMessageId);
     const resolve = async (name: string): Promise<string | null> => {
-      const id = await findRecipient(this.access, name, this.#hasUserAddresses() ? sender : undefined);
+      const id = await findRecipient(this.access, this.access, name, this.#hasUserAddresses() ? sender : undefined);
       return id === name ? null : id;
     };
     return isId(given) ? withMessageId(given, resolve, use) : use((await resolve(given)) ?? deriveMessageId(given));

@@ -24,7 +24,8 @@ export function offerFromFleet(contract: Contract, client: Pick<FleetClient, 'se
   checkArgument('offerFromFleet', 'contract', contract, aContract);
   checkArgument('offerFromFleet', 'client', client, aClient);
   return offer(contract, async (request, { idempotencyKey, caller, signal }) => {
-    const { id } = await client.send(contract, request, { key: `shard/${idempotencyKey}`, user: userOfCaller(caller) });
+    const user = userOfCaller(caller);
+    const { id } = await client.send(contract, request, { key: `shard/${idempotencyKey}`, ...(user !== undefined && { user }) });
     try {
       return await client.result(id, { signal });
     } catch (error) {

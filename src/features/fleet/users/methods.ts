@@ -100,7 +100,7 @@ export function withSignalContract<T>(
 export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): ServedUsers {
   const ask = async <T>(op: UserRequest['op'], owner: string, user: string, options: ForgetOptions = {}): Promise<T> => {
     checkArgument(owner, 'user', user, is.text);
-    return (await import('./jobs.ts')).runJob((job) => request({ op, user, ...options, ...job }));
+    return (await import('./jobs.ts')).runJob((job) => request({ op, ...options, user, ...job }));
   };
   return {
     async forgetUser(user, given) {

@@ -31,6 +31,7 @@ export interface UserErasure {
   readonly outOfReach: readonly string[];
 }
 
+/** How much an erasure has removed. */
 export type ErasedCounts = Pick<UserErasure, 'messages' | 'records' | 'journaled' | 'entries' | 'memories'>;
 
 /** A record of a user, as it is stored now or was last written. */

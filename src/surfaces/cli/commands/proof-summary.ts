@@ -36,8 +36,7 @@ function describeFact({ kind, key, value }: ProvedFact, isNew: (id: string) => b
       ? `result of ${key!.split('/')[1]}: ${showEnding(fields)}`
       : null;
   if (kind === 'step') {
-    if (fields['is'] !== 'ended' || fields['name'] === CALLBACK_STEP || !['step', 'signal'].includes(text('kind')))
-      return null;
+    if (fields['is'] !== 'ended' || fields['name'] === CALLBACK_STEP || !['step', 'signal'].includes(text('kind'))) return null;
     const ending =
       text('kind') === 'signal' && fields['value'] === undefined ? 'timed out' : showEnding(fields, text('kind') === 'step');
     return `${key!.split('/')[0]} ${text('kind')} ${text('name')}: ${ending}`;
