@@ -155,7 +155,7 @@ export interface ClientPlace {
   readonly cluster?: ClusterServices | undefined;
 }
 
-export interface ClusterServices extends Pick<MessageAccess, 'parts'> {
+export interface ClusterServices extends Pick<MessageAccess, 'parts'>, Pick<IdLookup, 'byName'> {
   /** Whether every node supports keys and ids per user. */
   hasUserAddresses(): boolean;
 }
@@ -169,7 +169,7 @@ export class FlowClient {
     parts: (id, user) =>
       this.guard(async () => {
         const parts = isId(id) ? await readParts(this.#port, id, user) : [];
-        return parts.length > 0 ? parts : findByChosenId(this.#ids, id, user);
+        return parts.length > 0 ? parts : findByChosenId(this.ids, id, user);
       }),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
@@ -184,7 +184,7 @@ export class FlowClient {
   readonly #onOutput: ((output: NumberedOutput) => void) | undefined;
   readonly #admission: Admission;
   readonly #addresses: UserAddresses;
-  readonly #ids: IdLookup;
+  readonly ids: IdLookup;
   readonly #hasUsers: boolean;
   /** By chosen id: the last send or lookup in progress. A lookup waits for it, so that signals follow their message, in order. */
   readonly #lastUse = new Map<string, Promise<unknown>>();
@@ -208,7 +208,7 @@ export class FlowClient {
   ) {
     this.#addresses = new UserAddresses(port, address, () => cluster?.hasUserAddresses() ?? true);
     this.#hasUsers = namesUsers(plan);
-    this.#ids = {
+    this.ids = {
       byId: (id) => readParts(port, id),
       // A partition knows only its own messages, so a cluster's router resolves the ids of users.
       byName: async (name, scope, owner) =>
@@ -460,7 +460,7 @@ export class FlowClient {
   ): Promise<T> {
     return this.guard(async () => {
       checkArgument(owner, 'id', given, aMessageId);
-      if (this.#ids.hasUsers) {
+      if (this.ids.hasUsers) {
         const find = (): Promise<string | null> => this.#findInOrder(given, sender?.());
         if (!isId(given)) return use((await find()) ?? deriveMessageId(given));
         return withMessageId(given, () => find().then((id) => (id === given ? null : id)), use);
@@ -475,12 +475,12 @@ export class FlowClient {
   /** Looks up a chosen id after the sends and lookups that were started before. */
   async #findInOrder(name: string, sender: string | undefined): Promise<string | null> {
     if (!this.#sends.isIdle) await this.#sends.add(noop);
-    const find = (): Promise<string | null> => findRecipient(this.access, this.#ids, name, sender);
+    const find = (): Promise<string | null> => findRecipient(this.access, this.ids, name, sender);
     return this.#noteUse(name, this.#lastUse.get(name)?.then(find) ?? find());
   }
 
   #noteUse<T>(name: string | undefined, use: Promise<T>): Promise<T> {
-    if (name === undefined || !this.#ids.hasUsers) return use;
+    if (name === undefined || !this.ids.hasUsers) return use;
     const ended: Promise<unknown> = Promise.allSettled([this.#lastUse.get(name), use]).then(
       () => this.#lastUse.get(name) === ended && this.#lastUse.delete(name),
     );

@@ -200,6 +200,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
           ? (id, sender) =>
               findRecipient(
                 options.cluster ?? client.access,
+                options.cluster ?? client.ids,
                 id,
                 options.cluster?.hasUserAddresses() === false ? undefined : sender,
               )

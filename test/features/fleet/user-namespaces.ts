@@ -77,6 +77,7 @@ export function userNamespaceTests(run) {
   test("a signal goes to its user's message, and to another user's only by the id that send returned", async (app) => {
     const { id } = await app.send(Hold, { from: 'ann' }, { id: 'only' });
     expect(await app.signal('only', Reply, { from: 'eve' })).toBe(false);
+    expect(await app.call(Hook, { from: 'eve', text: 'only' })).toBe(false);
     for (const from of ['manager', 'manager', 'deputy']) expect(await app.signal(id, Reply, { from }, 'key')).toBe(true);
     expect(await app.result('only')).toEqual(['manager', 'deputy']);
 

@@ -180,7 +180,11 @@ export async function startPartitions(
       internals: {
         ...(number === 0 ? services.ofFirst : {}),
         backend: lease.backend,
-        cluster: { hasUserAddresses, parts: (id, user) => router.access.parts(id, user) },
+        cluster: {
+          hasUserAddresses,
+          parts: (id, user) => router.access.parts(id, user),
+          byName: (...args) => router.access.byName(...args),
+        },
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
