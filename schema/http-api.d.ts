@@ -1770,7 +1770,7 @@ export interface components {
         readonly CreateUserTokenRequest: {
             readonly user: string;
             readonly contracts: readonly string[];
-            /** @description The signals that the user may send. Default: any */
+            /** @description The signals that the user may send. Default: none */
             readonly signals?: readonly string[];
             /** @description The tools whose own request for approval the user answers. Needs the role approver too */
             readonly confirms?: readonly string[];
@@ -1915,6 +1915,10 @@ export interface components {
         };
         readonly ExportUserResponse: {
             readonly user: string;
+            /** @description Their data in plain sections, to hand to the user */
+            readonly report?: {
+                readonly [key: string]: unknown;
+            };
             readonly messages: readonly unknown[];
             readonly states: readonly unknown[];
             readonly records: {
@@ -2121,6 +2125,8 @@ export interface components {
             readonly memories: number;
             /** @description The ids of the common memories that their messages wrote, and that remain */
             readonly commonMemories: readonly string[];
+            /** @description The other fleets that their messages called, with the same counts */
+            readonly called?: readonly unknown[];
             /** @description What was not reached, and why. Empty if the result is complete */
             readonly unreached: readonly string[];
             /** @description What no erasure reaches, such as earlier backups */
