@@ -28,6 +28,24 @@ it('any instance id finds its own memory only, also after an export and an impor
   }
 });
 
+it("a search's gaps reveal no word of another user", async () => {
+  const { memory } = await open();
+  // The names of these users' scopes have the same CRC-32.
+  const [ann, bob] = [memory.forUser('user-22016'), memory.forUser('user-25028')];
+  const letters = [...'bcdfghjkmp'];
+  const compounds = letters.flatMap((a) => letters.flatMap((b) => letters.map((c) => `datenbank${a}${b}${c}x`)));
+  // As many compounds as a part may have and still match.
+  await bob.add(compounds.slice(0, 500).join(' '));
+  const alone = await bob.search('datenbank diabetes');
+  expect([alone.memories.length, alone.gaps]).toEqual([1, ['no memory matches "diabetes"']]);
+  await ann.add('has diabetes');
+  expect(await bob.search('datenbank diabetes')).toEqual(alone);
+  await ann.add('Produktionsdatenbank');
+  expect(await bob.search('datenbank diabetes')).toEqual(alone);
+  await bob.add(compounds[500]);
+  expect((await bob.search('datenbank')).memories).toEqual([]);
+});
+
 it('no link, conflict, context or export crosses users', async () => {
   const { memory, texts } = await open();
   const links = [{ kind: 'about', to: await memory.learn({ text: 'the kettle', scope: 'universal' }) }];
@@ -145,7 +163,8 @@ it('a filter by tags also applies to linked memories, and consolidation keeps di
 });
 
 it('filters apply before the nearest vectors are chosen', async () => {
-  const doEmbed = async ({ values }) => ({ embeddings: values.map((text) => (text.includes('van') ? [0.8, 0.6] : [1, 0])) });
+  const vector = (text) => (/\bvan\b/.test(text) ? [0.8, 0.6, 0] : /\b(?:car|automobile)\b/.test(text) ? [1, 0, 0] : [0, 0, 1]);
+  const doEmbed = async ({ values }) => ({ embeddings: values.map(vector) });
   const { memory, texts } = await open({ embeddings: { provider: 'mock', modelId: 'two', doEmbed } });
   await Promise.all(Array.from({ length: 250 }, (_, i) => memory.learn({ text: `car ${i}`, tags: [`user ${i}`] })));
   await memory.learn({ text: 'a van', tags: ['ann'], type: 'procedural' });

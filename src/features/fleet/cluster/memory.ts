@@ -3,11 +3,12 @@
  * acknowledges. A node in a region with its own database has a second replica, for that region's memory.
  */
 import { dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
-import { type Cipher, passphraseCipher } from '../../memory/shared/cipher.ts';
+import { clusterMemoryCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { agentAddress, memoryHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
@@ -20,7 +21,11 @@ import { recordPath } from './node-record.ts';
 import { trackReplicaPosition } from './replica-position.ts';
 import { regionalMemory } from './regions/memory.ts';
 import type { OwnRegion } from './regions/start.ts';
+import { everyNodeSupports } from './roster.ts';
+import { encryptReplica } from './security/replica-key.ts';
 import type { ClusterNode, FleetSettings, NodePlugin } from './types.ts';
+
+const UPGRADE_POLL_MS = 250;
 
 export interface ClusterMemory extends RecallStore, NodePlugin {
   /** Opens the fleet's memory or, with `region`, that of the node's region. */
@@ -98,6 +103,7 @@ async function startReplica(
   region: OwnRegion | null,
 ): Promise<Replica> {
   let problem: string | null = null;
+  let hasReportedWait = false;
   const onProblem = (detail: string | null): void => {
     problem =
       detail === null ? null : `the memory${region === null ? '' : ` of the region ${region.name}`} cannot sync: ${detail}`;
@@ -117,6 +123,8 @@ async function startReplica(
       node.report('warn', `PostgreSQL at ${database.name} was restored, so this node fetches its memory from there again`);
     },
   );
+  const hasFleetKey = cipher !== null && memorySettings.passphrase === undefined;
+  const stopFollowingKey = hasFleetKey ? await encryptReplica(node, memoryHost(name)) : null;
   const opened = await replica.open();
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
@@ -125,8 +133,16 @@ async function startReplica(
     settled: () => replica.settled(),
     discardPending: (user) => pending.discardForUser(user),
     metrics: () => replica.metrics(),
-    close: () => replica.close(),
+    close: () => (stopFollowingKey?.(), replica.close()),
     read: (id) => replica.read(id),
+    async untilSupported({ metadata }, signal) {
+      const isSupported = (): boolean => everyNodeSupports(node.view, 'memory-metadata');
+      if (metadata === undefined || isSupported()) return;
+      if (!hasReportedWait) node.report('warn', 'handlers that learn with "metadata" wait until every node has been upgraded');
+      hasReportedWait = true;
+      // oxlint-disable-next-line no-await-in-loop -- polling
+      while (!isSupported()) await sleep(UPGRADE_POLL_MS, undefined, { signal });
+    },
     catchUp: (signal) => retryDuringOutage(() => opened.syncStore(), signal),
     search: (request, caller) =>
       retryDuringOutage(async () => {
@@ -182,7 +198,7 @@ async function createReplica(parts: {
   readonly name: string;
 }> {
   const { database, fleet, home, region, onProblem } = parts;
-  const cipher = passphraseCipher(fleet.id) ?? toMemoryCipher(parts.cipher);
+  const cipher = clusterMemoryCipher(fleet.id, parts.cipher);
   const rows = await PostgresRows.open(database, fleet.name);
   const pending = new PendingRows(database, fleet.name, cipher, parts.stopping);
   if (region === undefined) await pending.adopt(home);
@@ -192,8 +208,4 @@ async function createReplica(parts: {
   // A region's replica cannot get the name of another fleet, because fleet names have no underscore.
   const name = region === undefined ? fleet.name : `${fleet.name}_${region}`;
   return { replica: new FleetMemory(home, name, { ...parts.given, ...options }), pending, rows, name };
-}
-
-function toMemoryCipher(cipher: StoreCipher | null): Cipher | null {
-  return cipher && { seal: (bytes) => cipher.encryptBytes(bytes), open: (bytes) => cipher.decryptBytes(bytes) };
 }
