@@ -17,7 +17,7 @@ export type { SecurityOptions } from './features/fleet/cluster/security/options.
 export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';
 export type { FlagControl, FlagStatus, SetFlagOptions } from './features/fleet/flags/control.ts';
 export type { ForgetUserOptions } from './features/memory/index.ts';
-export type { UserReport } from './features/fleet/users/report.ts';
+export type { UserReport } from './features/fleet/users/report-types.ts';
 export type { ErasedCounts, ExportedRecord, UserErasure, UserExport, UserMethods } from './features/fleet/users/types.ts';
 export type { Schedule } from './features/fleet/schedules/schedules.ts';
 export type { SubscribeOptions, Subscriber } from './features/fleet/subscriptions.ts';

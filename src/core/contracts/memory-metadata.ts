@@ -60,7 +60,7 @@ export function matches(filter: Readonly<Record<string, unknown>>, metadata: Met
     if (key === '$or') return (condition as unknown[]).some(passes);
     if (key === '$not') return !passes(condition);
     const values = valuesAt(metadata, key);
-    return isObject(condition) ? compare(values, condition as MetadataComparison) : values.includes(condition);
+    return isObject(condition) ? compare(values, condition) : values.includes(condition);
   });
 }
 

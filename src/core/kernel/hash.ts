@@ -21,3 +21,12 @@ const KEY_UNITS_MAX = 1024; // the length limit of a name in an envelope
 export function boundedKey(key: string): string {
   return key.length <= KEY_UNITS_MAX && isWellFormed(key) ? key : `sha256:${sha256Hex(JSON.stringify(key))}`;
 }
+
+/** The start of an idempotency key in a user's namespace. The user's hash, a slash and the key follow. */
+export const SCOPED_KEY_PREFIX = '@user:';
+
+/** Reverses the protocol's `scopeKey`. `scope` is the hash of the user, or empty. */
+export function splitScopedKey(stored: string): { readonly scope: string; readonly key: string } {
+  const slash = stored.startsWith(SCOPED_KEY_PREFIX) ? stored.indexOf('/') : -1;
+  return { scope: slash < 0 ? '' : stored.slice(SCOPED_KEY_PREFIX.length, slash), key: stored.slice(slash + 1) };
+}

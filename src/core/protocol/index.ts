@@ -157,6 +157,6 @@ export { metricHeader } from './metric-help.ts';
 export { type TaskReading, READINGS } from './task-readings.ts';
 export { abortsWork, HALT_MODES, haltedState, type HaltMode, type WorkPhase } from './halt-levels.ts';
 export { described } from './described.ts';
-export { userKey, userHash, looksShortened, scopeKey, SHORTENED_ID, splitScopedKey } from './user-key.ts';
+export { userKey, userHash, looksShortened, scopeKey, SHORTENED_ID, isLinkScope, USER_SCOPE_PREFIX } from './user-key.ts';
 export { schemaFieldNames } from './json-schema.ts';
 export { isQuestion, messageTail } from './questions.ts';

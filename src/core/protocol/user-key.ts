@@ -1,8 +1,7 @@
-/** The form in which the id of an end user travels with messages. */
-import { sha256Hex } from '../kernel/index.ts';
+/** The form in which the id of an end user travels with messages, and appears in the names of keys and scopes. */
+import { SCOPED_KEY_PREFIX, sha256Hex } from '../kernel/index.ts';
 
 const JSON_CHARS_MAX = 512; // Short enough for the `session` field of an envelope, which carries it.
-const SCOPE_PREFIX = '@user:';
 const SCOPED_CHARS_MAX = 976; // With its prefix, such a key still fits into an envelope.
 const SHORTENED = /…[0-9a-f]{64}$/;
 
@@ -34,15 +33,18 @@ export function userHash(key: string): string {
  * looks like a user's key.
  */
 export function scopeKey(key: string, user: string | undefined): string {
-  if (user === undefined && !key.startsWith(SCOPE_PREFIX)) return key;
-  return `${SCOPE_PREFIX}${user === undefined ? '' : userHash(user)}/${key.length <= SCOPED_CHARS_MAX ? key : sha256Hex(key)}`;
-}
-
-/** Reverses `scopeKey`. `scope` is the hash of the user, or empty. */
-export function splitScopedKey(stored: string): { readonly scope: string; readonly key: string } {
-  const slash = stored.startsWith(SCOPE_PREFIX) ? stored.indexOf('/') : -1;
-  return { scope: slash < 0 ? '' : stored.slice(SCOPE_PREFIX.length, slash), key: stored.slice(slash + 1) };
+  if (user === undefined && !key.startsWith(SCOPED_KEY_PREFIX)) return key;
+  return `${SCOPED_KEY_PREFIX}${user === undefined ? '' : userHash(user)}/${key.length <= SCOPED_CHARS_MAX ? key : sha256Hex(key)}`;
 }
 
 /** The error for a lookup that finds nothing under an id for which `looksShortened` is true. */
 export const SHORTENED_ID = 'nothing is stored for this id, which looks like a shortened ctx.message.user: pass the whole id';
+
+/** The start of the name of every memory scope of an end user. The user's hash follows. */
+export const USER_SCOPE_PREFIX = 'instance/~user/';
+
+/** Whether the scope's entries link an end user to common memories. They are no memories, and are neither listed nor embedded. */
+export function isLinkScope(scope: string): boolean {
+  return scope.startsWith(USER_SCOPE_PREFIX) && scope.slice(scope.indexOf('/', USER_SCOPE_PREFIX.length)) === '/common';
+}
+

@@ -64,7 +64,7 @@ export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export { matchesAnswer } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';
 export { readErasures } from './users/node-data.ts';
-export type { UserReport } from './users/report.ts';
+export type { UserReport } from './users/report-types.ts';
 export type { ProvedFact } from './inspect/proof-check.ts';
 export { askRemoteFleet, remoteUsers, type ServedUsers } from './users/methods.ts';
 export { askEmbeddedFleet, embeddedOutlines, repeatStoppedErasures, withStoppedFleet } from './users/stopped.ts';

@@ -30,7 +30,7 @@ import {
   HighChurnMap,
   SkeinError,
 } from '../../core/kernel/index.ts';
-import { packTrace, type RecordWrite, type TraceContext } from '../../core/ports/index.ts';
+import { packTrace, type RecordWrite } from '../../core/ports/index.ts';
 import { aContract, referencedBlob, type Contract, isContract, scopeKey } from '../../core/protocol/index.ts';
 import { Admission } from './admission.ts';
 import { findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
@@ -40,7 +40,6 @@ import {
   type FlowPlan,
   type FlowQuestion,
   type FlowStatus,
-  type InputOptions,
   namedUser,
   OUTPUT_TABLE,
   outputKey,
@@ -56,6 +55,7 @@ import { receiptAnswer, isReceiptForOther } from './core/receipt.ts';
 import { matchesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt, RetryOptions } from './flow.ts';
+import type { Input } from './input.ts';
 import { calledId, warnOfConflict } from './key-conflict.ts';
 import type { MessageAccess } from './message-access.ts';
 import { withMessageId } from './message-methods.ts';
@@ -80,19 +80,6 @@ export const anId: OptionRule = is.rule(
 );
 
 type Waiter = (last: ResultRecord | null) => void;
-
-/** A validated input with its id and its idempotency key. It can be serialized as JSON. */
-export interface Input extends TraceContext {
-  readonly type: string;
-  readonly value: Json;
-  readonly id: Id;
-  readonly idempotencyKey: string;
-  /** The only agent that receives the input. That agent has to offer the contract. */
-  readonly to?: string;
-  readonly causation?: Id;
-  readonly person?: string;
-  readonly options?: InputOptions;
-}
 
 /** The contracts that may be sent to a flow, by type. */
 export function inputContracts({ takes, agents }: FlowPlan): ReadonlyMap<string, Contract> {
@@ -553,7 +540,7 @@ export class FlowClient {
     const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
     const prepare = (): Promise<[Json, ChooseAddress]> =>
       Promise.all([storePayload(this.#port.blobs, value, type, contract), choice]);
-    const [stored, choose] = canSendAtOnce ? [value, choice as ChooseAddress] : await this.#sends.add(prepare);
+    const [stored, choose] = canSendAtOnce ? [value, choice] : await this.#sends.add(prepare);
     const { id, idempotencyKey, parts } = choose(stored);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;

@@ -13,7 +13,6 @@ import type { MessageId } from './message-id.ts';
 import type { MessageMethods } from './message-methods.ts';
 import type { SendOptions } from './send-options.ts';
 import type { Accepted } from './type-checks.ts';
-import type { UserView } from './user-view.ts';
 
 export type { MessageId };
 
@@ -195,3 +194,12 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   /** Aborts the running handlers and stops the flow. Unfinished messages resume when it is opened again. */
   close(): Promise<void>;
 }
+
+/** The methods that `forUser` returns. */
+export type UserMethodName = 'send' | 'call' | 'result' | 'describe' | 'find' | 'stream' | 'signal' | 'cancel' | 'approvals';
+
+/**
+ * One end user's view of a fleet. It sends only as that user, and refuses data that names another. Ids and keys are the user's own,
+ * and any other message counts as unknown.
+ */
+export type UserView<Types extends string = string> = Pick<Flow<Contract, Types>, UserMethodName>;

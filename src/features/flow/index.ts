@@ -65,7 +65,7 @@ export {
   type ReadFlagOptions,
 } from './flag.ts';
 export { asFinal, asStorageFailure, isFinal, takeDetail, withDetail } from './failures.ts';
-export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions } from './flow.ts';
+export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions, UserMethodName, UserView } from './flow.ts';
 export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed } from './fuzz.ts';
@@ -99,7 +99,6 @@ export {
   type ClusterServices,
   type FlowClient,
   inputContracts,
-  type Input,
   acceptInput,
   acceptRetryOptions,
   anId,
@@ -109,7 +108,9 @@ export {
 export { calledId, warnOfConflict } from './key-conflict.ts';
 export { ambiguousId, findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
-export { findOwnMessage, requireOwnMessage, type UserMethodName, type UserView, userView } from './user-view.ts';
+export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
+export type { Input } from './input.ts';
+export { beforeReturn } from './before-return.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';
@@ -162,7 +163,14 @@ export { openSigner, type Operator } from './signer.ts';
 export { acceptSpend, aiUsage, asObserved, type ModelUsage, type TokenPrice } from './usage.ts';
 export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
-export { failRunningStep, noteStepInput, tokensSpentInStep, hasRefusedOperation, runningStep } from './step-runner.ts';
+export {
+  failRunningStep,
+  noteStepInput,
+  tokensSpentInStep,
+  hasRefusedOperation,
+  runningStep,
+  spendSeparately,
+} from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';
 export type {
   ActCounts,

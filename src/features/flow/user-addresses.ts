@@ -8,8 +8,8 @@
 import { flow as contracts, host } from '../../core/contracts/index.ts';
 import { InvalidDataError, type Json, SkeinError } from '../../core/kernel/index.ts';
 import { type Contract, type Envelope, messageIdentityKey, scopeKey } from '../../core/protocol/index.ts';
-import type { Input } from './client.ts';
 import { FLOW_ACTOR, isReceiptForOther, namedUser, receiptAnswer } from './core/index.ts';
+import type { Input } from './input.ts';
 import type { MessagePart } from './message-access.ts';
 import { isIndexedUnder, readParts } from './message-parts.ts';
 import type { FlowPort } from './port.ts';

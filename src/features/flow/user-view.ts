@@ -1,19 +1,10 @@
 /** Implements `forUser` on top of the methods of a fleet, so that every kind of fleet and client shares it. */
 import { checkArgument, InvalidOptionError, is, MessageFailedError, SkeinError } from '../../core/kernel/index.ts';
 import { type Contract, isContract, userKey } from '../../core/protocol/index.ts';
-import type { Flow } from './flow.ts';
+import type { UserMethodName, UserView } from './flow.ts';
 import type { DescribesForUser } from './message-methods.ts';
 import type { OnBehalf, SendOptions } from './send-options.ts';
 import { requireUser } from './user-addresses.ts';
-
-/** The methods that `forUser` returns. */
-export type UserMethodName = 'send' | 'call' | 'result' | 'describe' | 'find' | 'stream' | 'signal' | 'cancel' | 'approvals';
-
-/**
- * One end user's view of a fleet. It sends only as that user, and refuses data that names another. Ids and keys are the user's own,
- * and any other message counts as unknown.
- */
-export type UserView<Types extends string = string> = Pick<Flow<Contract, Types>, UserMethodName>;
 
 type FleetMethods = Omit<UserView, 'signal' | 'describe'> &
   DescribesForUser & {

@@ -63,8 +63,8 @@ import { type ImportOptions, type ImportResult, type ImportSource, importMemorie
 import { TransferStore } from './transfer/store.ts';
 import { pendingDirectory, readPendingLearns, removeProposals, type PendingLearnRequest } from './pending-learns.ts';
 import { type ForgetUserOptions, UserMemories, type UserMemoryErasure } from './user-memories.ts';
-import { createUserMemory, type UserMemory } from './user-memory.ts';
-import type { UserCaller } from './user-store.ts';
+import { createUserMemory } from './user-memory.ts';
+import type { UserCaller, UserMemory } from './user-types.ts';
 
 const SYNC_EVERY_MS = 30_000;
 const DRAIN_MS = 5000;

@@ -46,7 +46,7 @@ export type {
   MemoryItem,
   SearchMemoryOptions,
   UserMemory,
-} from './user-memory.ts';
+} from './user-types.ts';
 export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';
 export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
 export { resolvePassphrase } from './names.ts';

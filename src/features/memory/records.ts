@@ -1,9 +1,9 @@
 /** Reads a memory's committed records from its store on demand, so that no copy of them is kept in RAM. */
 import { memory } from '../../core/contracts/index.ts';
+import { isLinkScope } from '../../core/protocol/user-key.ts';
 import type { Json } from '../../core/kernel/index.ts';
 import { isKey } from '../../core/ports/cold-records.ts';
 import { eachRecord, type KeyedValue, type RecordSource, type StoredWrite, type StoreQuery } from '../../core/ports/index.ts';
-import { isLinkScope } from './core/access.ts';
 
 /** The value of a stored record, or null if it cannot be read. */
 type Decode = (stored: StoredWrite) => Json | null;

@@ -1,11 +1,11 @@
 /**
  * Finds and erases what a memory holds about an end user: their own memories, and the common memories that were written for them
- * (see `core/common-links.ts`). A user is identified by the hash of their id.
+ * (see `core/user-links.ts`). A user is identified by the hash of their id.
  */
 import { memory } from '../../core/contracts/index.ts';
-import type { Memory } from './client.ts';
+import type { Contract } from '../../core/protocol/index.ts';
 import { isUserScope, linkScope } from './core/access.ts';
-import type { CommonLink } from './core/common-links.ts';
+import type { CommonLink } from './core/user-links.ts';
 import type { MemoryQuestion } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
 import type { Erasure } from './forget.ts';
@@ -22,7 +22,15 @@ export interface UserMemoryErasure extends Erasure {
   readonly common: readonly string[];
 }
 
-type Client = Pick<Memory, 'forget' | 'get' | 'govern' | 'settled' | 'syncStore' | 'flushStore'>;
+/** The part of `Memory` that this file uses. */
+interface Client {
+  get(id: string): memory.EngramRecord | null;
+  govern<T>(contract: Contract<T>, data: T): Promise<memory.MemoryAnswer>;
+  forget(ids: readonly string[], reason: string | undefined): Promise<Erasure>;
+  settled(): Promise<void>;
+  syncStore(): Promise<void>;
+  flushStore(): Promise<void>;
+}
 
 export class UserMemories {
   readonly #client: Client;

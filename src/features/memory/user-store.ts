@@ -5,10 +5,12 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { memory, memoryMetadata } from '../../core/contracts/index.ts';
 import { userKey } from '../../core/protocol/index.ts';
-import type { Memory } from './client.ts';
 import type { EntryVersion, MemoryQuestion } from './core/index.ts';
 import { MemoryRefused } from './errors.ts';
-import type { ListMemoryOptions, MemoryChange, MemoryItem, SearchMemoryOptions } from './user-memory.ts';
+import type { Erasure } from './forget.ts';
+import type { MemoryIdentity } from './keys.ts';
+import type { MemoryCaller } from './requests.ts';
+import type { ListMemoryOptions, MemoryChange, MemoryItem, SearchMemoryOptions, UserCaller } from './user-types.ts';
 import { describeHalt } from './vectors.ts';
 
 const PAGE_SIZE = 100;
@@ -16,14 +18,20 @@ const READS_PER_TURN = 1000;
 const VALUE_CHARS_MAX = 200;
 const DATE_MS_MAX = 8.64e15;
 
-/** The end user, and the agent that acts for them. */
-export interface UserCaller {
-  readonly agent: string;
-  readonly user: string;
+/** The part of `Memory` that this file uses. */
+interface Client {
+  readonly identity: MemoryIdentity;
+  learn(content: memory.LearnRequest, caller: MemoryCaller): Promise<string>;
+  recall(request: memory.RecallRequest, caller: MemoryCaller): Promise<memory.Recalled>;
+  get(id: string, caller: Pick<MemoryCaller, 'user'>): memory.EngramRecord | null;
+  revise(id: string, content: memory.Revision, caller: MemoryCaller): Promise<void>;
+  change(id: string, content: null, caller: MemoryCaller): Promise<void>;
+  forgetUser(user: string): Promise<Erasure>;
+  settled(): Promise<void>;
 }
 
 interface OpenMemory {
-  readonly client: Memory;
+  readonly client: Client;
   readonly home: string;
   readonly ask: (question: MemoryQuestion) => Promise<unknown>;
 }
@@ -32,7 +40,7 @@ type Known = Pick<memory.EngramRecord, 'text' | 'subject'> & { readonly id?: str
 
 export class UserStore {
   readonly #opened: OpenMemory;
-  readonly #client: Memory;
+  readonly #client: Client;
   readonly #caller: UserCaller;
 
   constructor(opened: OpenMemory, caller: UserCaller) {

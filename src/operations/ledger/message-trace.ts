@@ -4,13 +4,12 @@
  * known ids, and follows the links in what it finds to further ids. Payloads are reduced to one line of text as they are read, so
  * memory use does not depend on their size.
  */
-import { boundedKey } from '../../core/kernel/index.ts';
+import { boundedKey, splitScopedKey } from '../../core/kernel/index.ts';
 import type { ExplanationLine } from '../../platform/types.ts';
 import { handlerRequests, type History, type MentionsPage, type PlacedInput } from '../../core/ports/history.ts';
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../core/protocol/ledger.ts';
 import { fromHistory } from '../../runtime/embedded/store/history.ts';
-import { splitScopedKey } from '../../core/protocol/user-key.ts';
 import { idempotencyKeyForName } from '../../features/flow/client.ts';
 import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/history/run-logs.ts';
 import { formatEntry } from './entry-text.ts';

@@ -115,7 +115,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     const cluster = await servers.create({ partitions: 2, leaseMs: 3000 });
     const store = await servers.postgres.createDatabase();
     const desk = agent('desk', { offers: [Tell], placement: { region: 'eu' } }, async ({ text, how }, ctx) =>
-      how === 'recall' ? (await ctx.recall('note')).map((one) => one.text) : void ctx.learn(`note ${text}`),
+      how === 'recall' ? (await ctx.recall('note')).map((one) => one.text) : ctx.learn(`note ${text}`),
     );
     const open = (security) =>
       cluster.open(fleet({ name: 'shop', agents: [desk] }), {

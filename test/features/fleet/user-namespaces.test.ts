@@ -68,6 +68,7 @@ describe('an embedded fleet', () => {
       app.forUser('bob').result('x'),
       app.result(queued[3].id),
     ];
+    // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     expect(await Promise.all(results).finally(() => app.close())).toEqual(['ann', 'ann', 'bob', 'bob']);
   });
 });

@@ -32,7 +32,7 @@ it("a search's gaps reveal no word of another user", async () => {
   const { memory } = await open();
   // The names of these users' scopes have the same CRC-32.
   const [ann, bob] = [memory.forUser('user-22016'), memory.forUser('user-25028')];
-  const letters = [...'bcdfghjkmp'];
+  const letters = 'bcdfghjkmp'.split('');
   const compounds = letters.flatMap((a) => letters.flatMap((b) => letters.map((c) => `datenbank${a}${b}${c}x`)));
   // As many compounds as a part may have and still match.
   await bob.add(compounds.slice(0, 500).join(' '));

@@ -24,7 +24,7 @@ export function desk(morePolicy = '') {
     if (verb === 'tool') return (await ctx.authorize(word, {}, { approval })).allowed;
     if (verb === 'replies') return Promise.all([ManagerReply, 'reply', UserReply].map((one) => ctx.waitForSignal(one)));
     if (verb !== 'wait') return `${ctx.message.user}: ${text}`;
-    await ctx.setAttributes({ score: 'internal' });
+    ctx.setAttributes({ score: 'internal' });
     await ctx.write('hello');
     await ctx.write({ type: 'tool-output-error', toolCallId: '1', errorText: 'internal host' });
     const [answer] = await Promise.all([ctx.waitForSignal('answer'), word === 'both' && ctx.waitForSignal('internal-review')]);

@@ -101,7 +101,7 @@ describe('routes', () => {
     onTestFinished(() => server.close());
     const { token } = await signIn('ann', { signals: ['1'] });
     const { paths } = await (await fetch(`${server.origin}/openapi.json`)).json();
-    const found = { reached: [], declared: [], preflight: [], shared: [] };
+    const found: Record<string, string[]> = { reached: [], declared: [], preflight: [], shared: [] };
     for (const [template, operations] of Object.entries(paths))
       for (const [method, { operationId, security }] of Object.entries(operations)) {
         const url = server.origin + template.replace('{fleet}', 'desk').replaceAll(/\{\w+\}/g, '1');
@@ -269,6 +269,7 @@ describe('messages', () => {
     });
     // A server that is connected to a cluster keeps the description that it got first.
     let accepts;
+    // oxlint-disable-next-line typescript/unbound-method -- it is called with the object of the spy
     const connect = Deployments.prototype.running;
     const spy = vi.spyOn(Deployments.prototype, 'running').mockImplementation(async function (name) {
       const connection = await connect.call(this, name);
@@ -352,8 +353,8 @@ describe('confirmations', () => {
     const { id } = await dee.send('ask', data);
     const request = await requestOf(app, id);
     expect(await dee.approvals()).toEqual([]);
-    for (const decide of [dee.approve, dee.reject])
-      await expect(decide(request.id, { comment: 'no' })).rejects.toMatchObject({ code: 'not-waiting' });
+    for (const decision of ['approve', 'reject'])
+      await expect(dee[decision](request.id, { comment: 'no' })).rejects.toMatchObject({ code: 'not-waiting' });
     await app.approve(request.id);
     expect(await dee.result(id)).toBeTruthy();
   });

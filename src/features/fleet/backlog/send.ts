@@ -3,7 +3,8 @@
  * Such a client chooses the message's id itself, and may give an idempotency key too.
  */
 import { boundedKey, InvalidOptionError } from '../../../core/kernel/index.ts';
-import { acceptInput, type Input } from '../../flow/client.ts';
+import { acceptInput } from '../../flow/client.ts';
+import type { Input } from '../../flow/input.ts';
 import { namedUser } from '../../flow/core/index.ts';
 import type { Receipt, SendOptions } from '../../flow/index.ts';
 import { newId } from '../../flow/real-time.ts';

@@ -1,5 +1,5 @@
 /** Connects a running fleet to its backlog, the durable queue for messages that clients sent while the fleet was down. */
-import type { Input } from '../../flow/client.ts';
+import type { Input } from '../../flow/input.ts';
 import type { Receipt } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import type { FleetDefinition } from '../types.ts';

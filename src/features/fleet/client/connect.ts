@@ -12,12 +12,12 @@ import {
 import { aContract, type Contract, isContract } from '../../../core/protocol/index.ts';
 import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import type { MessageId, Receipt, ResultOptions } from '../../flow/flow.ts';
+import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../../flow/flow.ts';
 import { calledId, warnOfConflict } from '../../flow/key-conflict.ts';
 import { type MessageMethods, messageMethods } from '../../flow/message-methods.ts';
 import { acceptSendOptions, aMessageId, type OnBehalf, type SendOptions, toSendOptions } from '../../flow/send-options.ts';
 import { requireUser } from '../../flow/user-addresses.ts';
-import { type UserMethodName, userView } from '../../flow/user-view.ts';
+import { userView } from '../../flow/user-view.ts';
 import { encodeValue } from '../../flow/values.ts';
 import type { ClientReceipt, QueueingConnection } from '../backlog/client.ts';
 import { CLUSTER_RULES, type ClusterOptions } from '../cluster/options.ts';

@@ -201,6 +201,7 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
       // A URL cannot carry a lone surrogate, and its replacement would name another user.
       if (typeof id !== 'string' || id === '' || !id.isWellFormed())
         throw new InvalidOptionError('forUser: "id" must be a non-empty, well-formed string');
+      // oxlint-disable-next-line typescript/unbound-method -- they are only left out
       const { forUser: _forUser, approve: _approve, reject: _reject, ...view } = buildClient(transport, fleet, id);
       return view;
     },

@@ -17,6 +17,9 @@ interface Position extends RowsHead {
   readonly copy: string;
 }
 
+/** The driver returns a `bigint` column as a string. */
+type PositionRow = Record<keyof Position, string>;
+
 /**
  * Calls `discard` if the database was restored, and returns the function that records each newer head in the file at `path`.
  */
@@ -26,7 +29,7 @@ export async function trackReplicaPosition(
   path: string,
   discard: () => Promise<void>,
 ): Promise<(head: RowsHead) => void> {
-  const { id, version, copy } = (await database.query<Position>(POSITION, [fleet]))[0]!;
+  const { id, version, copy } = (await database.query<PositionRow>(POSITION, [fleet]))[0]!;
   const saved = readPosition(path);
   if (saved?.id === id && (saved.copy !== copy || saved.version > Number(version))) await discard();
   let recorded = -1;

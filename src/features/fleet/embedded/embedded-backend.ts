@@ -35,7 +35,6 @@ import {
   askOpenPartition,
   askOwnNode,
   finishErasures,
-  fleetsBeside,
   serveTokens,
   tokenMethods,
   userFields,
@@ -72,7 +71,10 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       // Everything that may hold an end user's data, for erasure and export.
       const holders = async (): Promise<Holders> => ({
         fleet: name,
-        others: fleetsBeside(home, name),
+        others: {
+          offering: async (type) => (await import('../users/stopped.ts')).findOfferers(home, name, type),
+          ask: async (other, task) => (await import('../users/stopped.ts')).askEmbeddedFleet(home, other, task),
+        },
         partitions: [{ name: `the fleet ${name}`, ask: async (task) => askOpenPartition((await host.flow).host, task) }],
         nodes: [
           {

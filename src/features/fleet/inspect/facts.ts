@@ -7,13 +7,12 @@
  * it. A *position* is the number of a step, wait or call within its handler. A *report* is what a running handler sends to the
  * flow actor; its `do` is its kind, and its `at` is a position.
  */
-import { boundedKey, isId, type Json } from '../../../core/kernel/index.ts';
+import { boundedKey, isId, type Json, splitScopedKey } from '../../../core/kernel/index.ts';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, letterMessageId } from '../../../core/contracts/host.ts';
 import type { MentionsPage, PlacedInput } from '../../../core/ports/history.ts';
 import { handlerRequests, type LedgerEntry, type Outcome } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
-import { splitScopedKey } from '../../../core/protocol/user-key.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { commitWrites } from '../../../runtime/embedded/store/history-mentions.ts';
 import { ambiguousId } from '../../flow/chosen-ids.ts';

@@ -2,10 +2,9 @@
  * Assembles the timeline and the current state of one input message and everything that it caused, for `skein explain` and the
  * console. An item (one message at one agent) has the key `<agent>/<message id>`, and a message id has 32 characters.
  */
-import { splitScopedKey } from '../../../core/protocol/user-key.ts';
 import { basename } from 'node:path';
 import { DEAD_TABLE, type DeadLetter, HOST_ACTOR, resumes } from '../../../core/contracts/host.ts';
-import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
+import { canonicalJson, getField, type Json, splitScopedKey } from '../../../core/kernel/index.ts';
 import { fromHistory } from '../../../runtime/embedded/store/history.ts';
 import { FLOW_ACTOR, ITEM_TABLE, type ItemRecord, OUTPUT_AGENT } from '../../flow/core/index.ts';
 import { type Cost, Timeline, type TimelineEvent } from './events.ts';

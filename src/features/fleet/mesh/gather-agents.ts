@@ -5,7 +5,8 @@
 import { randomUUID } from 'node:crypto';
 import { type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
-import { type FlowClient, type Input, idempotencyKeyForName } from '../../flow/client.ts';
+import { type FlowClient, idempotencyKeyForName } from '../../flow/client.ts';
+import type { Input } from '../../flow/input.ts';
 import { newId } from '../../flow/real-time.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import type { Cleanups } from './gather-client.ts';

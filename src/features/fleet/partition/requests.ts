@@ -3,7 +3,7 @@
  * than once.
  */
 import type { Json } from '../../../core/kernel/index.ts';
-import type { Input } from '../../flow/client.ts';
+import type { Input } from '../../flow/input.ts';
 import type { Advance, TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
 import type { AccessRequest } from '../../flow/message-access.ts';

@@ -1,5 +1,5 @@
 /** The options and the handle of a simulated fleet. */
-import type { UserMethodName } from '../../flow/user-view.ts';
+import type { UserMethodName } from '../../flow/flow.ts';
 import type { FlagValue, Flow } from '../../flow/index.ts';
 
 /** Which faults a simulation injects. */

@@ -4,9 +4,9 @@
  */
 import type { OpenHost } from '../../../platform/open-host.ts';
 import { DropDead } from '../../../core/contracts/host.ts';
-import { checkArgument, checkOptions, InvalidOptionError, is, errorMessage } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is, errorMessage } from '../../../core/kernel/index.ts';
 import type { LocalRequest } from '../../../core/ports/index.ts';
-import { type Contract, isContract } from '../../../core/protocol/index.ts';
+import { isContract } from '../../../core/protocol/index.ts';
 import { looksShortened, SHORTENED_ID, userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
@@ -15,7 +15,8 @@ import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
-import type { TokenRequest, UserToken, UserTokenMethods, UserTokenOptions } from './token-types.ts';
+import { acceptTokenOptions } from './token-options.ts';
+import type { TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
 import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
@@ -26,7 +27,6 @@ export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
 
 type ForgetOptions = ForgetUserOptions & OnBehalf;
 
-const TOKEN_MS_MAX = 86_400_000;
 const COMMON_UNSUPPORTED = 'the fleet runs an earlier release, which cannot erase common memories: upgrade it and repeat this';
 
 /** `ids.map(app.forgetUser)` passes an index in place of the options. */
@@ -123,14 +123,6 @@ export async function askRemoteFleet(request: (asked: UserRequest) => Promise<un
   return (await import('./jobs.ts')).runJob((job) => request({ op: 'forget-user', user: '', task, ...job }));
 }
 
-/** The other embedded fleets of a state directory. */
-export function fleetsBeside(home: string, fleet: string): Holders['others'] {
-  return {
-    offering: async (type) => (await import('./stopped.ts')).findOfferers(home, fleet, type),
-    ask: async (name, task) => (await import('./stopped.ts')).askEmbeddedFleet(home, name, task),
-  };
-}
-
 export type AnswerToken = (request: TokenRequest) => Promise<unknown>;
 
 /** The fleet's side of user tokens. */
@@ -145,23 +137,6 @@ export function tokenMethods(request: AnswerToken): UserTokenMethods {
     createUserToken: async (options) =>
       (await request({ op: 'create-token', options: acceptTokenOptions(options) })) as UserToken,
   };
-}
-
-/** Validates the options, and replaces contracts by their types. */
-export function acceptTokenOptions(
-  options: UserTokenOptions,
-): Omit<UserTokenOptions, 'contracts' | 'signals'> & { readonly contracts: string[]; readonly signals: string[] | undefined } {
-  const names = is.listOf(is.rule('a name or a contract', (one) => (typeof one === 'string' && one !== '') || isContract(one)));
-  checkOptions<UserTokenOptions>('createUserToken', options, {
-    user: is.required(is.text),
-    contracts: is.required(names),
-    signals: names,
-    confirms: is.listOf(is.text),
-    ttlMs: is.integer(1, TOKEN_MS_MAX),
-  });
-  if (options.contracts.length === 0) throw new InvalidOptionError('createUserToken: "contracts" is empty');
-  const nameOf = (one: Contract | string): string => (typeof one === 'string' ? one : one.type);
-  return { ...options, contracts: options.contracts.map(nameOf), signals: options.signals?.map(nameOf) };
 }
 
 /**

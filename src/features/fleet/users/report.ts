@@ -4,56 +4,8 @@ import { canonicalJson, getField, type Json } from '../../../core/kernel/index.t
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { CALLBACK_PREFIX, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/values.ts';
+import type { Outcome, UserReport } from './report-types.ts';
 import type { ExportedRecord, UserExport } from './types.ts';
-
-/** A user's data without Skein's internal records. Times are ISO 8601, and `message` is the id of one of `messages`. */
-export interface UserReport {
-  /** What they sent, and what agents sent to each other because of it. The oldest comes first. */
-  readonly messages: readonly {
-    readonly id: string;
-    readonly time: string;
-    readonly type: string;
-    readonly data: Json;
-    /** What the handlers computed or received on the way. */
-    readonly steps?: readonly (Outcome & { readonly name: string })[];
-    /** The chunks that the handlers streamed. */
-    readonly stream?: readonly Json[];
-    readonly answers?: readonly Outcome[];
-  }[];
-  /** Signals and callbacks: their own, and those to their messages that name nobody else. `time` is null after pruning. */
-  readonly signals: readonly {
-    readonly time: string | null;
-    readonly message: string;
-    readonly name: string;
-    readonly data: Json;
-  }[];
-  /** The queries of `ctx.recall`. */
-  readonly searches: readonly { readonly message: string; readonly query: Json }[];
-  readonly outputs: readonly { readonly time: string; readonly type: string; readonly data: Json }[];
-  /** Their dead letters. */
-  readonly failures: readonly { readonly time: string; readonly type: string; readonly error: string }[];
-  readonly states: readonly { readonly agent: string; readonly value: Json }[];
-  readonly memories: readonly {
-    readonly time: string;
-    readonly text: string;
-    readonly status: string;
-    readonly tags: readonly string[];
-  }[];
-  readonly approvals: readonly {
-    readonly time: string;
-    readonly message: string;
-    readonly decision: string;
-    readonly comment?: string;
-  }[];
-  readonly spending: { readonly tokens: number; readonly usd: number };
-  /** Messages that the fleet has not accepted yet. */
-  readonly queued: readonly { readonly type: string; readonly data: Json }[];
-}
-
-interface Outcome {
-  readonly result?: Json;
-  readonly error?: string;
-}
 
 /** One stored copy of a signal. `origin` identifies the sending, and is null for the later copies. */
 export interface ExportedSignal {

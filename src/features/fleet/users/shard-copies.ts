@@ -184,7 +184,8 @@ function isOpen({ table, value }: StoredWrite): boolean {
 }
 
 /** The record stays, so that a shard which still works on a cancelled request is told to stop. */
-function withoutData({ asked: { caller: _, ...asked }, end, ...need }: Need): Json {
+function withoutData({ end, ...need }: Need): Json {
+  const { caller: _caller, ...asked } = need.asked;
   const code = end?.status === 'failed' && end.code === 'cancelled' ? 'cancelled' : 'rejected';
-  return { ...need, asked, tried: [], end: { status: 'failed', code, detail: 'the request was erased with its user' } } as Json;
+  return { ...need, asked, tried: [], end: { status: 'failed', code, detail: 'the request was erased with its user' } };
 }

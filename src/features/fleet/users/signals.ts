@@ -3,7 +3,7 @@
  * else's. It is the user's if its contract names them, or if one of their messages sent it. Every copy of a signal has its name
  * and its data, so this also works for signals that an earlier release stored.
  */
-import { SignalIntent } from '../../../core/contracts/flow.ts';
+import { flow as contracts } from '../../../core/contracts/index.ts';
 import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
@@ -49,12 +49,13 @@ export function mergeTraces(all: readonly Traces[]): Traces {
 /** The signal in a record or in a part of a journaled commit, if it has one. */
 export function findSignal(content: JournalPartContent): SignalCopy | null {
   const envelope = findEnvelope(content);
-  if (envelope !== null) return envelope.type === SignalIntent.type ? addressed(envelope.data as Fields, 'arrived') : null;
+  if (envelope !== null)
+    return envelope.type === contracts.SignalIntent.type ? addressed(envelope.data as Fields, 'arrived') : null;
   if ('input' in content) return null;
   if ('element' in content) {
     const { table, key, value } = content.element;
     if (table === undefined) return signalIn(content.element, String(key));
-    return SIGNAL_TABLES.has(String(table)) ? signalInRecord(String(table), String(key), value as Fields) : null;
+    return typeof table === 'string' && SIGNAL_TABLES.has(table) ? signalInRecord(table, String(key), value as Fields) : null;
   }
   const { room, table, key, value } = content.write;
   if (value === null || room !== FLOW_ACTOR || !SIGNAL_TABLES.has(table)) return null;
@@ -93,7 +94,7 @@ export class SignalOwners {
   namedUsers({ name, data }: SignalCopy): string[] {
     return this.#fieldsOf(name).flatMap((field) => {
       const given = field === '' ? '' : (getField(readableValue(data), field) ?? '');
-      return given === '' ? [] : [userHash(userKey(typeof given === 'string' ? given : canonicalJson(given as Json)))];
+      return given === '' ? [] : [userHash(userKey(typeof given === 'string' ? given : canonicalJson(given)))];
     });
   }
 

@@ -22,7 +22,7 @@ import type { StoredOutline } from '../inspect/source.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { partitionDirectory, shardName } from '../names.ts';
 import { performFleetTask, repeatErasures } from './erase.ts';
-import { askRemoteFleet, fleetsBeside, type ServedUsers, userMethods } from './methods.ts';
+import { askRemoteFleet, type ServedUsers, userMethods } from './methods.ts';
 import { performNodeTask, readErasures } from './node-data.ts';
 import { type PartitionWriter, performTask, storedOutline } from './partition-eraser.ts';
 import type { FleetTask, Holders, Offerers } from './types.ts';
@@ -99,7 +99,10 @@ function withHolders<T>(home: string, fleet: string, use: (holders: Holders) => 
     try {
       return await use({
         fleet,
-        others: fleetsBeside(home, fleet),
+        others: {
+          offering: async (type) => findOfferers(home, fleet, type),
+          ask: (name, task) => askEmbeddedFleet(home, name, task),
+        },
         partitions: [{ name: `the fleet ${fleet}`, ask: (task) => performTask(store, writer, task) }],
         nodes: [
           {

@@ -10,7 +10,7 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import type { FleetDefinition } from '../types.ts';
-import { acceptTokenOptions } from './methods.ts';
+import { acceptTokenOptions } from './token-options.ts';
 import { ERASURES_FILE, readErasures, type UserMemory } from './node-data.ts';
 import type { MemoryPage, MemoryQuery, TokenRequest, UserGrant, UserToken, UserTokenOptions } from './token-types.ts';
 import type { ErasureNote } from './types.ts';

@@ -7,7 +7,7 @@ import type { Json } from '../../../core/kernel/index.ts';
 import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
 import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
-import type { UserReport } from './report.ts';
+import type { UserReport } from './report-types.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {

@@ -1,5 +1,5 @@
 /** The end user of a message: named by a field of its contract, or else inherited from the message that caused it. */
-import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
+import { canonicalJson, getField } from '../../../core/kernel/index.ts';
 import { type Contract, type Envelope, userKey } from '../../../core/protocol/index.ts';
 import type { FlowMessage } from './run-payload.ts';
 
@@ -19,7 +19,7 @@ export function withUser<M extends Pick<FlowMessage, 'data' | 'correlation' | 'u
 
 /** The user that the data names, as a `userKey`. Undefined if the contract has no `user` field, or the field is empty. */
 export function namedUser({ user: field }: Pick<Contract, 'user'>, data: unknown): string | undefined {
-  const given = field === undefined ? '' : (getField(data as Json, field) ?? '');
+  const given = field === undefined ? '' : (getField(data, field) ?? '');
   return given === '' ? undefined : userKey(typeof given === 'string' ? given : canonicalJson(given));
 }
 

@@ -15,7 +15,7 @@
  */
 import type { memory } from '../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
-import { userHash } from '../../../core/protocol/user-key.ts';
+import { USER_SCOPE_PREFIX, userHash } from '../../../core/protocol/user-key.ts';
 
 /** A record of the `scope` table: the other hosts that replicate a scope, its members and its placement options. */
 export interface ScopeSettings {
@@ -73,7 +73,6 @@ export const DEFAULT_SCOPE_SETTINGS: ScopeSettings = {
  * A request that is made on behalf of an end user has this prefix in its `instance` field, followed by a hash of the user's id.
  */
 const USER_PREFIX = '\u0001user/';
-const USER_SCOPE_PREFIX = 'instance/~user/';
 const AGENT_PATH_CHARS_MAX = 200; // the room that the name of a user's scope leaves for an agent
 const PLAIN_INSTANCE = /^[!-{}~]+$/;
 const HASHED_INSTANCE = /^~[0-9a-f]{40}$/;
@@ -133,11 +132,6 @@ export function isScopeOfUser(scope: string, hash: string): boolean {
 
 export function linkScope(hash: string): string {
   return `${scopeOfUserHash(hash)}/common`;
-}
-
-/** Whether the scope's entries are links (see `common-links.ts`). They are no memories, and are neither listed nor embedded. */
-export function isLinkScope(scope: string): boolean {
-  return isUserScope(scope) && scope.slice(scope.indexOf('/', USER_SCOPE_PREFIX.length)) === '/common';
 }
 
 /** The hash of the end user for whom a request is made, or null. */

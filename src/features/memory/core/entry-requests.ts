@@ -26,7 +26,7 @@ import {
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
-import { writeLink } from './common-links.ts';
+import { writeLink } from './user-links.ts';
 import type { MemoryConfig } from './config.ts';
 import { REPLACES } from './consensus/group.ts';
 import { type EntryDraft, contentHash, YJS } from './entry-derivation.ts';

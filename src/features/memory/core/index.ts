@@ -6,7 +6,7 @@ export { type MemoryOptions, type MemoryQuestion, MemoryActor } from './memory-a
 export {
   DEFAULT_SCOPE_SETTINGS,
   isHashedInstance,
-  isLinkScope,
+  isInstanceScope,
   isScopeOfUser,
   isUserInstance,
   isUserScope,
@@ -20,7 +20,8 @@ export {
   resolveScopeName,
   baseScopeName,
 } from './access.ts';
-export type { CommonLink } from './common-links.ts';
+export type { CommonLink } from './user-links.ts';
+export { FactPeriods } from './fact-periods.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { openScope, Scope, type ScopeOptions } from './scope.ts';
 export { type Change, openWriter, ScopeWriter } from './writer.ts';

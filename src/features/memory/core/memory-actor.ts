@@ -17,13 +17,13 @@
  * read.
  */
 import { memory } from '../../../core/contracts/index.ts';
+import { isLinkScope } from '../../../core/protocol/user-key.ts';
 import { assert, concat, fromHex, hex, type Json, type Millis, utf8 } from '../../../core/kernel/index.ts';
 import type { Context, Draft, Effects, Gate, RecordSource, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
 import type { Contract, Crypto, Envelope, KeyPair } from '../../../core/protocol/index.ts';
 import {
   DEFAULT_SCOPE_SETTINGS,
   eligibleHosts,
-  isLinkScope,
   isScopeOfUser,
   isUserScope,
   mayRead,
@@ -35,7 +35,7 @@ import { entryPositions, type EntryVersion, entryVersions } from './entry-histor
 import { Certificates, createQuorumCheck } from './certificates.ts';
 import { compareCheckpoint, decodeCheckpoint, encodeCheckpoint, makeCheckpoint } from './checkpoint.ts';
 import { inMemoryRecordSource } from './cold-source.ts';
-import { type CommonLink, readLinks, storageState } from './common-links.ts';
+import { type CommonLink, readLinks, storageState } from './user-links.ts';
 import { RECORD_VERSION, SUMMARY_TABLE } from './scope-summary.ts';
 import { configProblem, DEFAULTS, type MemoryConfig } from './config.ts';
 import { Agreements, type ProposalStatus } from './consensus/agreements.ts';

@@ -49,8 +49,8 @@ export interface RecordsChecked {
 }
 
 /** An empty replica of a scope, which is only used to verify operations. */
-export function scratchScope(name: string, crypto: Crypto, more: Pick<ScopeOptions, 'keys' | 'limit'> = {}): Scope {
-  const options = { crypto, clock: new HybridClock(0), salt: [0, 0] as const, cells: 1, ...more };
+export function scratchScope(name: string, primitives: Crypto, more: Pick<ScopeOptions, 'keys' | 'limit'> = {}): Scope {
+  const options = { crypto: primitives, clock: new HybridClock(0), salt: [0, 0] as const, cells: 1, ...more };
   return new Scope(memoryScopeTerms(name, more.keys !== undefined), options);
 }
 
@@ -61,7 +61,7 @@ export function scratchScope(name: string, crypto: Crypto, more: Pick<ScopeOptio
 export function checkRecords(
   records: readonly StoredRecord[],
   unreadable: ReadonlySet<string>,
-  crypto: Crypto,
+  primitives: Crypto,
   boxes: KeyBoxes | null,
 ): RecordsChecked {
   const tables = groupBy(records, ({ table }) => table);
@@ -79,9 +79,9 @@ export function checkRecords(
 
   for (const name of names) {
     const settings = allSettings.get(baseScopeName(name)) ?? DEFAULT_SCOPE_SETTINGS;
-    const scope = scratchScope(name, crypto, {
+    const scope = scratchScope(name, primitives, {
       limit: ({ author, epoch }) => validOperationCount(hex(author), epoch, settings),
-      ...(settings.sealed ? { keys: groupKeys(name, keyEntries, crypto, boxes) } : {}),
+      ...(settings.sealed ? { keys: groupKeys(name, keyEntries, primitives, boxes) } : {}),
     });
     const storageKey = hex(scope.hash.subarray(0, 8));
     const { damaged } = new ScopeLogs(scope, generations.get(storageKey) ?? 0).load(logs.get(storageKey) ?? [], END_OF_TIME);
@@ -126,8 +126,7 @@ function changedFields(
   mayBeEarlier: boolean,
 ): string[] {
   const signed = fitToRecord(engram);
-  const differs = (field: keyof memory.EngramRecord): boolean =>
-    !equalJson((stored[field] ?? null) as Json, (signed[field] ?? null) as Json);
+  const differs = (field: keyof memory.EngramRecord): boolean => !equalJson(stored[field] ?? null, signed[field] ?? null);
   // An author is shown by their key if the key may not write under their name.
   const shown = answers.filter(({ author, key }) => [author, `key/${hex(key.subarray(0, 8))}`].includes(stored.author));
   // Other memories can end a fact, and can win against a fact or a skill.
@@ -159,8 +158,13 @@ function lacksOperations({ logs, forks }: Scope, summary: ScopeSummary | undefin
   return !hasNewest || (!isCompacted && logs.reduce((sum, { length }) => sum + length, 0) < summary.operations);
 }
 
-function groupKeys(name: string, keyEntries: readonly memory.EngramRecord[], crypto: Crypto, boxes: KeyBoxes | null): GroupKeys {
-  const [keys, federation] = [new GroupKeys(crypto), baseScopeName(name).slice('collective/'.length)];
+function groupKeys(
+  name: string,
+  keyEntries: readonly memory.EngramRecord[],
+  primitives: Crypto,
+  boxes: KeyBoxes | null,
+): GroupKeys {
+  const [keys, federation] = [new GroupKeys(primitives), baseScopeName(name).slice('collective/'.length)];
   for (const { scope, text } of keyEntries) {
     const boxed = scope === `control/${federation}` ? readBoxed(text) : null;
     const key = boxed && boxes?.open(federation, boxed);

@@ -23,14 +23,14 @@ export interface RowsChecked {
 }
 
 /** `rows` are all decrypted rows. `learned` has ids of memories that the store is known to have received. */
-export function checkRows(rows: readonly Row[], learned: readonly string[], crypto: Crypto): RowsChecked {
+export function checkRows(rows: readonly Row[], learned: readonly string[], primitives: Crypto): RowsChecked {
   const findings: string[] = [];
   const parsed = rows.flatMap((row) => parseRow(row) ?? (findings.push(`the row ${row.key} was changed: it is malformed`), []));
   const lengths = new Map<string, number>();
   let memories = 0;
   for (const [name, own] of groupBy(parsed, (row) => row.name)) {
     const changed = (key: string, why: string): void => void findings.push(`the row ${key} of the scope ${name} ${why}`);
-    const scope = scratchScope(name, crypto);
+    const scope = scratchScope(name, primitives);
     for (const { key, segment, rest } of own.toSorted((a, b) => (a.segment?.from ?? -1) - (b.segment?.from ?? -1))) {
       if (key !== (segment === null ? sha256Hex(name) : segmentRowKey(name, segment)))
         changed(key, 'was changed: its scope, author or position does not match its key');

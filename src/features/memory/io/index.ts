@@ -10,4 +10,4 @@ export { VectorTracker, type VectorTrackerOptions } from './vectors/tracker.ts';
 export { purgeVectors, removeVectors, VECTOR_SEGMENT } from './vectors/vector-file.ts';
 export { withShortText } from './recall/long-query.ts';
 export { checkIndexFormat } from './recall/index-file.ts';
-export { localProvider, localReranker } from './models/local-models.ts';
+export { loadModel, localProvider, localReranker } from './models/local-models.ts';

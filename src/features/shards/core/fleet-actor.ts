@@ -184,7 +184,7 @@ export class FleetActor implements Actor<ActorInput, unknown, FleetView> {
   }
 
   handle(input: ActorInput | LocalInput, ctx: Context, out: Effects): void {
-    if (input.kind === 'local') return redact(input.requests as readonly Redaction[], out);
+    if (input.kind === 'local') return redact(input.requests, out);
     const turn: Turn = { now: ctx.now, ctx, out };
     if (input.kind === 'message') this.#onMessage(input.envelope, turn);
     else this.#timerOrOutcome(input, turn);

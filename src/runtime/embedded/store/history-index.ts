@@ -6,9 +6,8 @@
  * (key hash, block id) pairs to the `RECENT` bucket. Once there are 64 such rows, their pairs are redistributed over 256 buckets
  * by hash. A lookup reads one bucket and the recent rows. Hashes can collide, so callers must check the results.
  */
-import { splitScopedKey } from '../../../core/protocol/user-key.ts';
 import type { DatabaseSync } from 'node:sqlite';
-import { canonicalJson } from '../../../core/kernel/index.ts';
+import { canonicalJson, splitScopedKey } from '../../../core/kernel/index.ts';
 import { handlerRequests } from '../../../core/ports/history.ts';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';

@@ -25,7 +25,7 @@ export function summarizeFacts(facts: readonly ProvedFact[]): string[] {
 function describeFact({ kind, key, value }: ProvedFact, isNew: (id: string) => boolean): string | null {
   if (value === null || key?.startsWith('skein-memory/') === true) return null;
   const fields = Object(kind === 'payload' && typeof value === 'string' ? JSON.parse(value) : value) as Fields;
-  const text = (field: string, of: unknown = fields): string => String(getField(of, field) as string);
+  const text = (field: string, of: unknown = fields): string => String(getField(of, field));
   if (kind === 'payload') {
     const line = `${key!.split('/')[0]} received ${text('type')} ${show(fields['data'])}`;
     return isNew(`message ${key}`) ? line : null;

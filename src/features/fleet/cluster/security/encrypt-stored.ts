@@ -77,7 +77,7 @@ async function encryptColumn(
   let isComplete = true;
   for (let last: unknown[] = []; ;) {
     // A page includes the encrypted rows, without their values, so that no statement has to scan a whole table.
-    const rows = await database.query<Record<string, unknown>>(
+    const rows = await database.query(
       `SELECT ${key.map((name, i) => `${name} AS k${i}`).join()}, CASE WHEN ${mayBePlain} THEN ${column} END AS stored
        FROM skein.${table} WHERE ${ofFleet} ${last.length === 0 ? '' : `AND (${keys}) > (${parameters})`}
        ORDER BY ${keys} LIMIT ${limit}`,

@@ -1,7 +1,7 @@
 /** Selects the text of a memory to embed, and splits it into chunks that fit a model's input. */
 import { hash } from 'node:crypto';
 import type { memory } from '../../../../core/contracts/index.ts';
-import { isLinkScope } from '../../core/access.ts';
+import { isLinkScope } from '../../../../core/protocol/user-key.ts';
 
 /** About 190 tokens of English or 250 Chinese characters. Small models read 256 tokens, and some servers drop the rest silently. */
 const CHUNK_BYTES = 750;
