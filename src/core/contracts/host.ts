@@ -194,6 +194,8 @@ export type HostQuestion =
   /** Lists up to 100 dead letters in key order, starting after `after`. */
   | { readonly kind: 'dead-letters'; readonly after: string | null }
   | { readonly kind: 'dead-letter'; readonly key: string }
+  /** Whether the retry of this dead letter has been accepted, but has not reached its actor yet. */
+  | { readonly kind: 'retrying'; readonly key: string }
   | { readonly kind: 'outbox' }
   /** The reply that a duplicate would get. `key` is a `messageIdentityKey`. */
   | { readonly kind: 'reply'; readonly key: string }
@@ -203,6 +205,7 @@ export type HostQuestion =
 export type HostAnswer =
   /** `reply` is JSON text, or null if the key is unknown or its message got no reply. */
   | { readonly kind: 'reply'; readonly reply: string | null }
+  | { readonly kind: 'retrying'; readonly isRetrying: boolean }
   | { readonly kind: 'dead-letters'; readonly letters: readonly DeadLetter[]; readonly total: number }
   | { readonly kind: 'dead-letter'; readonly letter: DeadLetter | null }
   | {

@@ -182,7 +182,7 @@ export class HostActor {
     letters.add(newLetter, refusal, history, now, batch, nextId);
   }
 
-  answer(question: Exclude<host.HostQuestion, { kind: 'handled' | 'reply' }>): host.HostAnswer {
+  answer(question: Exclude<host.HostQuestion, { kind: 'handled' | 'reply' | 'retrying' }>): host.HostAnswer {
     const { letters, peers } = this.#parts;
     switch (question.kind) {
       case 'dead-letters':

@@ -117,6 +117,12 @@ export class Intake {
     return first === undefined || first.lookup?.isReady === false ? null : first;
   }
 
+  /** Whether a retry of the dead letter is parked or among the `queued` inputs, and will not be skipped. */
+  isRetrying(letter: string, queued: readonly unknown[]): boolean {
+    const isRetry = (input: unknown): boolean => input instanceof Message && input.letter === letter;
+    return this.#parts.letters.get(letter) !== null && (this.#parked.some(isRetry) || queued.some(isRetry));
+  }
+
   /** The next message of the inbox, unless messages are parked. */
   next(held: (actor: string) => boolean): Message | Submitted | null {
     return this.#parked.length === 0 ? (this.inbox.shift(held) ?? null) : null;

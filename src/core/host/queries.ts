@@ -74,6 +74,8 @@ export class Queries {
       // `handled` and `reply`, which read idempotency keys from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
+      else if (question.kind === 'retrying')
+        answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) };
       else if (question.kind === 'reply') {
         const decode = (records: readonly StoredWrite[]): own.HostAnswer => ({
           kind: 'reply',

@@ -372,6 +372,11 @@ export class FlowClient {
       const from = acceptRetryOptions(options);
       if (from === undefined) await this.#port.say(own.RetryDead, { key: letter }, controlOptions(key));
       else await this.#port.say(own.RestartDead, { key: letter, from }, controlOptions(key));
+      // The message may reach the actor in a later commit than the command. Until then, it still reads as failed.
+      await this.#until(async () => {
+        const answer = await this.#port.ask(own.HOST_ACTOR, { kind: 'retrying', key: letter });
+        return !(answer as { readonly isRetrying: boolean }).isRetrying;
+      });
     });
   }
 

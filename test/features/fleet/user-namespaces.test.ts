@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { agent, connectFleet, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
+import { agent, connectFleet, defineContract, fleet, NonRetryableError, simulateFleet, Type } from '../../../src/index.ts';
 import { openPartitions } from './partition/partitions.ts';
 import { runCli } from './places.ts';
 import { newHome, opened } from './running-fleets.ts';
@@ -35,6 +35,37 @@ describe('an embedded fleet', () => {
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
     expect(await app.result('x')).toBe('secret of bob');
     expect([await app.call(Note, { from: 'ann' }), await app.call(Note, { from: 'bob' })]).toEqual(['', 'secret of bob']);
+  });
+
+  it('ignores a late repeat of an erased message', async () => {
+    const app = await opened(shop());
+    const send = (text) => app.send(Echo, { from: 'ann', text }, { id: 'x' });
+    const { id } = await send('first');
+    await app.result(id);
+    await app.forgetUser('ann');
+    expect([await send('first'), await send('other')]).toEqual([{ id }, { id, conflict: true }]);
+    await expect(app.describe(id)).rejects.toMatchObject({ code: 'not-found' });
+  });
+
+  it('no longer reports the old failure once retry has resolved', async () => {
+    const home = newHome();
+    const failing = agent('echo', { offers: [Echo] }, () => Promise.reject(new NonRetryableError('not yet')));
+    const first = await fleet({ name: 'shop', agents: [failing] }).open({ home });
+    const users = ['ann', 'bob', 'cat', 'dan'];
+    for (const from of users) await expect(first.call(Echo, { from }, { id: from })).rejects.toThrow('not yet');
+    await first.close();
+    // After a restart, a retried message waits for the store, so it is not handled in the commit of the command.
+    const app = await fleet({ name: 'shop', agents: [agent('echo', { offers: [Echo] }, ({ from }) => from)] }).open({ home });
+    try {
+      const results = [];
+      for (const { key, resume } of await app.deadLetters()) {
+        await app.retry(key);
+        results.push(await app.result(resume.message));
+      }
+      expect(results.toSorted()).toEqual(users);
+    } finally {
+      await app.close();
+    }
   });
 
   it('recognises a repeat of a message from before its contract named a user', async () => {
