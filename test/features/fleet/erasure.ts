@@ -324,6 +324,26 @@ export function erasureTests(newPlace) {
     if (place.cluster === undefined) await expectVerified(place);
   });
 
+  it('an erasure spares the same id in a fleet that got no call under it', async () => {
+    const place = await newPlace();
+    const Pay = defineContract('pay', text, { user: 'who' });
+    const payer = (name) => fleet({ name, agents: [agent('payer', { offers: [Pay] }, (data) => data.text)] });
+    const bank = await place.open(payer('bank'));
+    const desk = agent('desk', { offers: [Tell] }, (data, ctx) => ctx.call(Pay, { who: data.how, text: data.text }));
+    const app = await place.open(fleet({ name: 'shop', agents: [desk] }));
+    await app.call(Tell, { who: 'ann', how: 'ann', text: 'Quixobar' });
+    await app.call(Tell, { who: 'bob', how: 'account-7', text: 'transfer' });
+    await bank.call(Pay, { who: 'bob', text: 'another bob' }, { id: 'own' });
+    expect(await app.forgetUser('bob')).toMatchObject({ called: [], unreached: [expect.stringContaining('no call is known')] });
+    expect(await bank.forUser('bob').result('own')).toBe('another bob');
+
+    const later = await place.open(payer('later'));
+    await later.call(Pay, { who: 'ann', text: 'another ann' }, { id: 'own' });
+    expect(await app.forgetUser('ann')).toMatchObject({ called: [{ fleet: 'bank' }], unreached: [] });
+    expect(await later.forUser('ann').result('own')).toBe('another ann');
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
   it('an erasure ends a call that another fleet is still working on', async () => {
     const place = await newPlace();
     let isWaiting = false;

@@ -1,11 +1,14 @@
 /**
  * Continues an erasure in the fleets that the user's messages called. A call goes to any fleet that offers its contract, under
- * the same user id, so the user is erased in each of them.
+ * the same user id, so each of them is asked. One that got no call under this id keeps its data, which may be another person's.
  */
 /* oxlint-disable no-await-in-loop -- one fleet at a time, because they may call each other */
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { CALL_AGENT } from '../../flow/core/index.ts';
 import type { ErasedCounts, Holders, Subject, UserErasure } from './types.ts';
+
+/** The answer of a fleet that has data under the user's id, but knows of no call under it. */
+export const NOT_CALLED = 'not-called';
 
 /** `via` are the fleets that the erasure has reached already. */
 export async function eraseInCalledFleets(
@@ -20,6 +23,7 @@ export async function eraseInCalledFleets(
   if (types.length === 0 && agent.includes(CALL_AGENT))
     unreached.push('their messages called another fleet or shard, which the pruned history does not name: erase the user there');
   const reached = new Set([...via, own]);
+  const notCalled = new Set<string>();
   const follow = async (fleet: string): Promise<void> => {
     reached.add(fleet);
     const results = (await others.ask(fleet, {
@@ -27,7 +31,8 @@ export async function eraseInCalledFleets(
       erasure: { user, at, ...(common === true && { common }) },
       by,
       via: [...reached],
-    })) as UserErasure[];
+    })) as UserErasure[] | typeof NOT_CALLED;
+    if (results === NOT_CALLED) return void notCalled.add(fleet);
     const total = (field: keyof ErasedCounts): number => results.reduce((sum, one) => sum + one[field], 0);
     const [messages, records, journaled] = [total('messages'), total('records'), total('journaled')];
     const commonMemories = results.flatMap((one) => one.commonMemories);
@@ -54,6 +59,10 @@ export async function eraseInCalledFleets(
         await follow(fleet).catch((error: unknown) =>
           unreached.push(`the called fleet ${fleet} was not reached: ${errorMessage(error)}`),
         );
+    if (fleets.length > 0 && fleets.every((fleet) => notCalled.has(fleet)))
+      unreached.push(
+        `their messages called ${type}, but no call is known under this id in ${fleets.join(', ')}, where it may be another person's: check, and erase the user there`,
+      );
   }
   return { called, unreached };
 }

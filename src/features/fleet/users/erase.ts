@@ -13,7 +13,7 @@ import { type Id, type Json, errorMessage } from '../../../core/kernel/index.ts'
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { CALL_AGENT, withUser } from '../../flow/core/index.ts';
 import type { Backlog, BacklogRow, QueuedMessage } from '../backlog/table.ts';
-import { eraseInCalledFleets } from './called-fleets.ts';
+import { eraseInCalledFleets, NOT_CALLED } from './called-fleets.ts';
 import { learnedIds, type LedgerEntries } from './learned.ts';
 import type { NodeErased } from './node-data.ts';
 import type { Erased, Stopped } from './partition-eraser.ts';
@@ -161,8 +161,22 @@ export async function performFleetTask(holders: Holders, task: FleetTask, isRunn
   const aliased = await collectSubject(new HolderRequests(), holders.partitions, { ...erasure, user: alias }, []);
   const results: UserErasure[] = [];
   for (const user of aliased.message.length === 0 ? [erasure.user] : [alias, erasure.user])
-    results.push(await eraseUser(holders, { ...erasure, user }, { by, isRunning, via }));
-  return results;
+    if (!(await mayBeOtherPerson(holders, { ...erasure, user })))
+      results.push(await eraseUser(holders, { ...erasure, user }, { by, isRunning, via }));
+  return results.length === 0 ? NOT_CALLED : results;
+}
+
+/** Whether the fleet has data under the user's id, but no sign that a call from another fleet came under that id. */
+async function mayBeOtherPerson(holders: Holders, erasure: ErasureNote): Promise<boolean> {
+  const [requests, { user }] = [new HolderRequests(), erasure];
+  const isCalled = ({ traces = NO_TRACES }: Subject): boolean => traces.caller.length > 0;
+  const linked = await collectSubject(requests, holders.partitions, erasure, []);
+  // Only the history shows the calls that 0.3.0 accepted.
+  if (isCalled(linked) || isCalled((await addTraces(requests, holders.partitions, linked)).subject)) return false;
+  if (requests.hasFailed(holders.partitions)) throw new Error(requests.problems[0]);
+  const memories = await requests.all<memory.EngramRecord[], NodeTask>(holders.nodes, { do: 'export', user });
+  const queued = [...(await findBackloggedMessages(holders, user)).values()];
+  return linked.message.length + memories.flat().length + queued.flat().length > 0;
 }
 
 /** Repeats the erasures that a crash has interrupted, or that a restore has undone. Returns notes about the data that remains. */

@@ -20,6 +20,7 @@ export const NO_TRACES: Traces = {
   reader: [],
   spreader: [],
   called: [],
+  caller: [],
   field: [],
   target: [],
   sender: [],

@@ -9,9 +9,18 @@ import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts'
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import { CALL_AGENT, decodeMessageRecord, FLOW_ACTOR, ITEM_TABLE, PAYLOAD_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import type { Completed } from '../../flow/core/run-payload.ts';
-import { sentSignalName, SIGNAL_FIELD_PREFIX, type TraceKind, tracePrefix, userPrefix } from '../../flow/core/user-index.ts';
+import {
+  CALL_KEY_PREFIX,
+  callingUser,
+  isCallerId,
+  sentSignalName,
+  SIGNAL_FIELD_PREFIX,
+  type TraceKind,
+  tracePrefix,
+  userPrefix,
+} from '../../flow/core/user-index.ts';
 import { loadPayload } from '../../flow/payloads.ts';
-import { idsOfContent, mentionTest } from './ownership.ts';
+import { findEnvelope, idsOfContent, mentionTest } from './ownership.ts';
 import { findSignal, NO_TRACES, type SignalCopy, SignalOwners } from './signals.ts';
 import type { Subject, Traces } from './types.ts';
 import { scanRecords } from './user-data.ts';
@@ -29,12 +38,20 @@ export async function readTraces(store: ErasableStore, user: string): Promise<Tr
   const of = (kind: string): string[] =>
     stored.filter((key) => key.startsWith(`${kind}/`)).map((key) => key.slice(kind.length + 1));
   const field = await keys(SIGNAL_FIELD_PREFIX);
-  return { ...NO_TRACES, sent: of('sent'), reader: of('reader'), spreader: of('spreader'), called: of('called'), field };
+  return {
+    ...NO_TRACES,
+    sent: of('sent'),
+    reader: of('reader'),
+    spreader: of('spreader'),
+    called: of('called'),
+    caller: of('caller'),
+    field,
+  };
 }
 
 /** The keys under which the user index keeps what a search has found. */
 export function traceKeys({ user, traces = NO_TRACES }: Subject): string[] {
-  const kinds: readonly TraceKind[] = ['sent', 'reader', 'spreader', 'called'];
+  const kinds: readonly TraceKind[] = ['sent', 'reader', 'spreader', 'called', 'caller'];
   return [
     ...kinds.flatMap((kind) => traces[kind].map((name) => `${tracePrefix(user)}${kind}/${name}`)),
     ...traces.sender.map((id) => `${userPrefix(user)}cause/${id}`),
@@ -49,7 +66,7 @@ export async function searchTraces(
 ): Promise<Traces> {
   const search = new TraceSearch(store, subject, fields);
   const hasCalls = subject.agent.includes(CALL_AGENT);
-  const mentions = mentionTest(search.followed, ['signal', ...(hasCalls ? [`${CALL_AGENT}/`] : [])]);
+  const mentions = mentionTest(search.followed, ['signal', CALL_KEY_PREFIX, ...(hasCalls ? [`${CALL_AGENT}/`] : [])]);
   /* oxlint-disable no-await-in-loop -- in order, and one blob at a time */
   for await (const page of store.journal())
     for (const row of page) {
@@ -72,6 +89,7 @@ class TraceSearch {
   /** The messages whose later commits matter: the readers, and the inputs that the user's messages have signalled. */
   readonly followed: Set<string>;
   readonly #store: ErasableStore;
+  readonly #user: string;
   readonly #owners: SignalOwners;
   readonly #own: ReadonlySet<string>;
   readonly #sent: ReadonlySet<string>;
@@ -81,6 +99,7 @@ class TraceSearch {
 
   constructor(store: ErasableStore, subject: Subject, fields: Readonly<Record<string, string>>) {
     this.#store = store;
+    this.#user = subject.user;
     this.#owners = new SignalOwners(subject, fields);
     this.#own = new Set(subject.message);
     this.#sent = new Set(subject.traces?.sent);
@@ -94,6 +113,9 @@ class TraceSearch {
   async add(content: JournalPartContent): Promise<void> {
     const [id = ''] = idsOfContent(content);
     if (this.#found.get('reader')?.has(id) === true && spreadsData(content)) this.#note('spreader', id);
+    const envelope = this.#own.has(id) ? findEnvelope(content) : null;
+    const caller = envelope === null ? undefined : callingUser(envelope);
+    if (caller !== undefined && isCallerId(caller, this.#user)) this.#note('caller', 'fleet');
     const signal = findSignal(content);
     if (signal !== null) return this.#addSignal(signal);
     if (!('write' in content) || content.write.value === null) return;

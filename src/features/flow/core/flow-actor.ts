@@ -53,11 +53,11 @@ import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus } from './status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
-import { linkToUser, USER_TABLE } from './user-index.ts';
+import { linkToUser, traceCall, USER_TABLE } from './user-index.ts';
 import { ATTRIBUTE_TABLE, CHUNK_TABLE, VIEW_TABLE } from './views.ts';
 import { CALLBACK_PREFIX, SIGNAL_TABLE, WAIT_TABLE } from './waits.ts';
 import { type FlowActorOptions, Workload } from './workload.ts';
-import { userFromSession, pickUser, withUser } from './users.ts';
+import { namedUser, userFromSession, pickUser, withUser } from './users.ts';
 
 /** Has a record if the flow was stopped while handlers were running, so that the next load does not count that as a crash. */
 const STOPPED_TABLE = 'stopped';
@@ -424,6 +424,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);
     if (!isFromFlowActor) work.trackInput(correlation, context.now);
+    if (options?.user !== undefined) traceCall(envelope, namedUser(contract ?? {}, data), out);
     const person = sendingPerson(envelope, address);
     if (person !== undefined) out.audit({ kind: 'decision', body: { message: id, sent_by: person } });
     const from = envelope.source === `${address}/${FLOW_ACTOR}` && work.lines.has(subject) ? subject : undefined;

@@ -16,7 +16,9 @@
  */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
-import { userHash } from '../../../core/protocol/user-key.ts';
+import type { Envelope } from '../../../core/protocol/index.ts';
+import { splitScopedKey, userHash } from '../../../core/protocol/user-key.ts';
+import { decodeInputOptions } from './input-options.ts';
 import type { FlowMessage } from './run-payload.ts';
 
 export const USER_TABLE = 'user';
@@ -28,10 +30,14 @@ export type LinkKind = 'message' | 'cause' | 'state' | 'agent';
  * - `reader`: a message that is not theirs and has read one of their signals
  * - `spreader`: a reader that then wrote state or sent messages
  * - `called`: the type of a contract that their messages called in another fleet
+ * - `caller`: `fleet`, if a message of theirs is a call that another fleet made for the same user
  *
  * These are not under `user/`, where a node of release 0.3.0 accepts only a `LinkKind`.
  */
-export type TraceKind = 'sent' | 'reader' | 'spreader' | 'called';
+export type TraceKind = 'sent' | 'reader' | 'spreader' | 'called' | 'caller';
+
+/** The start of the idempotency key of a call from another fleet. */
+export const CALL_KEY_PREFIX = 'shard/';
 
 export const SIGNAL_FIELD_PREFIX = 'signal/';
 
@@ -45,6 +51,22 @@ export function tracePrefix(hash: string): string {
 
 export function traceUser(user: string, kind: TraceKind, name: string, out: Effects): void {
   out.put(USER_TABLE, `${tracePrefix(userHash(user))}${kind}/${name}`, true);
+}
+
+/** If an input is a call that another fleet made for a user, returns that user's id. */
+export function callingUser({ idempotencyKey, subject }: Envelope): string | undefined {
+  return splitScopedKey(idempotencyKey).key.startsWith(CALL_KEY_PREFIX) ? decodeInputOptions(subject)?.user : undefined;
+}
+
+/** Whether `id` names the user with this hash. A call between embedded fleets carries a long id as `user-<hash>`. */
+export function isCallerId(id: string, hash: string): boolean {
+  return userHash(id) === hash || id === `user-${hash}`;
+}
+
+/** Records that a call has reached its user here, unless its data names another user (`named`). */
+export function traceCall(envelope: Envelope, named: string | undefined, out: Effects): void {
+  const caller = callingUser(envelope);
+  if (caller !== undefined && isCallerId(caller, userHash(named ?? caller))) traceUser(named ?? caller, 'caller', 'fleet', out);
 }
 
 /** Tells a signal apart from the others of its message. It is short, so that it cannot confirm a guess of the data. */
