@@ -71,6 +71,17 @@ describe('the setting', () => {
     expect(await memory.recall({ text: 'zebra' })).toEqual({ found: [], gaps: ['no memory matches "zebra"'] });
   });
 
+  it.each([
+    ['a zero vector', () => [0, 0, 0, 0]],
+    ['one of two vectors', (text) => [0, 0, text.length % 2, 1 - (text.length % 2)]],
+  ])('finds by meaning with a one-hot model that gives unknown texts %s', async (_, unknown) => {
+    const { server, memory } = await withServer();
+    const embed = (text) => (/\bcar\b|automobile/.test(text) ? [1, 0, 0, 0] : /doctor/.test(text) ? [0, 1, 0, 0] : unknown(text));
+    server.answer = (input) => [200, { data: input.map((text, index) => ({ index, embedding: embed(text) })) }];
+    await Promise.all(['car parked', 'doctor visit'].map((text) => memory.learn({ text })));
+    expect(await found(memory, 'automobile')).toEqual(['car parked']);
+  });
+
   it('serves ctx.recall in a fleet', async () => {
     const server = await embeddingsServer();
     const Find = defineContract('cars.intent.find.v1', Type.Object({ text: Type.String() }));

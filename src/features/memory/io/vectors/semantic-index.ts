@@ -145,11 +145,9 @@ export class SemanticIndex implements Similar {
   #unrelatedVectors(): Promise<readonly Vector[]> {
     const model = String(this.#tracker.file.model?.probe);
     if (this.#unrelated?.model === model) return this.#unrelated.vectors;
-    const vectors = this.#embedder.documents(UNRELATED_TEXTS, this.#closed).then((all) => {
-      const valid = all.filter((vector) => vector !== null).filter((vector) => this.#backfill.hasModelDimensions(vector));
-      if (valid.length < all.length / 2) throw this.#embedder.invalid('no valid vectors for plain sentences');
-      return valid;
-    });
+    const vectors = this.#embedder
+      .documents(UNRELATED_TEXTS, this.#closed)
+      .then((all) => all.filter((vector) => vector !== null).filter((vector) => this.#backfill.hasModelDimensions(vector)));
     this.#unrelated = { model, vectors };
     vectors.catch(() => (this.#unrelated = null));
     return vectors;
