@@ -1,9 +1,9 @@
 /** The download of a local model's weights, against a stand-in for the hub. */
 import { randomBytes } from 'node:crypto';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { download } from '../../../src/features/memory/io/models/download.ts';
+import { download, reportsDamage } from '../../../src/features/memory/io/models/download.ts';
 import { newHome } from './embeddings-server.ts';
 import { modelHub } from './model-hub.ts';
 
@@ -56,4 +56,23 @@ it('lets several downloads run at once', async () => {
   const { start, expectComplete } = await setUp();
   await Promise.all([start(), start(), start()]);
   expectComplete();
+});
+
+it("keeps the complete file when a third download has taken the partial file's name", async () => {
+  const { hub, path, folder, weights, expectComplete } = await setUp();
+  await download(new URL(`${hub.url}/model.onnx`), path, (received, total) => {
+    if (received < total) return;
+    const partial = join(folder, readdirSync(folder)[0]);
+    renameSync(partial, path);
+    writeFileSync(partial, weights.subarray(0, 10));
+  });
+  expectComplete();
+});
+
+it.each([
+  ['Load model from /cache/model.onnx failed:Protobuf parsing failed.', true],
+  ['Unexpected end of JSON input', true],
+  ['Service unavailable error occurred while trying to load file: "https://hub.example/m/tokenizer.json".', false],
+])('downloads the weights again only after damage: %s', (message, isDamage) => {
+  expect(reportsDamage(new Error(message))).toBe(isDamage);
 });

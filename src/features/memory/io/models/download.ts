@@ -63,7 +63,13 @@ async function transfer(url: URL, path: string, onBytes: OnBytes): Promise<void>
   } finally {
     await file.close();
   }
-  await rename(partial, path);
+  // If another process has finished first, the name may now belong to a third one's incomplete file.
+  if (!existsSync(path)) await rename(partial, path);
+}
+
+/** Whether ONNX Runtime or the JSON parser reports a truncated file. A failed request for a `.json` file is no damage. */
+export function reportsDamage(error: unknown): boolean {
+  return /[Pp]rotobuf parsing failed|does not have a graph|\bJSON\b/.test(errorMessage(error));
 }
 
 async function get(url: URL, headers: Readonly<Record<string, string>>): Promise<Response> {

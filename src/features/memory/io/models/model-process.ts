@@ -6,15 +6,13 @@ import { existsSync, rmSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { isAbsolute, join } from 'node:path';
 import { errorMessage } from '../../../../core/kernel/index.ts';
-import { download } from './download.ts';
+import { download, reportsDamage } from './download.ts';
 import type { ModelMessage, ModelRequest } from './local-models.ts';
 
 const PACKAGE = '@huggingface/transformers';
 const BATCH = 8;
 const WEIGHTS = 'onnx/model.onnx';
 const PROGRESS_STEP_BYTES = 5e6;
-/** How ONNX Runtime and the JSON parser report a truncated file. */
-const DAMAGED = /protobuf parsing failed|does not have a graph|\bJSON\b/i;
 
 interface Tensor {
   tolist(): number[][];
@@ -77,7 +75,7 @@ async function loadOrRepair(request: ModelRequest): Promise<Model> {
   try {
     return await load(request);
   } catch (error) {
-    if (!wasCached || repaired.has(model) || !DAMAGED.test(errorMessage(error))) throw error;
+    if (!wasCached || repaired.has(model) || !reportsDamage(error)) throw error;
     repaired.add(model);
     rmSync(join(cache, model), { recursive: true, force: true });
     return load(request);
