@@ -78,6 +78,7 @@ it("with a user, an id finds only that user's memories", async () => {
     await memory.learn(skill),
     await memory.learn({ ...skill, scope: 'universal' }),
   ];
+  await expect.poll(() => memory.get(others[3]).proposed).toBe(false); // the host signs a universal memory after `learn` returns
   const before = memory.engrams();
   for (const id of others) {
     const attempts = [
