@@ -28,7 +28,7 @@ interface OpenMemory {
   readonly ask: (question: MemoryQuestion) => Promise<unknown>;
 }
 
-type Known = Pick<memory.EngramRecord, 'text' | 'subject'> & { readonly id?: string };
+type Known = Pick<memory.EngramRecord, 'text' | 'subject' | 'relation'> & { readonly id?: string };
 
 export class UserStore {
   readonly #opened: OpenMemory;
@@ -74,6 +74,7 @@ export class UserStore {
       ...(!one.scope.includes('/agent/') && { id: one.id }),
       text: one.text,
       subject: one.subject,
+      relation: one.relation,
     }));
   }
 

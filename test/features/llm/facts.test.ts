@@ -2,6 +2,8 @@ import { learnFacts } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { simulateFleet } from 'skein/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { SimulatedMemories } from '../../../src/features/fleet/testing/memories.ts';
+import { isRelevant } from '../../../src/features/run/agents/context/relevant-notes.ts';
 import { opened } from '../fleet/running-fleets.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, PRICE } from './sdks.ts';
@@ -79,4 +81,29 @@ it('facts end each other in a simulation too', async () => {
     for (const text of ['Lyon', 'Ghent']) await app.call(Say, { who: 'ann', text }).then(() => app.settled());
     expect((await app.call(Say, { who: 'ann', text: '?' })).toSorted()).toEqual(['in Ghent', 'loves Ghent']);
   });
+});
+
+it("a new value of a subject leaves the subject's other relations", async () => {
+  const facts = [{ text: 'The car is blue', subject: 'car', value: 'blue' }];
+  const server = await modelServer(() => ({ text: JSON.stringify({ facts }) }));
+  const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>
+    learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE }),
+  );
+  const app = await opened(fleet({ name: 'shop', agents: [desk] }));
+  const memory = await app.memory();
+  for (const [relation, object] of Object.entries({ is: 'red', needs: 'diesel' }))
+    await memory.learn({ text: `The car ${relation} ${object}`, subject: 'car', relation, object }, { user: 'ann' });
+  await app.call(Say, { who: 'ann', text: 'My car is blue now' });
+  await app.settled();
+  const { memories } = await memory.forUser('ann').list();
+  expect(memories.map(({ text }) => text)).toEqual(['The car is blue', 'The car needs diesel']);
+});
+
+it('a simulated memory selects coding notes by relevance and by tag', async () => {
+  const store = new SimulatedMemories(() => 1);
+  const learn = (text, tags) => store.learn({ text, tags }, { agent: 'agent:shop/desk', idempotencyKey: text }, 0);
+  const [parser, theme] = [await learn('The parser is strict', []), await learn('Add the theme last', ['rule'])];
+  const text = 'Add the parser';
+  expect(await store.search({ text }, { accepts: (why) => isRelevant(why, text, text) })).toEqual([parser]);
+  expect(await store.search({ tags: ['rule'] }, {})).toEqual([theme]);
 });

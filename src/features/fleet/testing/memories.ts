@@ -6,6 +6,7 @@ import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
 import { FactPeriods } from '../../memory/core/fact-periods.ts';
+import { isStopWord } from '../../memory/io/recall/keywords.ts';
 
 const LIMIT = 10;
 
@@ -27,18 +28,20 @@ export class SimulatedMemories implements RecallStore {
   }
 
   async search(
-    { text = '', limit = LIMIT, filter = {}, validAt = this.#now() }: memory.RecallRequest,
+    { text = '', limit = LIMIT, filter = {}, tags, validAt = this.#now() }: memory.RecallRequest,
     caller: Caller,
   ): Promise<readonly string[]> {
     const wanted = wordsIn(text);
     return [...this.#records.values()]
       .filter((record) => isVisible(record, caller) && memoryMetadata.matches(filter, record.metadata))
+      .filter((record) => tags?.some((tag) => record.tags.includes(tag)) !== false)
       .map((record) => this.#periods.apply(record))
       .filter(({ validFrom, validTo }) => (validFrom ?? 0) <= validAt && validAt <= (validTo ?? Infinity))
-      .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)).length }))
-      .filter(({ shared }) => shared > 0 || wanted.length === 0)
-      .toSorted((a, b) => b.shared - a.shared)
+      .map(({ id, text: known }) => ({ id, shared: wordsIn(known).filter((word) => wanted.includes(word)) }))
+      .filter(({ shared }) => shared.length > 0 || wanted.length === 0)
+      .toSorted((a, b) => b.shared.length - a.shared.length)
       .slice(0, limit)
+      .filter(({ shared }) => caller.accepts?.(explain(shared)) !== false)
       .map(({ id }) => id);
   }
 
@@ -125,4 +128,9 @@ function isVisible({ scope }: memory.EngramRecord, caller: Caller): boolean {
 
 function wordsIn(text: string): readonly string[] {
   return [...new Set(text.toLowerCase().match(/[\p{L}\p{N}]+/gu))];
+}
+
+/** The `why` that a real recall gives for these shared words. */
+function explain(shared: readonly string[]): string {
+  return `matches ${shared.flatMap((word) => (isStopWord(word) ? [] : `"${word}"`)).join(', ')}`;
 }

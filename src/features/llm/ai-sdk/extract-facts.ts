@@ -32,6 +32,8 @@ export interface KnownFact {
   readonly id?: string | undefined;
   readonly text: string;
   readonly subject?: string | null;
+  /** A new value of the subject ends the fact only if this is `is`. */
+  readonly relation: string | null;
 }
 
 /** Calls a model of another SDK, and returns its answer as parsed JSON. */
@@ -114,7 +116,11 @@ function toLearnRequest(fact: unknown, known: readonly KnownFact[]): memory.Lear
   // Unless a date orders the values of a subject, the fact names the earlier ones, so that no conflict rule keeps them.
   const endsSubject = hasValue && (!fits || Number.isNaN(date));
   const replaces = known.flatMap((one) =>
-    one.id !== undefined && one.text !== text && (named.has(one.id) || (endsSubject && one.subject === subject)) ? one.id : [],
+    one.id !== undefined &&
+    one.text !== text &&
+    (named.has(one.id) || (endsSubject && one.subject === subject && one.relation === 'is'))
+      ? one.id
+      : [],
   );
   const request: memory.LearnRequest = {
     text,

@@ -47,8 +47,10 @@ export async function learnFacts(
     settings: durable(ctx, { model }, { ...durableOptions, stream: false }),
     conversation: transcript,
     // A user's fact replaces only memories of the scope that it goes into. Without a user, tags may mark a fact as someone else's.
-    known: Array.from(recalled.values(), ({ id, scope, tags, text, subject }) =>
-      (user === undefined ? tags.length === 0 : USER_SCOPE.test(scope)) ? { id, text, subject } : { text, subject },
+    known: Array.from(recalled.values(), ({ id, scope, tags, text, subject, relation }) =>
+      (user === undefined ? tags.length === 0 : USER_SCOPE.test(scope))
+        ? { id, text, subject, relation }
+        : { text, subject, relation },
     ),
     now: time,
     instructions,

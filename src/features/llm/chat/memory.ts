@@ -95,8 +95,8 @@ export class TurnMemory {
         settings: extractor(model, { ...options, stream: false, modelStep: EXTRACTION_STEP }),
         conversation,
         // A fact can replace only the memories of its own scope, which all of the user's agents share.
-        known: this.#recalled.map(({ id, scope, text, subject }) =>
-          /^instance\/~user\/\w+$/.test(scope) ? { id, text, subject } : { text, subject },
+        known: this.#recalled.map(({ id, scope, text, subject, relation }) =>
+          /^instance\/~user\/\w+$/.test(scope) ? { id, text, subject, relation } : { text, subject, relation },
         ),
         now: ctx.message.time,
         instructions,
