@@ -134,8 +134,16 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
   }
   const client: HttpClient = {
     async send(contract, data, how = {}) {
-      const { key, traceparent, tracestate, at: time, ...others } = typeof how === 'string' ? ({ key: how } as SendOptions) : how;
+      const {
+        key,
+        traceparent,
+        tracestate,
+        at: time,
+        onConflict = 'throw',
+        ...others
+      } = typeof how === 'string' ? ({ key: how } as SendOptions) : how;
       if ('user' in others) throw new InvalidOptionError('send: unknown option "user": use forUser()');
+      if (onConflict !== 'throw') throw new InvalidOptionError('send: over HTTP, "onConflict" can only be "throw"');
       // Unknown options are passed on, and the server rejects them.
       const rest = copyJson({ ...others, at: time === undefined ? time : Number(time) }, 'the options of send') as object;
       // The server uses `defaultKey` if the message has no other idempotency key, so that a retried request is not sent twice.
