@@ -47,4 +47,3 @@ export const USER_SCOPE_PREFIX = 'instance/~user/';
 export function isLinkScope(scope: string): boolean {
   return scope.startsWith(USER_SCOPE_PREFIX) && scope.slice(scope.indexOf('/', USER_SCOPE_PREFIX.length)) === '/common';
 }
-

@@ -36,3 +36,4 @@ export { RIBLT_CELL_BYTES, RibltSketch } from './riblt.ts';
 export { TimingWheel } from './timing-wheel.ts';
 export { compareStamps, HybridClock, type HybridStamp } from './hybrid-clock.ts';
 export { INVISIBLE, spellOut } from './invisible-text.ts';
+export { isStopWord } from './stop-words.ts';

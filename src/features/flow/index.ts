@@ -65,7 +65,17 @@ export {
   type ReadFlagOptions,
 } from './flag.ts';
 export { asFinal, asStorageFailure, isFinal, takeDetail, withDetail } from './failures.ts';
-export type { Drained, DrainOptions, FlowDefinition, MessageId, Receipt, ResultOptions, RetryOptions, UserMethodName, UserView } from './flow.ts';
+export type {
+  Drained,
+  DrainOptions,
+  FlowDefinition,
+  MessageId,
+  Receipt,
+  ResultOptions,
+  RetryOptions,
+  UserMethodName,
+  UserView,
+} from './flow.ts';
 export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed } from './fuzz.ts';

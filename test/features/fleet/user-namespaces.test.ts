@@ -57,7 +57,7 @@ describe('an embedded fleet', () => {
     // After a restart, a retried message waits for the store, so it is not handled in the commit of the command.
     const app = await fleet({ name: 'shop', agents: [agent('echo', { offers: [Echo] }, ({ from }) => from)] }).open({ home });
     try {
-      const results = [];
+      const results: string[] = [];
       for (const { key, resume } of await app.deadLetters()) {
         await app.retry(key);
         results.push(await app.result(resume.message));

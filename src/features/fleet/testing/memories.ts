@@ -3,10 +3,10 @@
  * by the number of shared words instead of using the real index.
  */
 import { type memory, memoryMetadata } from '../../../core/contracts/index.ts';
+import { isStopWord } from '../../../core/structures/stop-words.ts';
 import type { Caller, RecallStore } from '../memory/context-methods.ts';
 import { isUserScope, userScopeFor } from '../../memory/core/access.ts';
 import { FactPeriods } from '../../memory/core/fact-periods.ts';
-import { isStopWord } from '../../memory/io/recall/keywords.ts';
 
 const LIMIT = 10;
 

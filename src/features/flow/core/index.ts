@@ -108,7 +108,10 @@ export {
 export { isKeyedByUser } from './erasure.ts';
 export type { ErasureRequest } from './erasure-request.ts';
 export {
+  CALL_KEY_PREFIX,
+  callingUser,
   hashStateOwner,
+  isCallerId,
   type LinkKind,
   sentSignalName,
   SIGNAL_FIELD_PREFIX,

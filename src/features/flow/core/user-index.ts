@@ -14,10 +14,10 @@
  *   signal/<type>/<field>        the field that names the user in a signal's contract; empty if it has none
  *   trace/<hash>/<kind>/<name>   where their data went outside their own messages; see `TraceKind`
  */
-import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Json, sha256Hex, splitScopedKey } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
-import { splitScopedKey, userHash } from '../../../core/protocol/user-key.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import { decodeInputOptions } from './input-options.ts';
 import type { FlowMessage } from './run-payload.ts';
 

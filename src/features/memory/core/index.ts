@@ -21,7 +21,6 @@ export {
   baseScopeName,
 } from './access.ts';
 export type { CommonLink } from './user-links.ts';
-export { FactPeriods } from './fact-periods.ts';
 export { DEFAULTS, type MemoryConfig } from './config.ts';
 export { openScope, Scope, type ScopeOptions } from './scope.ts';
 export { type Change, openWriter, ScopeWriter } from './writer.ts';

@@ -1,5 +1,4 @@
 /** The entry point of the memory's search adapters: the keyword index, embeddings, ranking and local models. */
-export { isStopWord } from './recall/keywords.ts';
 export { MemoryIndex } from './recall/memory-index.ts';
 export type { Rerank } from './recall/rerank.ts';
 export { recall } from './recall/search.ts';

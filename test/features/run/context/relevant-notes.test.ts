@@ -15,7 +15,7 @@ const NOTES = [
 const STORY =
   'Customers have asked for this twice, and it is a small thing that their admins would like to see before the summer.';
 
-async function notesFor(title, body = '', similar) {
+async function notesFor(title, body = '', similar?) {
   const text = `${title}\n\n${body}`;
   const { found } = await searchIn(NOTES)({ text }, {}, similar);
   return found

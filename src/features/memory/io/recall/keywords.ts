@@ -2,6 +2,7 @@
  * Parses a recall query into keywords. Each keyword has the full-text expressions that match it, and fallbacks to try if no
  * memory does.
  */
+import { isStopWord } from '../../../../core/structures/stop-words.ts';
 import {
   characterPairs,
   splitIntoChunks,
@@ -14,17 +15,6 @@ import {
 } from './terms.ts';
 import { matchAll, matchAny } from './index-file.ts';
 
-/** Stop words are indexed, but searched for only if the query has nothing else. */
-const STOP_WORDS = new Set(
-  `a about also am an and any are as at be been being but by can could did do does for from had happened has have he her hers him his
-  how i if in into is it its me my of on or our please she should so some than that the their them then there these they this those to
-  us was we were what when where which who whom whose why will with would you your
-  der das dem den ein eine einen ist sind und von wie wo wer zu le la les un une est et du des el los las una que
-  的 了 是 在 和 与 吗 呢 吧 啊 我 你 他 她 它 这 那 有 把 被 就 都 也 个 我们 什么 怎么 如何 为什么 哪里 哪个 在哪 什麼 怎麼 何
-  から まで より など した して する ない れる いる ある あり まし でし この その これ それ どこ なに いつ なぜ だれ どう では には とは ので
-  のは でも たい こと について ください ている
-  무엇 어디 언제 누구 어떻게 왜 뭐 은 는 이 가 을 를 의 에 에서 로 으로 와 과 도`.split(/\s+/),
-);
 /** Japanese verb endings and single-character particles, as the segmenter splits them off. */
 const KANA_GRAMMAR = /^(?:\p{sc=Hira}|っ.|.{0,2}(?:ます|ました|ません|です|でした)か?)$/u;
 /** Stop words that are names when written in capitals, such as `US` and `IT`. */
@@ -70,14 +60,10 @@ export function parseKeywords(query: string): readonly Keyword[] {
     const { text, word = text, forms, isAcronym = false } = keyword;
     const key = forms[0]!.match;
     if (!all.has(key)) all.set(key, keyword);
-    const isSignificant = isAcronym || !(STOP_WORDS.has(word) || KANA_GRAMMAR.test(text));
+    const isSignificant = isAcronym || !(isStopWord(word) || KANA_GRAMMAR.test(text));
     if (isSignificant && !significant.has(key)) significant.set(key, keyword);
   }
   return [...([...significant.values()].some(({ isPhrase }) => isPhrase !== true) ? significant : all).values()];
-}
-
-export function isStopWord(word: string): boolean {
-  return STOP_WORDS.has(word);
 }
 
 export function plainKeyword(text: string, word: string): Keyword {
@@ -124,7 +110,7 @@ function wordKeyword({ text, folded, parts }: Word): Keyword {
     if (parts.length === 2 && parts.some((part) => /^\d/.test(part))) {
       return { ...whole, fallback: [{ text: whole.text, forms: [spelledOut] }] };
     }
-    const fallback = parts.filter((part) => !STOP_WORDS.has(part) && part.length > 1).map((part) => plainKeyword(part, part));
+    const fallback = parts.filter((part) => !isStopWord(part) && part.length > 1).map((part) => plainKeyword(part, part));
     return { ...whole, forms: [...whole.forms, spelledOut], fallback };
   }
   // Müller is also written Mueller.
@@ -169,7 +155,7 @@ function* segmentedKeywords(run: string): Generator<Keyword, void> {
   }
   // The segmenter splits names and technical terms, so reward memories in which neighbouring words are adjacent.
   for (const [i, word] of words.slice(1).entries()) {
-    if ([words[i]!, word].some((each) => STOP_WORDS.has(each) || KANA_GRAMMAR.test(each))) continue;
+    if ([words[i]!, word].some((each) => isStopWord(each) || KANA_GRAMMAR.test(each))) continue;
     yield { text: words[i] + word, forms: [{ match: substringMatch(words[i] + word), weight: 1 }], isPhrase: true };
   }
   // Also search for a hiragana run as a whole, because the segmenter splits an unknown word into what look like particles.
@@ -196,7 +182,7 @@ function koreanKeyword(word: string): Keyword {
   const rest = bare.length < 4 ? [] : [{ text: bare.slice(-2), forms: [{ match: substringMatch(bare.slice(-2)), weight: 0.5 }] }];
   // A word that ends in one of these syllables is a verb. Its ending is only grammar, so `rest` is not used.
   const isVerb = /[다요까]$/.test(bare);
-  return { text: STOP_WORDS.has(bare) ? bare : word, forms, fallback: isVerb ? shorter : [...shorter, ...rest] };
+  return { text: isStopWord(bare) ? bare : word, forms, fallback: isVerb ? shorter : [...shorter, ...rest] };
 }
 
 /** Returns an FTS5 expression for the memories that contain all character pairs of `text`. */

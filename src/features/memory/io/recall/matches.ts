@@ -2,10 +2,11 @@
  * Looks up the keywords of a recall query in the full-text index, and scores each occurrence with BM25. A *row* is a memory's row
  * id in the index. The row id also encodes the memory's approximate length, as one of `LENGTH_CLASSES` classes.
  */
+import { isStopWord } from '../../../../core/structures/stop-words.ts';
 import { compoundsWith, splitCompound } from './compounds.ts';
 import { FREQUENCIES, hourMark, filterMark, frequencyToken, TOPIC } from './document.ts';
 import { matchAny, type Corpus, type IndexFile, LENGTH_CLASSES, approximateTermCount } from './index-file.ts';
-import { isStopWord, type Keyword, parseKeywords, plainKeyword } from './keywords.ts';
+import { type Keyword, parseKeywords, plainKeyword } from './keywords.ts';
 import { type Period, findPeriod } from './periods.ts';
 import { toIndexTerm } from './terms.ts';
 
