@@ -28,7 +28,7 @@ describe('a relay that is not trusted', () => {
     skein(desktop, 'learn', 'it moved to quay 5', '--scope', 'reef', '--fact', 'anemone = quay 5');
     skein(desktop, 'sync', server);
     skein(laptop, 'sync', server);
-    expect(skein(laptop, 'conflicts')).toMatchObject({ conflicts: [{ about: 'anemone is' }] });
+    expect(skein(laptop, 'recall', 'anemone')).toMatchObject({ found: [{ text: 'it moved to quay 5' }] });
     skein(laptop, 'revoke', card(desktop), '--scope', 'reef');
     skein(laptop, 'learn', 'the urchin is for nobody else', '--scope', 'reef');
     skein(laptop, 'sync', server);
