@@ -15,7 +15,7 @@ describe('an embedded fleet', () => {
     await app.call(Echo, {});
     const sent = [
       app.send(Hold, { from: 'ann' }, { id: 'x' }),
-      app.signal('x', Reply, { from: 'a' }),
+      app.signal('x', Reply.type, { from: 'a' }),
       app.signal('x', Reply, { from: 'ann' }),
     ];
     expect((await Promise.all(sent)).slice(1)).toEqual([true, true]);
