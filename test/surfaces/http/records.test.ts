@@ -105,7 +105,10 @@ describe('the records of a state directory', () => {
 
   it('verifies once for concurrent requests, and reports tampering', async () => {
     const [first, second] = await Promise.all([read(api, '/verification'), read(api, '/verification')]);
-    expect(first).toMatchObject({ result: 'verified', startedAt: second.startedAt });
+    // Only the encrypted memory of the previous test cannot be checked.
+    const unchecked = [expect.stringMatching(/vault: its records were not checked/)];
+    expect(first).toMatchObject({ result: 'incomplete', unchecked, findings: [], startedAt: second.startedAt });
+    expect(first.ledgers.filter(({ sound }) => !sound)).toEqual([]);
     const names = ({ ledgers, items = ledgers }) => new Set(items.map(({ name }) => name));
     expect(names(first)).toEqual(names(await read(api, '/ledgers')));
     await api.fleets[0].close();
