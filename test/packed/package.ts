@@ -12,7 +12,7 @@ const NPM_MS_MAX = 900_000; // an install from git fetches the build tools and b
 const NPM_BYTES_MAX = 16 * 1024 * 1024; // `pack --json` lists every file
 const run = promisify(execFile);
 const QUIET = ['--prefer-offline', '--no-audit', '--no-fund', '--no-save', '--loglevel=error', '--fetch-retries=0'];
-const BUILD_TOOLS = ['node', 'typescript', '@types/node'];
+const BUILD_TOOLS = ['hash-wasm', 'node', 'typescript', '@types/node'];
 /** The code that the build runs or bundles. */
 const BUILD_SOURCES = ['tools/pack*', 'tools/console*', 'src/surfaces/console/page', ':!*.test.ts'];
 const IMPORT = "(^(import|export|[}]).* from |^@?import |import[(])'[^']+'";

@@ -79,9 +79,10 @@ export function applicationMethods(service: UserService, flow: Pick<Flow, 'signa
   return {
     forgetUser: (user, by) => service.forgetUser(user, by),
     exportUser: (user) => service.exportUser(user),
-    signal(id: string, given: unknown, ...rest: unknown[]) {
+    async signal(id: string, given: unknown, ...rest: unknown[]) {
+      const contract = isContract(given) ? given : undefined;
       const sent = flow.signal(id, given as string, ...(rest as []));
-      return isContract(given) ? withSignalContract(service, given.type, given.user, sent) : sent;
+      return contract === undefined ? sent : withSignalContract(service, contract.type, contract.user, sent);
     },
   };
 }
