@@ -1,6 +1,9 @@
 /**
  * `layout-3.db.gz` was written by release 0.1.0: the tally below, after adding 1, 2 and 3 under the keys `order 1` to `order 3`. Its
  * clock was set to the year 2200, so that the keys have not expired.
+ *
+ * `layout-4.db.gz` was written by release 0.3.0 with the same clock: the shop below, killed after it had completed the order `done`,
+ * while `open` was in its second step and `last` was queued.
  */
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -8,8 +11,9 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { defineContract, openHost, type Actor, Type } from '../../../src/index.ts';
-import { queryStore, readEntries, readStore } from '../../../src/runtime/embedded/store/index.ts';
+import { partitionDirectory } from '../../../src/features/fleet/names.ts';
+import { agent, defineContract, fleet, openHost, type Actor, Type } from '../../../src/index.ts';
+import { queryStore, readEntries, readJournal, readStore, verifyLedger } from '../../../src/runtime/embedded/store/index.ts';
 
 const Add = defineContract('tally.intent.add.v1', Type.Object({ amount: Type.Integer() }, { additionalProperties: false }));
 const RELEASED = gunzipSync(readFileSync(new URL('layout-3.db.gz', import.meta.url)));
@@ -68,7 +72,7 @@ it('migrates a store of layout 3 with its records, ledger and idempotency keys',
     expect(await host.ask('tally', null)).toBe(10);
     await host.close();
   }
-  expect(sql('PRAGMA user_version')).toEqual([4]);
+  expect(sql('PRAGMA user_version')).toEqual([5]);
   expect(readStore(path, [['host', 'dedupe']]).records).toEqual([]);
   expect(readEntries(path).slice(0, before.length)).toEqual(before);
 });
@@ -83,8 +87,35 @@ it('leaves layout 3 whole when the opening transaction does not commit', async (
   await host.close();
 });
 
-it('refuses a newer layout and advises an upgrade', async () => {
-  sql('PRAGMA user_version = 5');
-  await expect(open()).rejects.toThrow(/has store layout 5, this version reads 1 to 4: use a newer Skein$/);
+it('migrates a store of layout 4, whose handlers continue after their stored steps', async () => {
+  const directory = partitionDirectory(home, 'shop', 0);
+  path = join(directory, 'store.db');
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(path, gunzipSync(readFileSync(new URL('layout-4.db.gz', import.meta.url))));
+  const [entries, [journal]] = [readEntries(path), readJournal(path)];
+  expect(sql('PRAGMA user_version')).toEqual([4]);
+
+  const Order = defineContract('order', Type.Object({ text: Type.String() }), { result: Type.String() });
+  const shop = agent('shop', { offers: [Order] }, async ({ text }, ctx) => {
+    const reserved = await ctx.step('reserve', () => `${text} reserved`);
+    return ctx.step('ship', () => `${reserved}, shipped`);
+  });
+  const [done, begun] = ['done', 'open'].map((word) => word.padEnd(20_000, '.'));
+  for (const _ of ['migrating', 'afterwards']) {
+    const app = await fleet({ name: 'shop', agents: [shop] }).open({ home });
+    expect(await app.call(Order, { text: done }, 'done')).toBe(`${done} reserved by 0.3.0, shipped by 0.3.0`);
+    expect(await app.call(Order, { text: begun }, 'open')).toBe(`${begun} reserved by 0.3.0, shipped`);
+    expect(await app.call(Order, { text: 'last' }, 'last')).toBe('last reserved, shipped');
+    await app.close();
+  }
   expect(sql('PRAGMA user_version')).toEqual([5]);
+  expect(readEntries(path).slice(0, entries.length)).toEqual(entries);
+  expect(readJournal(path)[0]).toEqual(journal);
+  expect(verifyLedger(path).findings).toEqual([]);
+});
+
+it('refuses a newer layout and advises an upgrade', async () => {
+  sql('PRAGMA user_version = 6');
+  await expect(open()).rejects.toThrow(/has store layout 6, this version reads 1 to 5: use a newer Skein$/);
+  expect(sql('PRAGMA user_version')).toEqual([6]);
 });

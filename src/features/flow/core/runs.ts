@@ -715,10 +715,11 @@ export class Runs {
       }
       // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
-      if (input !== undefined) this.#recordLatency(WHOLE, now - input.at, out);
+      if (input !== undefined) this.#recordLatency(WHOLE, Math.max(0, now - input.at), out);
     }
-    work.series.completed(agent, now - at, now, out);
-    this.#recordLatency(agent, now - at, out);
+    const latency = Math.max(0, now - at); // the clock may have been set back since an earlier incarnation accepted the message
+    work.series.completed(agent, latency, now, out);
+    this.#recordLatency(agent, latency, out);
   }
 
   /**
