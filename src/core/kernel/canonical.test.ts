@@ -28,6 +28,11 @@ describe('canonical JSON', () => {
     fc.assert(fc.property(json, (value) => canonicalJson(reversed(value)) === canonicalJson(value)));
   });
 
+  it('escapes a long text like a short one', () => {
+    for (const char of ['a', '"', '\\', '\0', '\n', '\u001f', '\u007f', 'ä', '\u2028', '\uffff', '😀', '\ud83d', '\ude00'])
+      expect(canonicalJson('x'.repeat(2000) + char)).toBe(JSON.stringify('x'.repeat(2000) + char));
+  });
+
   it('is JSON that reads back as the same value', () => {
     fc.assert(
       fc.property(json, (value) => {

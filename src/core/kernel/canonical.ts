@@ -118,6 +118,14 @@ export function equalJson(a: unknown, b: unknown): boolean {
 
 const MAY_NEED_ESCAPING = /[^ !#-[\]-~]/; // anything except printable ASCII that needs no escaping
 
+const CONTROL = /[^ -\uffff]/;
+const LONE_SURROGATE = /\p{Surrogate}/u;
+const LONG_CHARS = 1024; // from this length, four simple scans are quicker than that pattern
+
 function quoted(text: string): string {
-  return MAY_NEED_ESCAPING.test(text) ? JSON.stringify(text) : `"${text}"`;
+  const needsEscaping =
+    text.length < LONG_CHARS
+      ? MAY_NEED_ESCAPING.test(text)
+      : text.includes('"') || text.includes('\\') || CONTROL.test(text) || LONE_SURROGATE.test(text);
+  return needsEscaping ? JSON.stringify(text) : `"${text}"`;
 }

@@ -55,7 +55,8 @@ interface Payload {
  */
 export function acceptPayload(value: unknown, description: string, validator?: Pick<Validator, 'parse'> | null): Json {
   const copy = validator == null ? copyJson(value, description) : (validator.parse(value, description) as Json);
-  if (!fits(copy, INLINE_CHARS_MAX) && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
+  const isSmall = charsAtLeast(copy, INLINE_CHARS_MAX, 0) <= INLINE_CHARS_MAX; // then it is below the limit however it is escaped
+  if (!isSmall && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
     throw new PayloadTooLargeError(description, PAYLOAD_BYTES_MAX);
   return copy;
 }
@@ -63,6 +64,11 @@ export function acceptPayload(value: unknown, description: string, validator?: P
 /** Whether `storePayload` would return the value itself. Lets a hot path skip the promise. */
 export function staysInline(value: Json, contract?: ContractKeys): boolean {
   return !hasBlobField(value) && fits(value, contract?.risk === 'gated' ? GATED_CHARS_MAX : INLINE_CHARS_MAX);
+}
+
+/** Like `staysInline`, for the output of `JSON.stringify`, which quoting at most doubles. */
+export function textStaysInline(json: string): boolean {
+  return json.length * 2 + 2 <= INLINE_CHARS_MAX || staysInline(json);
 }
 
 /**

@@ -27,7 +27,7 @@ import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from './failures.ts';
 import type { MapItem } from './map-items.ts';
-import { loadPayload, staysInline, storePayload } from './payloads.ts';
+import { loadPayload, storePayload, textStaysInline } from './payloads.ts';
 import { unrecorded } from './promise-graph.ts';
 import type { Publisher, StepOutput } from './publisher.ts';
 import { retryPolicy } from './retry-options.ts';
@@ -328,7 +328,8 @@ export class StepRunner {
       flow?.unstored.set(idempotencyKey, result);
       hasWritten = output.hasWritten;
     }
-    const stored = result === null || staysInline(result) ? result : await storePayload(environment.blobs, result, description);
+    const stored =
+      result === null || textStaysInline(result) ? result : await storePayload(environment.blobs, result, description);
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     const send = (): void =>
       void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {

@@ -34,6 +34,7 @@ const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
 const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
 const ROUTINE_PER_BATCH_MAX = 16; // routine decisions kept per batch, so that under load the log covers 30 s rather than 2 s
+const ROUTINE_CHARS_MAX = 16_384; // the same bound for decisions with large inputs
 /** Decisions not yet written, by log path. Module-level, because hosts in one process may share a state directory. */
 const unwrittenDecisions = new Map<string, string[]>();
 
@@ -143,6 +144,9 @@ export class NewerPolicyFormatError extends SkeinError {
 /** The subfolders whose files can be copied to another state directory, with the methods `shared` and `putShared`. */
 const SHARED_FOLDERS = ['sets', 'proposals', 'capabilities'];
 const isShared = (name: string): boolean => SHARED_FOLDERS.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
+
+const isFullBatch = (lines: readonly string[]): boolean =>
+  lines.length >= ROUTINE_PER_BATCH_MAX || lines.reduce((chars, line) => chars + line.length, 0) >= ROUTINE_CHARS_MAX;
 
 const toVersionedJson = (value: unknown): string => JSON.stringify({ format: FORMAT, ...(value as object) });
 
@@ -262,7 +266,7 @@ export class PolicyFiles {
    */
   recordDecision(decision: unknown, isRoutine = false): void {
     const lines = unwrittenDecisions.get(this.#decisionsPath);
-    if (!this.#recordsDecisions || (isRoutine && (lines?.length ?? 0) >= ROUTINE_PER_BATCH_MAX)) return;
+    if (!this.#recordsDecisions || (isRoutine && lines !== undefined && isFullBatch(lines))) return;
     const line = toVersionedJson(decision);
     if (line.length > DECISION_CHARS_MAX) return;
     if (lines !== undefined) return void lines.push(line);

@@ -16,10 +16,11 @@ export function withValueReferences<T extends JournalInput>(inputs: readonly T[]
   const withReference = (request: JournaledRequest): JournaledRequest => {
     if (typeof request.value !== 'string') return request;
     // Records are canonical JSON with sorted keys. A match at the very end can only be the record's own `value` field.
+    // For a long value, comparing a slice is much quicker than `endsWith`.
     const ending = `,"value":${JSON.stringify(request.value)}}`;
     for (let index = nextWrite; index < writes.length; index++) {
       const { key, value } = writes[index]!;
-      if (value === null || !key.startsWith(request.key) || !value.endsWith(ending)) continue;
+      if (value === null || !key.startsWith(request.key) || value.slice(-ending.length) !== ending) continue;
       nextWrite = index + 1;
       const { value: _value, ...others } = request;
       return { valueIn: index, ...others };
