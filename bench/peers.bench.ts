@@ -37,8 +37,8 @@ const HTTP_METRICS: readonly Metric[] = [
   { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms' },
 ];
 const LARGE_METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher' },
-  { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB' },
+  { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
+  { key: 'diskKb', name: 'Disk per item with 20 kB payloads', unit: 'kB', target: { value: 70 } },
 ];
 
 export default async function peersBench(): Promise<readonly Measurement[]> {

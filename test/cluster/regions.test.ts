@@ -9,6 +9,7 @@ import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { Database } from '../../src/runtime/postgres/index.ts';
 import { shard } from '../../src/shards.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
+import { unpacked } from '../features/fleet/erasure.ts';
 
 const MARKER = 'zanzibarquokka';
 const LARGE = 'x'.repeat(70_000);
@@ -68,7 +69,7 @@ async function tablesWithMarker(url) {
   const found = [];
   for (const { name } of await database.query("SELECT tablename AS name FROM pg_tables WHERE schemaname = 'skein' ORDER BY 1")) {
     const cells = (await database.query(`SELECT * FROM skein.${String(name)}`)).flatMap((row) => Object.values(row));
-    if (cells.some((cell) => hasMarker(Buffer.isBuffer(cell) ? cell : JSON.stringify(cell)))) found.push(name);
+    if (cells.some((cell) => hasMarker(Buffer.isBuffer(cell) ? unpacked(cell) : JSON.stringify(cell)))) found.push(name);
   }
   return found;
 }

@@ -12,6 +12,7 @@ import {
 } from '../../core/protocol/ledger.ts';
 import type { MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
+import { compressRow } from '../embedded/store/journal-compression.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
 
 const COMMITS_MAX = 1000;
@@ -93,11 +94,18 @@ export class CommitGroup {
     for (const write of commit.writes) this.#writes.set(`${write.room}\0${write.table}\0${write.key}`, write);
   }
 
-  /** Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. */
-  seal(): SealedGroup {
+  /**
+   * Closes the group and builds its rows. Call it once per group and in order, because it appends to the Merkle log. A compressed
+   * journal row is stored in `inputs`, and its `writes` is empty.
+   */
+  seal(compresses = false): SealedGroup {
     const { id, incarnation, holder, range } = this.#tenure;
     const entries = new EntryRows(range);
     const journal: JournalRow[] = [];
+    const addRow = (commit: number, kind: number, inputs: Uint8Array, writes: Uint8Array): void => {
+      if (compresses) journal.push([this.first + commit, kind, compressRow({ inputs, writes }), EMPTY_BYTES]);
+      else journal.push([this.first + commit, kind, inputs, writes]);
+    };
     unpack(this.#packet.take(), this.#packet.length, {
       onWrite: () => {},
       onEntries({ count, lengths, headers, bodies }) {
@@ -110,8 +118,8 @@ export class CommitGroup {
       // A commit has up to two journal rows, because inputs are kept for different times. Kind 0 (`full`) is kept until it is
       // pruned, and kind 1 (`window`) only up to a size limit. The commit's writes are stored in the first of its rows.
       onJournal: (commit, full, window, writes) => {
-        if (full !== null) journal.push([this.first + commit, 0, full, writes]);
-        if (window !== null) journal.push([this.first + commit, 1, window, full === null ? writes : EMPTY_BYTES]);
+        if (full !== null) addRow(commit, 0, full, writes);
+        if (window !== null) addRow(commit, 1, window, full === null ? writes : EMPTY_BYTES);
       },
     });
     const puts: SealedGroup['puts'][number][] = [];

@@ -2,12 +2,13 @@
 import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
+import { compressRow, isCompressedRow } from '../embedded/store/journal-compression.ts';
 import { type ErasedParts, withoutParts } from '../embedded/store/journal-parts.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import { postgresBlobs } from './blobs.ts';
 import type { Database, Queryable } from './database.ts';
 import { type Block, journalBlock, ledgerBlock } from './history-index.ts';
-import { decrypted, inSnapshot, type Span, type StoredHost, WHOLE_LOG } from './history-rows.ts';
+import { inSnapshot, readableRow, type Span, type StoredHost, WHOLE_LOG } from './history-rows.ts';
 import { sweepBlobs } from './prune-blobs.ts';
 import { readRecords } from './records.ts';
 import { postgresSearch } from './search-tables.ts';
@@ -70,8 +71,11 @@ async function eraseRow(transaction: Queryable, host: StoredHost, parts: ErasedP
   const select = `SELECT inputs, writes FROM skein.journal WHERE ${where} FOR UPDATE`;
   const [stored] = await transaction.query<Pick<JournalRow, 'inputs' | 'writes'>>(select, rowKey);
   if (stored === undefined) return; // pruned meanwhile
-  const row = { incarnation, sequence, class: kind, inputs: decrypted(host, stored.inputs), writes: stored.writes };
+  const row = readableRow(host, { incarnation, sequence, class: kind, ...stored });
   const { inputs, writes } = withoutParts(row, parts.slice(3), host.cipher);
   const storedInputs = host.cipher == null ? inputs : Buffer.from(host.cipher.encrypt(asBuffer(inputs).toString()));
-  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...rowKey, storedInputs, writes]);
+  const columns = isCompressedRow(stored.inputs)
+    ? [compressRow({ inputs: storedInputs, writes }), Buffer.alloc(0)]
+    : [storedInputs, writes];
+  await transaction.query(`UPDATE skein.journal SET inputs = $5, writes = $6 WHERE ${where}`, [...rowKey, ...columns]);
 }

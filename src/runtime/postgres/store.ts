@@ -35,6 +35,7 @@ import { readActiveRecords, readLedger, readRecords } from './records.ts';
 import { writeShared } from './shared-commits.ts';
 import { migrateStore } from './store-tables.ts';
 import { beginTenure, type LogicalHost } from './tenure.ts';
+import { vacuumRecords } from './vacuum.ts';
 
 const CLOSING_MS = 5000; // how long `close` waits for an unavailable database
 
@@ -198,8 +199,9 @@ export class PostgresStore implements Store, Ledger, Journal {
   }
 
   async #write({ tenure, ended }: Session, group: CommitGroup): Promise<StoreError | null> {
-    const { database } = this.#options;
-    const sealed = group.seal();
+    const { database, compressesJournal } = this.#options;
+    const sealed = group.seal(compressesJournal?.());
+    void vacuumRecords(database, sealed.puts.length + sealed.deletions.length);
     // The first attempt (`writeShared`) shares a statement with other hosts' groups. Retries write this group alone, in case it
     // caused the failure.
     let attempts = 0;

@@ -9,6 +9,7 @@ import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../
 import { connectNats } from '../../../src/runtime/nats/client.ts';
 import { NatsRequests } from '../../../src/runtime/nats/requests.ts';
 import { hasCluster, until, useCluster } from '../cluster.ts';
+import { withJournalText } from '../../features/fleet/erasure.ts';
 
 const CARD = '4000-0566-5566-5556';
 const NOTE = 'a-readable-note';
@@ -30,7 +31,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
   const newKey = (cluster, name) => `file:${cluster.write(name, `${randomBytes(32).toString('base64')}\n`)}`;
   const dumpHas = async ({ store }) => {
     await servers.postgres.program('pg_dump', store, '-f', 'dump.sql');
-    const dump = readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8');
+    const dump = withJournalText(readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8'));
     return (text) => dump.includes(text) || dump.includes(Buffer.from(text).toString('hex'));
   };
 

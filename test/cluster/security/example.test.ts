@@ -13,6 +13,7 @@ import { freePort, NatsServer } from '../../runtime/nats/server.ts';
 import { PostgresServer } from '../../runtime/postgres/server.ts';
 import { hasCluster, TestCluster, until } from '../cluster.ts';
 import { EXAMPLE, hasOpenssl, issue } from './certificates.ts';
+import { withJournalText } from '../../features/fleet/erasure.ts';
 
 const CARD = '4000-0566-5566-5556';
 const hasVault = spawnSync('sh', ['-c', 'command -v vault']).status === 0;
@@ -185,7 +186,7 @@ describe.skipIf(!hasCluster || !hasOpenssl)('with PostgreSQL and NATS, under mut
       const payment = JSON.stringify({ customer: 'ada', cents: 1200, card: CARD });
       expect((await skein('send', 'payment', payment, '--wait')).result).toEqual({ cents: 1200, ending: '5556' });
 
-      const dump = await cluster.dump();
+      const dump = withJournalText(await cluster.dump());
       expect(dump).toContain('vault:v1:');
       for (const secret of [CARD, token, shared.VAULT_TOKEN]) {
         expect(dump + a.output + b.output).not.toContain(secret);

@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { encryptStoredRows } from '../../../src/features/fleet/cluster/security/encrypt-stored.ts';
 import { enableEncryption, rotateKeys } from '../../../src/features/fleet/cluster/security/keyring.ts';
 import { agent, fleet } from '../../../src/fleet.ts';
-import { cli, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
+import { cli, filesWith, shop, SOURCE, Tell, visit, withJournalText } from '../../features/fleet/erasure.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { hasCluster, until, useCluster } from '../cluster.ts';
 
@@ -13,7 +13,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
   const newKey = (cluster, name) => `file:${cluster.write(name, randomBytes(32).toString('base64'))}`;
   const dumpHas = async ({ store }, text) => {
     await servers.postgres.program('pg_dump', store, '-f', 'dump.sql');
-    const dump = readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8');
+    const dump = withJournalText(readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8'));
     return dump.includes(text) || dump.includes(Buffer.from(text).toString('hex'));
   };
   const inHome = (cluster, node, ...args) => cli({ flags: ['--home', cluster.homeOf(node)] }, ...args);

@@ -7,6 +7,7 @@ import { zstdDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { decompressRow } from '../../../src/runtime/embedded/store/journal-compression.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { runCli } from './places.ts';
 import { newHome } from './running-fleets.ts';
@@ -45,13 +46,21 @@ export async function visit(app, who, mark) {
   await app.settled();
 }
 
-function unpacked(value) {
+export function unpacked(value) {
   const bytes = Buffer.from(value instanceof Uint8Array ? value : String(value));
+  const row = decompressRow(bytes);
+  if (row !== null) return Buffer.concat([bytes, row.inputs, row.writes]);
   try {
     return zstdDecompressSync(bytes.subarray(bytes.indexOf('28b52ffd', 0, 'hex')));
   } catch {
     return bytes;
   }
+}
+
+/** The output of `pg_dump`, followed by the content of its compressed journal rows. */
+export function withJournalText(dump) {
+  const rows = Array.from(dump.matchAll(/\\x(0[12][0-9a-f]+)/g), ([, hex]) => unpacked(Buffer.from(hex, 'hex')));
+  return dump + rows.join('');
 }
 
 /** The files and compressed blocks below `home` that have the text. */
@@ -72,7 +81,7 @@ export function filesWith(home, mark) {
     writeFileSync(copy, bytes);
     const database = new DatabaseSync(copy);
     const hasBlocks = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'archive'").get() !== undefined;
-    const blocks = hasBlocks ? database.prepare('SELECT data FROM archive').all() : [];
+    const blocks = hasBlocks ? database.prepare('SELECT data FROM archive UNION ALL SELECT writes FROM journal').all() : [];
     database.close();
     return blocks.some(({ data }) => has(unpacked(data))) ? [`${path} (archive)`] : [];
   });
@@ -111,6 +120,21 @@ export const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein
 
 /** `newPlace` resolves with a place from `places.ts` that also has `holders(text)`. */
 export function erasureTests(newPlace) {
+  it('a payload that two users have sent is erased with the second of them', async () => {
+    const place = await newPlace();
+    const app = await place.open(shop());
+    const payload = 'Quixobar '.padEnd(20_000, 'x');
+    await Promise.all(['ann', 'bob'].map((who) => app.call(Tell, { who, text: payload }, { id: `of ${who}` })));
+    await app.settled();
+    await expectVerified(place);
+    await app.forgetUser('ann');
+    await expectVerified(place);
+    expect((await app.exportUser('bob')).messages.map(({ data }) => data.text)).toContain(payload);
+    expect(await app.result('of bob')).toEqual([`step ${payload}`, `echo ${payload}`]);
+    await app.forgetUser('bob');
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
   it('an export has everything of one user, and an erasure leaves none of it', async () => {
     const place = await newPlace();
     const app = await place.open(shop());

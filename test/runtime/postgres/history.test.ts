@@ -9,6 +9,7 @@ import { migrateHistory } from '../../../src/runtime/postgres/history-tables.ts'
 import { Database, PostgresStore } from '../../../src/runtime/postgres/index.ts';
 import { applyPrunings } from '../../../src/runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../src/runtime/postgres/prune-blobs.ts';
+import { vacuumRecords } from '../../../src/runtime/postgres/vacuum.ts';
 import { historyConformance } from '../../core/ports/history.ts';
 import { journalConformance } from '../../core/ports/journal.ts';
 import { hasPostgres, usePostgres } from './server.ts';
@@ -34,11 +35,15 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       [{ id: host.id }] = await transaction.query('SELECT id FROM skein.host WHERE host = $1', [host.host]);
       return true;
     };
+    // Both forms occur in a journal that has been through an upgrade.
+    let writes = 0;
+    const compressesJournal = () => (writes += 1) % 3 !== 0;
     const crash = (store) => (store.abandon(), close(store));
     const replace = `UPDATE skein.ledger_entry SET body = convert_to(replace(convert_from(body, 'UTF8'), $2, $3), 'UTF8') WHERE host = $1`;
     return {
       host,
-      store: () => stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen })) - 1],
+      store: () =>
+        stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen, compressesJournal })) - 1],
       history: () => new PostgresHistory(database, host),
       age: () => indexHistory(database, host, { blockRows: 1 }),
       pruned: () => applyPrunings(database, host),
@@ -85,6 +90,23 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     expect(commits.at(-1).sequence).toBe(1500);
     expect(commits.length).toBeLessThan(1000);
     expect(gaps[0]).toBe(`the journal window was exceeded: inputs up to commit ${commits[0].sequence - 1} were discarded`);
+  });
+
+  it('the space of deleted records is reused without autovacuum', async () => {
+    const own = await Database.open({ url: await server().createDatabase() });
+    await migrateHistory(own);
+    await own.query('ALTER TABLE skein.record SET (autovacuum_enabled = false)');
+    const churn = async () => {
+      await own.query(
+        `INSERT INTO skein.record SELECT 1, 'r', 't', int4send(n), 1, repeat('x', 500) FROM generate_series(1, 2000) n`,
+      );
+      await own.query('DELETE FROM skein.record');
+      return (await own.query(`SELECT pg_relation_size('skein.record')::float8 AS bytes`))[0].bytes;
+    };
+    const first = await churn();
+    await vacuumRecords(own, 4000);
+    expect(await churn()).toBeLessThan(first * 1.2);
+    await own.close();
   });
 
   it('a sweep keeps the blobs that are recent, or named by a record, the journal or a kept blob', async () => {

@@ -15,7 +15,7 @@ import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
 import type { ClusterEvent, Labels } from './options.ts';
-import { FEATURES, isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
+import { everyNodeSupports, FEATURES, isLive, type NodeEntry, removeNode, type Roster } from './roster.ts';
 import type { AskOptions, AskTarget, ClusterNode, ClusterView, FleetSettings } from './types.ts';
 import type { HostOwner, LeasedHost, NodeInfo, NodeMonitor } from './types.ts';
 
@@ -74,6 +74,7 @@ export class Node implements ClusterNode {
       fleet,
       node: parts,
       cipher: parts.cipher,
+      compressesJournal: () => everyNodeSupports(this.view, 'compressed-journal'),
       hasLease: () => this.hasLease,
       emit: (change, level, detail, host) => this.emit(change, level, detail, host),
       onChange: () => void this.announce(),

@@ -30,6 +30,7 @@ export interface HolderOptions {
   readonly cipher: StoreCipher | null;
   readonly fleet: FleetSettings;
   readonly node: Pick<NodeInfo, 'name' | 'session' | 'labels'>;
+  readonly compressesJournal: () => boolean;
   hasLease(): boolean;
   emit(change: ClusterEvent['change'], level: ClusterEvent['level'], detail: string, host?: string): void;
   /** Called when a lease was released, or the set of hosts that this node accepts has changed. */
@@ -62,6 +63,7 @@ export class PartitionHolder {
     this.#tenancyOptions = {
       database,
       cipher: options.cipher,
+      compressesJournal: options.compressesJournal,
       fleet: fleet.name,
       leases: this.#leases,
       hasLease: () => options.hasLease(),

@@ -28,6 +28,7 @@ export interface TenancyOptions {
   readonly cipher: StoreCipher | null;
   readonly fleet: string;
   readonly leases: Leases;
+  readonly compressesJournal: () => boolean;
   hasLease(): boolean;
   /**
    * Runs `task` under a mutex that all tenancies of this node share. It keeps the node from running two handlers that are
@@ -128,6 +129,7 @@ export class Tenancy {
         ...postgresBackend({
           database,
           cipher: options.cipher,
+          compressesJournal: options.compressesJournal,
           owner: fleet,
           lost,
           mayOpen: async (transaction) => !lost.aborted && leases.isHeld(transaction, name),

@@ -16,7 +16,7 @@ import { SEGMENT_TABLE } from './segment.ts';
  * - 2 made the ledger a Merkle log.
  * - 3 added a table for activity results.
  * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
- * - 5 has content that version 4 would misread. `ADDED_IN_5` lists it.
+ * - 5 compresses the journal rows that have large payloads.
  */
 export const LAYOUT: number = 5;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII

@@ -22,6 +22,7 @@ import {
   recentRows,
   START,
 } from './journal-rows.ts';
+import { hasLargeValues } from './packing.ts';
 import { packSegments, type SegmentRow } from './segment-blocks.ts';
 
 /**
@@ -30,6 +31,16 @@ import { packSegments, type SegmentRow } from './segment-blocks.ts';
  */
 export const JOURNAL_BYTES_MAX: number = 2 * 1024 * 1024;
 const LEDGER_BYTES_MAX = 1024 * 1024;
+/**
+ * A payload recurs in the commits of its message's input, steps and result, and is stored once only if they are in one block.
+ * With many messages in flight, megabytes lie between them. Such a block is still quick to read, because it has few inputs.
+ */
+const LARGE_VALUES_DIVISOR = 8;
+
+/** What a row counts towards the size of a journal block, in bytes. */
+export function rowWeight({ inputs, writes }: Pick<JournalRow, 'inputs' | 'writes'>): number {
+  return (inputs.length + writes.length) / (hasLargeValues(inputs, writes) ? LARGE_VALUES_DIVISOR : 1);
+}
 
 export interface Owner {
   readonly realm: string;
@@ -37,7 +48,7 @@ export interface Owner {
 }
 
 export interface Archived {
-  /** The bytes removed from the two tables. */
+  /** The bytes removed from the two tables, with journal rows counted by `rowWeight`. */
   readonly bytes: number;
   /** The uncompressed size of the new window block, or 0 if there is none. */
   readonly windowBytes: number;
@@ -53,7 +64,7 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
     // Stop only between two commits, so that the rows of one commit stay together.
     if (journalBytes >= JOURNAL_BYTES_MAX && comparePositions(row, journal.at(-1)!) > 0) break;
     journal.push(row);
-    journalBytes += row.inputs.length + row.writes.length;
+    journalBytes += rowWeight(row);
   }
   const segments: SegmentRow[] = [];
   let ledgerBytes = 0;

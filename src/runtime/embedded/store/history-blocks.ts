@@ -21,7 +21,8 @@ const ROW_HEAD_BYTES = 25;
 const CHUNK_BYTES = 256 * 1024;
 const WHOLE_BYTES_MAX = 16 << 20;
 // Level 3 is used because levels 1 and 2 fail to notice large state that repeats from one commit to the next.
-const PARAMS = { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1 };
+// The window spans the whole block, so that a payload is found however far apart its copies are.
+const PARAMS = { [constants.ZSTD_c_compressionLevel]: 3, [constants.ZSTD_c_checksumFlag]: 1, [constants.ZSTD_c_windowLog]: 24 };
 
 /** A table row in generic form: its three numeric columns, and its binary columns as `cells`. */
 export interface BlockRow {

@@ -58,7 +58,7 @@ export class HistoryKeeper {
     return this.#unarchivedBytes >= ARCHIVE_EVERY_BYTES || this.#mustArchiveAll || this.#isWindowFull || this.#pruning !== null;
   }
 
-  /** Counts the bytes of a commit. Call it after each commit. */
+  /** Counts the bytes of a commit, with its journal rows counted by `rowWeight`. Call it after each commit. */
   wrote(bytes: number): void {
     this.#unarchivedBytes += bytes;
     if (this.#unarchivedBytes >= ARCHIVE_EVERY_BYTES) this.#isPaused = false;

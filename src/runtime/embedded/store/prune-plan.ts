@@ -9,7 +9,7 @@ import type { PrunePlan } from '../../../core/ports/history.ts';
 import { LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { type HostRow, readStoreLayout } from './database.ts';
-import { JOURNAL_BYTES_MAX } from './history-archive.ts';
+import { JOURNAL_BYTES_MAX, rowWeight } from './history-archive.ts';
 import { hasArchive } from './history-blocks.ts';
 import { type JournalRow, readJournalBlock, recentRows, START } from './journal-rows.ts';
 import { findEntryDefect } from './ledger-check.ts';
@@ -86,7 +86,7 @@ function planJournal(
   };
   for (const row of recentRows(database, START)) {
     rows.push(row);
-    bytes += row.inputs.length + row.writes.length;
+    bytes += rowWeight(row);
     if (bytes >= JOURNAL_BYTES_MAX) flush();
   }
   flush();

@@ -4,6 +4,7 @@
  */
 import { LEDGER_KINDS } from '../../../../core/protocol/ledger.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
+import { compressRow, decompressRow } from '../../../../runtime/embedded/store/journal-compression.ts';
 import { packWrites, unpackWrites } from '../../../../runtime/embedded/store/packing.ts';
 import { ENCRYPTED_LATER } from '../../../../runtime/postgres/history-rows.ts';
 import { type Cipher, sealValue } from '../../../memory/shared/cipher.ts';
@@ -50,14 +51,13 @@ export const PLAIN_COLUMNS: readonly PlainColumn[] = [
     column: 'inputs',
     // A short row of sequence 0 only links two incarnations, and is never encrypted.
     mayBePlain: `substring(inputs FOR 10) <> '"sealed.2.' AND (sequence > 0 OR length(inputs) > 64)`,
-    encrypt: (value, { store }) => Buffer.from(encryptOnce(store, value.toString())),
+    encrypt: (value, { store }) => encryptInputs(store, value),
   },
   {
     ...JOURNAL,
     column: 'writes',
     mayBePlain: `writes <> '' AND (${lacksSeal('writes')} OR position('{"' IN writes) > 0)`,
-    encrypt: (packed, { store }) =>
-      packWrites(unpackWrites(packed).map((write) => ({ ...write, value: write.value && encryptOnce(store, write.value) }))),
+    encrypt: (packed, { store }) => encryptWrites(store, packed),
   },
   {
     table: 'blob',
@@ -112,6 +112,17 @@ function textColumn(table: string, column: string, ofFleet: string, key: readonl
     isText: true,
     encrypt: (value, { store }) => Buffer.from(prefix + store.encryptBytes(value).toString('base64')),
   };
+}
+
+/** The column `inputs` of a compressed row has its writes too. */
+function encryptInputs(cipher: StoreCipher, stored: Buffer): Uint8Array {
+  const row = decompressRow(stored);
+  const inputs = Buffer.from(encryptOnce(cipher, Buffer.from(row?.inputs ?? stored).toString()));
+  return row === null ? inputs : compressRow({ inputs, writes: encryptWrites(cipher, row.writes) });
+}
+
+function encryptWrites(cipher: StoreCipher, packed: Uint8Array): Uint8Array {
+  return packWrites(unpackWrites(packed).map((write) => ({ ...write, value: write.value && encryptOnce(cipher, write.value) })));
 }
 
 function encryptOnce(cipher: StoreCipher, json: string): string {
