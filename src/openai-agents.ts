@@ -21,5 +21,7 @@ export {
   currentStep,
   type DurableOptions,
   type PerTurn,
+  reportUsage,
   shared,
+  type UsageReport,
 } from './features/llm/index.ts';

@@ -170,17 +170,10 @@ export {
 } from './stream-events.ts';
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
-export { acceptSpend, aiUsage, asObserved, type ModelUsage, type TokenPrice } from './usage.ts';
+export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
 export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
-export {
-  failRunningStep,
-  noteStepInput,
-  tokensSpentInStep,
-  hasRefusedOperation,
-  runningStep,
-  spendSeparately,
-} from './step-runner.ts';
+export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';
 export type {
   ActCounts,

@@ -63,7 +63,7 @@ import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
-import { acceptSpend, withoutObserved } from './usage.ts';
+import { acceptSpend, withoutOverlap } from './usage.ts';
 import { describeLeftovers } from './unawaited.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -467,17 +467,18 @@ class HandlerRun implements SuspendedRun {
    */
   #spend(report: SpendReport): void {
     const { scope } = this.#operations.steps;
-    const spend = scope === null ? acceptSpend(report) : withoutObserved(scope, report);
-    const [{ spends = 0, compensating }, { outputTokens }] = [this.#payload, report];
+    const spend = scope === null ? acceptSpend(report) : withoutOverlap(scope, report);
+    const isCounted = spend.tokens === 0 && acceptSpend(report).tokens > 0;
+    const details = isCounted ? { ...report, inputTokens: undefined, outputTokens: undefined } : report;
+    const [{ spends = 0, compensating }, { outputTokens }] = [this.#payload, details];
     if (scope === null && ((this.#spendCount += 1) <= spends || compensating === true)) return;
-    if (scope !== null) scope.tokens = (scope.tokens ?? 0) + (spend.tokens === 0 && spend.usd > 0 ? Infinity : spend.tokens);
     void this.#execution.send({
       do: 'spend',
       spend,
       ...(scope && { at: scope.output.at }),
       ...(outputTokens !== undefined && { outputTokens }),
     });
-    this.#environment.flow?.trace?.spend({ ...report, ...spend });
+    this.#environment.flow?.trace?.spend({ ...details, ...spend });
   }
 
   /**

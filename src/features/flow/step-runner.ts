@@ -33,6 +33,7 @@ import type { Publisher, StepOutput } from './publisher.ts';
 import { retryPolicy } from './retry-options.ts';
 import type { RunEnvironment } from './run-environment.ts';
 import { withSignal } from './run-signal.ts';
+import type { StepSpending } from './usage.ts';
 import { decodeValue, encodeValue, readableValue } from './values.ts';
 
 const LEDGER_CHARS_MAX = 4_096; // for the result of one step
@@ -45,17 +46,13 @@ const NOTED_CHARS_MAX = 60_000;
 export type StepFunction = (step: Step) => unknown;
 
 /** The step whose function is running. */
-export interface StepScope {
+export interface StepScope extends StepSpending {
   readonly runner: StepRunner;
   readonly name: string;
   readonly step: Step;
   readonly output: StepOutput;
   /** How many deterministic random values the step has drawn. */
   draws: number;
-  /** The tokens that the step has reported with `ctx.spend`. Infinity after a cost without tokens, which may cover any. */
-  tokens?: number;
-  /** What the calls that Skein has observed in the step were charged, and the step has not reported itself. */
-  observed?: Required<Spend>;
 }
 
 export interface StepRunnerOptions {
@@ -113,15 +110,9 @@ export function hasRefusedOperation(step: Step): boolean {
   return refusingSteps.has(step);
 }
 
-export function tokensSpentInStep(): number {
-  return stepScopes.getStore()?.tokens ?? 0;
-}
-
-/** Calls `spend`, and leaves what it reports out of `tokensSpentInStep`, because it covers no other call of the step. */
-export function spendSeparately(spend: () => void): void {
-  const [scope, tokens] = [stepScopes.getStore(), tokensSpentInStep()];
-  spend();
-  if (scope !== undefined) scope.tokens = tokens;
+/** Whether the running step's own code has called `ctx.spend`. */
+export function hasReportedSpend(): boolean {
+  return stepScopes.getStore()?.reported !== undefined;
 }
 
 export class StepRunner {

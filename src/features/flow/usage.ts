@@ -73,23 +73,46 @@ export function aiUsage(usage: ModelUsage, price?: TokenPrice): Required<Spend> 
   return { ...counts, usd: (inputCost + (tokens - input) * outputPerMillion) / MILLION };
 }
 
-const observedReports = new WeakSet<SpendReport>();
+/** For the two views of a step's calls: the amount that it has counted and the other has not. */
+export interface StepSpending {
+  /** From the calls that Skein has observed. */
+  observed?: Required<Spend>;
+  /** From the step's own `ctx.spend`. */
+  reported?: Required<Spend>;
+}
 
-/** Marks the report of a call that Skein has observed in a step. The step's own code may report the same call again. */
+const NOTHING: Required<Spend> = { tokens: 0, usd: 0 };
+const sources = new WeakMap<SpendReport, 'observed' | 'separate'>();
+
+/** Marks the report of a call that Skein has observed in a step. The step's own code may report the same call too. */
 export function asObserved(report: SpendReport): SpendReport {
-  observedReports.add(report);
+  sources.set(report, 'observed');
   return report;
 }
 
-/** The part of a step's report that its observed calls have not been charged for yet. Updates `step.observed`. */
-export function withoutObserved(step: { observed?: Required<Spend> }, report: SpendReport): Required<Spend> {
-  const [spend, { tokens = 0, usd = 0 } = {}] = [acceptSpend(report), step.observed];
-  if (observedReports.has(report)) {
-    step.observed = { tokens: tokens + spend.tokens, usd: usd + spend.usd };
-    return spend;
-  }
-  step.observed = { tokens: Math.max(0, tokens - spend.tokens), usd: Math.max(0, usd - spend.usd) };
-  return { tokens: Math.max(0, spend.tokens - tokens), usd: Math.max(0, spend.usd - usd) };
+/** Marks the report of a call that nothing else reports, so that it always counts in full. */
+export function asSeparate(report: SpendReport): SpendReport {
+  sources.set(report, 'separate');
+  return report;
+}
+
+/**
+ * The part of a report that the step has not been charged for yet. A step is charged the greater of what Skein observes and what
+ * it reports itself, in either order. Updates `step`.
+ */
+export function withoutOverlap(step: StepSpending, report: SpendReport): Required<Spend> {
+  const [spend, source] = [acceptSpend(report), sources.get(report) ?? ('reported' as const)];
+  if (source === 'separate') return spend;
+  const other = source === 'observed' ? 'reported' : 'observed';
+  const [own, counted] = [step[source] ?? NOTHING, step[other]];
+  const rest = subtract(spend, counted ?? NOTHING);
+  if (counted !== undefined) step[other] = subtract(counted, spend);
+  step[source] = { tokens: own.tokens + rest.tokens, usd: own.usd + rest.usd };
+  return rest;
+}
+
+function subtract(from: Required<Spend>, amount: Required<Spend>): Required<Spend> {
+  return { tokens: Math.max(0, from.tokens - amount.tokens), usd: Math.max(0, from.usd - amount.usd) };
 }
 
 /** Validates a report, and returns the amounts that count against budgets. Throws an `InvalidDataError` if it is invalid. */

@@ -71,6 +71,11 @@ it.each([false, true])('neither stores nor undoes changes in a shared object (ma
   expect([tracker.end(mayRepeat), cache]).toEqual([undefined, { users: ['two'] }]);
 });
 
+it('does not copy a shared object that a tool puts into the context', () => {
+  const change = (context) => (context.tools = { cache: shared(new Map([['bob', 'secret']])) });
+  expect(() => replay(() => ({}), change)).toThrow('context.tools.cache is marked with shared()');
+});
+
 /** Ends a tool of one message, during which `change` ran and another message held `held` too. */
 function changeWhileHeld(held, change) {
   const [one, two] = ['one', 'two'].map((id) => new ContextTracker({ held, log: () => {} }, id));

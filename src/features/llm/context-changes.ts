@@ -70,6 +70,16 @@ export function isShared(value: object): boolean {
   return marked.has(value);
 }
 
+/** Call when a run gets its context. The run may write to it from then on, so no other message may store changes in its objects. */
+export function claimContext(context: unknown, messageId: string): void {
+  if (isReference(context)) new ContextTracker(context, messageId).claim();
+}
+
+/** Call with a context that every message of an agent gets, so that the first of them does not count as its only holder. */
+export function claimForAll(context: unknown): void {
+  if (isReference(context)) owners.set(context, SEVERAL);
+}
+
 /**
  * Tracks one context. Parallel tools share a snapshot: each stores what has changed since the previous one ended, and a replay
  * delivers their results in that order.
@@ -234,6 +244,8 @@ function findEdit(root: object, snapshot: Snapshot, edited: object[]): Edit | un
       return { is: 'existing', path: known.path, ...(edit && { edit }) };
     }
     if (created.has(value)) return { is: 'created', number: created.get(value)! };
+    if (isReference(value) && marked.has(value))
+      throw new InvalidDataError(`${path} is marked with shared(), so it is not stored; put it into the context before the run`);
     const create = containerKind(value);
     if (create === undefined) return { is: 'value', value: value === undefined ? value : decodeValue(encodeValue(value, path)) };
     created.set(value, created.size);

@@ -9,13 +9,14 @@ import { checkArgument, checkOptions, is, errorMessage, type OptionRule } from '
 import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
-import { failRunningStep, noteStepInput, spendSeparately } from '../flow/step-runner.ts';
-import { aiUsage, asObserved, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { failRunningStep, noteStepInput, runningStep } from '../flow/step-runner.ts';
+import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
 import { PromptLog } from './prompt-log.ts';
 import { isModelRetryable, STEP_DEFAULTS, wasAccepted } from './retries.ts';
 import { combineSignals, enclosingTool, refuseInToolStep, type RunTool, toJson, type ToolCall, ToolSteps } from './tool-step.ts';
+import { countingUsage, unobserved, type UsageAccount } from './tool-usage.ts';
 
 export { currentStep, type ToolCall } from './tool-step.ts';
 
@@ -128,6 +129,18 @@ export class DurableCalls {
   readonly #prompts: PromptLog;
   readonly #sdk: () => object;
   readonly #tools: ToolSteps;
+  readonly #account: UsageAccount = {
+    spend: (report) => this.#ctx.spend(report),
+    findPrice: (model) => this.#givenPrice(model),
+    missingPrice: (model) => this.#missingPrice(model, 'price'),
+    fail: (error) => {
+      this.failNextCall(error);
+      // Outside a step only the run's next call fails, and there may be none.
+      if (runningStep() === undefined) warnOnce(error.message);
+      else failRunningStep(error);
+    },
+    warn: warnOnce,
+  };
 
   /** `sdk` returns the exports of the SDK, among which a stored error finds its class again. */
   constructor(owner: string, ctx: DurableContext, options: DurableOptions, sdk: () => object = () => ({})) {
@@ -177,16 +190,6 @@ export class DurableCalls {
     this.#tools.failure = error;
   }
 
-  /** Charges a model call that a tool has made by itself. */
-  charge(model: string, provider: string, usage: ModelUsage): void {
-    let price: TokenPrice | undefined;
-    try {
-      price = this.#findPrice({ model });
-    } finally {
-      this.#ctx.spend({ ...aiUsage(usage, price), model, provider });
-    }
-  }
-
   /** Makes one attempt at a model call, and charges it whether or not it succeeds. `isShown`: it writes to the stream. */
   async #callModel<T>(call: ModelCall<T>, price: TokenPrice | undefined, stepSignal: AbortSignal, isShown: boolean): Promise<T> {
     let chars = 0;
@@ -207,14 +210,13 @@ export class DurableCalls {
     const spend = (usage: ModelUsage, images = 0): void => {
       const cost = aiUsage(usage, price);
       const charged = { ...cost, usd: cost.usd + images * (call.pricePerImage ?? 0), model: call.model, provider: call.provider };
-      if (call.kind === 'image') spendSeparately(() => this.#ctx.spend(charged));
-      else this.#ctx.spend(call.step === undefined ? charged : asObserved(charged));
+      this.#ctx.spend(call.step === undefined ? asSeparate(charged) : asObserved(charged));
     };
     const signal = combineSignals(stepSignal, call.signal);
     signal.throwIfAborted();
     try {
       await write({ type: 'start-step' });
-      const { output, usage, images } = await call.run({ signal, write, received, report });
+      const { output, usage, images } = await unobserved(() => call.run({ signal, write, received, report }));
       const isReported = hasTokens(usage) || call.kind === 'image';
       if (!isReported)
         warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
@@ -231,7 +233,7 @@ export class DurableCalls {
   /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
   meter(model: string): (usage: ModelUsage) => void {
     const price = this.#findPrice({ model });
-    return (usage) => this.#ctx.spend({ ...aiUsage(usage, price), model });
+    return (usage) => this.#ctx.spend(asSeparate({ ...aiUsage(usage, price), model }));
   }
 
   /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */
@@ -241,7 +243,7 @@ export class DurableCalls {
       call,
       undefined,
       undefined,
-      () => run(),
+      () => countingUsage(`the step ${name}`, this.#account, run),
       () => {},
     )) as Awaited<T>;
   }
@@ -278,10 +280,11 @@ export class DurableCalls {
   }
 
   /** Runs a tool call that has been authorized. */
-  async tool(call: ToolCall, callerSignal: AbortSignal | undefined, run: RunTool): Promise<unknown> {
+  async tool(call: ToolCall, callerSignal: AbortSignal | undefined, given: RunTool): Promise<unknown> {
     const { id: toolCallId, name } = call;
     if (this.#tools.failure !== undefined) throw this.#tools.failure;
-    run = this.turn?.startTool(call) ?? run;
+    const execute = this.turn?.startTool(call) ?? given;
+    const run: RunTool = (...args) => countingUsage(`the tool ${name}`, this.#account, () => execute(...args));
     const { toolSteps: byName = {} } = this.#options;
     const options = Object.hasOwn(byName, name) ? byName[name] : undefined;
     const show = (output: unknown): void =>
@@ -324,16 +327,26 @@ export class DurableCalls {
     kind,
     pricePerImage,
   }: Pick<ModelCall<unknown>, 'model' | 'kind' | 'pricePerImage'>): TokenPrice | undefined {
+    const found = this.#givenPrice(model);
+    const [option, given] = kind === 'image' ? ['pricePerImage', pricePerImage] : ['price', found];
+    const error = given === undefined ? this.#missingPrice(model, option) : undefined;
+    if (error === undefined) return found;
+    if (enclosingTool(this.#ctx) !== undefined) failRunningStep(error);
+    throw error;
+  }
+
+  #givenPrice(model: string): TokenPrice | undefined {
     const { price } = this.#options;
     const found = typeof price === 'function' ? price(model) : price;
     if (found !== undefined) checkArgument(`the model ${model}`, 'price', found, aPrice);
-    const [option, given] = kind === 'image' ? ['pricePerImage', pricePerImage] : ['price', found];
-    if (given !== undefined || !this.#ctx.runtime.hasDollarBudget) return found;
-    const error = new NonRetryableError(
+    return found;
+  }
+
+  #missingPrice(model: string, option: string): Error | undefined {
+    if (!this.#ctx.runtime.hasDollarBudget) return undefined;
+    return new NonRetryableError(
       `the model ${model} has no price, so the budget in dollars cannot limit it: pass "${option}", with 0 for a free model`,
     );
-    if (enclosingTool(this.#ctx) !== undefined) failRunningStep(error);
-    throw error;
   }
 }
 

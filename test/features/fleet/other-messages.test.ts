@@ -101,6 +101,26 @@ describe('a handler that addresses other messages', () => {
     );
   });
 
+  it("keeps a child's failure for a later ctx.result, and no result beyond the parent's end", async () => {
+    const ids = [];
+    const parent = async (_, ctx) => {
+      for (const [n, key] of ['fails', 'unawaited'].entries()) ({ id: ids[n] } = await ctx.start(Child, { key }));
+      const first = await errorOf(ctx.result(ids[0]));
+      await ctx.sleep(3 * DAY);
+      return [first, await errorOf(ctx.result(ids[0]))];
+    };
+    const child = ({ key }) => (key === 'fails' ? Promise.reject(new NonRetryableError('broken')) : key);
+    await simulate(define(parent, child), async (app) => {
+      expect(await app.call(Parent, { key: 'p' })).toEqual([
+        expect.stringContaining('broken'),
+        expect.stringContaining('broken'),
+      ]);
+      expect(await app.result(ids[1])).toBe('unawaited');
+      await app.advance(2 * DAY);
+      await expect(app.result(ids[1])).rejects.toMatchObject({ code: 'not-found' });
+    });
+  });
+
   it('lets the results that an open parent has received expire, and still gives them to it', async () => {
     const ids = [];
     const parent = async (_, ctx) => {

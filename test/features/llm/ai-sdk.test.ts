@@ -1,6 +1,6 @@
 import { createOpenAICompatible } from '@ai-sdk/openai-compatible';
 import * as ai from 'ai';
-import { chatAgent, durable } from 'skein/ai-sdk';
+import { chatAgent, durable, reportUsage } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { z } from 'zod';
@@ -88,6 +88,23 @@ describe("the run's context", () => {
       await ai.generateText(durable(ctx, { model: aiModel(url), tools, prompt: 'Go', stopWhen, runtimeContext }));
     });
     expect([error, requests.length]).toEqual([expect.stringContaining('runtimeContext.close cannot be stored'), 1]);
+  });
+
+  it.each([
+    ['runtimeContext', (cache) => ({ runtimeContext: { cache } })],
+    ['toolsContext', (cache) => ({ toolsContext: { other: { cache } } })],
+    ['prepareStep', (cache) => ({ prepareStep: () => ({ runtimeContext: { cache } }) })],
+  ])('does not store a write to a cache that another message got in %s, before any tool', async (_, holding) => {
+    const [cache, hasBegun, hasWritten] = [new Map(), Promise.withResolvers(), Promise.withResolvers()];
+    const [first, second] = [await script(['wait']), await script()];
+    const tools = { wait: tool(() => (hasBegun.resolve(), hasWritten.promise)) };
+    const ask = ({ url }, more) =>
+      run(async (ctx) => (await ai.generateText(durable(ctx, { model: aiModel(url), prompt: 'Go', stopWhen, ...more }))).text);
+    const ann = ask(first, { tools, runtimeContext: { cache } });
+    await hasBegun.promise;
+    await ask(second, { ...holding(cache), onStepEnd: () => void cache.set('bob', 'secret') });
+    hasWritten.resolve('done');
+    expect((await ann).error).toContain('another message holds context.runtimeContext.cache too');
   });
 
   it('fails if prepareStep depends on a variable that a tool has set', async () => {
@@ -185,11 +202,15 @@ describe('errors', () => {
     expect([await app.result(id), await app.stream(id).text()]).toEqual(['done', 'You said: Go']);
   });
 
-  it('a handler can fall back to another model if its stream fails', async () => {
+  it.each([
+    [false, { result: 'Gone' }],
+    [true, { error: expect.stringContaining('a streamed model call failed: status 503') }],
+  ])('a later answer replaces a failed stream only by its option (requireAnswer: %s)', async (requireAnswer, expected) => {
     const [down, up] = [await modelServer(() => ({ status: 503 })), await modelServer(() => ({ text: 'Gone' }))];
-    const ask = (ctx, { url }) => ai.streamText(durable(ctx, { model: aiModel(url), prompt: 'Go', onError() {} }, options)).text;
-    const { result } = await run((ctx) => ask(ctx, down).catch(() => ask(ctx, up)));
-    expect(result).toBe('Gone');
+    const ask = (ctx, { url }, more) =>
+      ai.streamText(durable(ctx, { model: aiModel(url), prompt: 'Go', onError() {} }, { ...options, ...more })).text;
+    expect(await run((ctx) => ask(ctx, down, { requireAnswer }).catch(() => ask(ctx, up)))).toMatchObject(expected);
+    expect(up.requests).toHaveLength(1);
   });
 
   it('a handler with requireAnswer: false can fall back if its stream fails', async () => {
@@ -355,10 +376,38 @@ describe('other models', () => {
     expect(outcome).toEqual({ spent: { tokens: 600, usd: 0.25 }, warnings: [] });
   });
 
+  const speaker = {
+    ...painter,
+    modelId: 'speaker',
+    doGenerate: async () => ({ ...(await painter.doGenerate()), audio: 'AAAA' }),
+  };
+  const speak = () => ai.generateSpeech({ model: speaker, text: 'Hello' });
+  const embedder = { ...painter, doEmbed: async () => ({ embeddings: [[1]], usage: { tokens: 7 }, warnings: [] }) };
+
+  it.each([
+    ['stepped', false, (ctx, inner) => () => ctx.step('check', async () => void (await ai.generateText(inner))), 360, 0],
+    ['speech', true, () => async () => void [await speak(), reportUsage({ model: 'speaker', usd: 0.5 })], 240, 0.5],
+    [
+      'embeddings',
+      true,
+      (ctx) => async () => {
+        await ai.embed(durable(ctx, { model: embedder, value: 'a' }));
+        await ai.embed({ model: embedder, value: 'b' });
+      },
+      254,
+      0,
+    ],
+  ])('counts the %s calls of a tool', async (name, isStep, makeExecute, tokens, usd) => {
+    expect(await runTool(name, isStep, makeExecute)).toEqual({ spent: { tokens, usd }, warnings: [] });
+  });
+
+  it("does not take a name in a tool's source for a call", async () => {
+    expect((await runTool('help', true, () => () => 'Use generateImage')).warnings).toEqual([]);
+  });
+
   it.each([
     ['plain', false, (_, inner) => async () => void (await ai.generateText(inner)), 'each replay repeats it'],
-    ['unreported', false, (ctx, inner) => () => ctx.step('check', async () => void (await ai.generateText(inner))), 'ctx.spend'],
-    ['image', true, () => async () => void (await ai.generateImage({ model: painter, prompt: 'A cat' })), 'generateImage'],
+    ['speech', true, () => async () => void (await speak()), 'reportUsage'],
   ])('warns of the %s call of a tool, which it cannot count', async (name, isStep, makeExecute, warning) => {
     expect((await runTool(name, isStep, makeExecute)).warnings).toEqual([expect.stringContaining(warning)]);
   });

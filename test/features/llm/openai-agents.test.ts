@@ -287,6 +287,39 @@ describe('a context', () => {
   });
 });
 
+describe('a local shell', () => {
+  const call = { type: 'shell_call', id: 's1', call_id: 'c1', status: 'completed', action: { commands: ['date'] } };
+  const FORBID = 'forbid (principal, action == Action::"skein.intent.tool.v1", resource) when { context.input.tool == "shell" };';
+
+  it.each([
+    ['runs once', {}, 'noon'],
+    ['waits for a person', { needsApproval: true }, 'noon'],
+    ['asks onApproval once', { needsApproval: true, approves: true }, 'noon'],
+    ['obeys onApproval', { needsApproval: true, approves: false }, 'not today'],
+    ['obeys the policy', { needsApproval: true, approves: true, isForbidden: true }, 'forbidden by'],
+  ])('%s', async (_, { needsApproval, approves, isForbidden }, expected) => {
+    const { runner, requests } = await responsesServer((__, number) => (number === 1 ? { output: [call] } : {}));
+    const run = vi.fn(async () => ({ output: [{ stdout: 'noon', stderr: '', outcome: { type: 'exit', exitCode: 0 } }] }));
+    const onApproval = vi.fn(async () => ({ approve: approves, reason: 'not today' }));
+    const tools = [sdk.shellTool({ shell: { run }, needsApproval, ...(approves !== undefined && { onApproval }) })];
+    const handler = async (prompt, ctx) => {
+      const { finalOutput } = await durableRun(ctx, support({ tools }), prompt, { runner });
+      await ctx.step('after', () => {});
+      if (ctx.attempt === 1) throw new Error('fails after the run');
+      return finalOutput;
+    };
+    const app = await open(handler, isForbidden && { policy: FORBID });
+    const result = app.call(Ask, 'What time is it?');
+    if (needsApproval && approves === undefined) await approve(app);
+    expect([await result, requests.length]).toEqual(['Yes.', 2]);
+    expect(JSON.stringify(requests[1].input.at(-1))).toContain(expected);
+    expect([run.mock.calls.length, onApproval.mock.calls.length]).toEqual([
+      Number(expected === 'noon'),
+      Number(approves !== undefined),
+    ]);
+  });
+});
+
 describe('a streamed run', () => {
   it('passes events to onEvent while it waits for an approval, and the same ones on a replay', async () => {
     const { url } = await modelServer();

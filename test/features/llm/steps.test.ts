@@ -1,5 +1,5 @@
-import { generateText, isStepCount, streamText, tool, ToolLoopAgent } from 'ai';
-import { chatAgent, chatHandler, currentStep, durable } from 'skein/ai-sdk';
+import { generateText, isStepCount, streamText, tool, ToolLoopAgent, wrapLanguageModel } from 'ai';
+import { chatAgent, chatHandler, currentStep, durable, reportUsage } from 'skein/ai-sdk';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it } from 'vitest';
 import { z } from 'zod';
@@ -12,6 +12,82 @@ const Ask = defineContract('ask', Type.String(), { result: Type.String() });
 
 const open = (handler, options = {}) =>
   opened(fleet({ name: 'shop', agents: [agent('support', { offers: [Ask] }, handler)], ...options }));
+
+describe.each(SDKS)("a tool's own calls, with $name", ({ ask }) => {
+  /** Runs a model that calls the tool, and then a replay. The two model calls have 240 tokens. */
+  async function run(execute, options) {
+    const { url } = await modelServer();
+    const app = await open(
+      async (prompt, ctx) => {
+        const text = await ask(ctx, url, { refund: { execute: () => execute(url, ctx).then(() => 'done') } }, prompt, options);
+        for (const ms of [1, 1, 1]) await ctx.sleep(ms);
+        return text;
+      },
+      { budget: { usd: 100 } },
+    );
+    const outcome = await app.call(Ask, 'refund A').catch((error) => error.message);
+    return { outcome, ...(await app.status()).budget.total };
+  }
+  const price = (model) => (model === 'small' ? PRICE : undefined);
+
+  it('count once each, from a raw client and from the AI SDK', async () => {
+    const spent = await run(async (url) => {
+      const body = JSON.stringify({ model: 'small', messages: [{ role: 'user', content: 'check' }] });
+      const { model, usage } = await (await fetch(`${url}/chat/completions`, { method: 'POST', body })).json();
+      reportUsage({ model, inputTokens: usage.prompt_tokens, outputTokens: usage.completion_tokens });
+      await generateText({ model: aiModel(url), prompt: 'check' });
+    });
+    expect(spent).toEqual({ outcome: 'The tool said: done', tokens: 480, usd: expect.closeTo(4 * 0.0006, 9) });
+  });
+
+  it('count once through durable, if the response names another model than the request', async () => {
+    const spent = await run(async (url, ctx) => {
+      const model = wrapLanguageModel({ model: aiModel(url), middleware: {}, modelId: 'other' });
+      await streamText(durable(ctx, { model, prompt: 'check' }, { price: PRICE })).text;
+    });
+    expect(spent).toMatchObject({ outcome: 'The tool said: done', tokens: 360 });
+  });
+
+  it.each([
+    [{ model: 'large', inputTokens: 5 }, 'the model large has no price', 125],
+    [{ model: 'small', inputTokens: undefined }, 'needs "inputTokens", "outputTokens" or "usd"', 120],
+    [{ model: 'small', prompt_tokens: 5 }, 'prompt_tokens', 120],
+  ])('fail the message if %j cannot be counted', async (usage, problem, tokens) => {
+    const spent = await run(async () => reportUsage(usage), { price });
+    expect(spent).toMatchObject({ outcome: expect.stringMatching(new RegExp(`failed.*${problem}`)), tokens });
+  });
+
+  it.each([
+    [true, 'The tool said: done', 360],
+    [false, 'the model other has no price', 240],
+  ])('need a price, or the cost from ctx.spend (reported: %s)', async (isReported, outcome, tokens) => {
+    const execute = async (url, ctx) => {
+      await generateText({
+        model: wrapLanguageModel({ model: aiModel(url), middleware: {}, modelId: 'other' }),
+        prompt: 'check',
+      });
+      if (isReported) ctx.spend({ tokens: 120, usd: 1 });
+    };
+    expect(await run(execute, { price })).toMatchObject({ outcome: expect.stringContaining(outcome), tokens });
+  });
+});
+
+it("does not charge a tool for the calls of another fleet's handler that it awaits", async () => {
+  const { url } = await modelServer();
+  const other = await open((prompt, ctx) =>
+    ctx.step('ask', async () => (await generateText({ model: aiModel(url), prompt })).text),
+  );
+  const refund = { execute: () => other.call(Ask, 'check') };
+  const app = await open((prompt, ctx) => SDKS[0].ask(ctx, url, { refund }, prompt), { budget: { usd: 100 } });
+  expect([await app.call(Ask, 'refund A'), (await app.status()).budget.total.tokens]).toEqual([
+    'The tool said: You said: check',
+    240,
+  ]);
+});
+
+it('refuses reportUsage outside a tool', () => {
+  expect(() => reportUsage({ model: 'small', usd: 1 })).toThrow('use ctx.spend');
+});
 
 describe.each(SDKS)('with $name', ({ ask }) => {
   it.each([true, false])('a replay repeats no model call, tool call or charge (stream: %s)', async (stream) => {
@@ -148,6 +224,19 @@ describe('the settings of the AI SDK', () => {
     const app = await open(handler, { policy: 'forbid (principal, action == Action::"skein.intent.tool.v1", resource);' });
     expect([await app.call(Ask, 'refund A'), refunds]).toEqual([expect.stringContaining('The tool said: '), []]);
   });
+});
+
+it.each(SDKS)('stores no change in a context that all chats of an agent get, with $name', async (sdk) => {
+  const { url } = await modelServer();
+  const context = { cache: new Map() };
+  const execute = () => context.cache.set('bob', 'secret').size;
+  const tools = { refund: tool({ inputSchema: z.looseObject({}), execute }) };
+  const chat =
+    sdk === SDKS[0]
+      ? chatAgent('support', { model: aiModel(url), tools, runtimeContext: context })
+      : sdk.chatAgent(url, { refund: { execute } }, { context });
+  const app = await opened(fleet({ name: 'shop', agents: [chat] }));
+  await expect(app.call(chat.contract, { chat: 'one', text: 'refund A' })).rejects.toThrow('another message holds context');
 });
 
 it('does not call a model without a price under a budget in dollars', async () => {

@@ -7,6 +7,7 @@ import type { ClientTools } from '../chat/client-tools.ts';
 import type { Extractor } from '../chat/memory.ts';
 import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
+import { claimForAll } from '../context-changes.ts';
 import { DURABLE_RULES, type DurableOptions } from '../durable-calls.ts';
 import { HISTORY, toProviderMessage, userMessage } from './chat-history.ts';
 import { durable, durableTurn, someSettings } from './durable.ts';
@@ -31,6 +32,8 @@ export function chatAgent<Tools extends ToolSet = {}>(
 ): ChatAgent {
   if (typeof settings !== 'function') checkArgument('chatAgent', 'settings', settings, someSettings);
   if (typeof settings !== 'function' && !settings.prepareCall) checkToolSteps('chatAgent', options?.toolSteps, settings.tools);
+  if (typeof settings !== 'function')
+    for (const key of ['runtimeContext', 'toolsContext']) claimForAll(Reflect.get(settings, key));
   const { ToolLoopAgent } = sdk();
   return defineChat<ModelMessage, DurableOptions>(name, options as DurableOptions, {
     rules: DURABLE_RULES,

@@ -7,11 +7,11 @@ import type { EmbeddingModel, ImageModel, LanguageModel, ModelMessage, ToolAppro
 import { checkArgument, is } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { runningStep } from '../../flow/step-runner.ts';
+import { claimContext } from '../context-changes.ts';
 import { DurableCalls, type DurableContext, type DurableOptions, type ToolCall, warnOnce } from '../durable-calls.ts';
 import { enclosingTool } from '../tool-step.ts';
 import { durableModel, type ResponseSettings, type StartCall, unsupportedModel } from './model.ts';
 import { durableEmbeddingModel, durableImageModel } from './other-models.ts';
-import { countPlainCalls, expectDurableCall, warnOfPlainCalls, warnOfUnseenCalls } from './plain-calls.ts';
 import { findLostChange, type StepQuery } from './prepared-steps.ts';
 import { sdk } from './sdk.ts';
 import {
@@ -47,6 +47,8 @@ interface ExecuteOptions {
 }
 
 interface Settings extends Partial<ModelSettings>, ResponseSettings {
+  readonly runtimeContext?: unknown;
+  readonly toolsContext?: unknown;
   readonly toolApproval?: ToolApproval;
   readonly prepareStep?: MaybeAsyncFunction<[StepQuery], Settings | undefined>;
   readonly prepareCall?: MaybeAsyncFunction<[unknown], Settings | undefined>;
@@ -127,13 +129,15 @@ function durableSettings(
 ): Settings {
   streamed?.unused.add(calls);
   const startCall: StartCall = (start, isAborted) => {
-    expectDurableCall();
     streamed?.unused.delete(calls);
     return streamed === undefined ? start() : streamed.track(ctx, start, isAborted);
   };
   const wrapped = new WeakSet<object>();
   // The tool calls that the approval hook has allowed and that have not run yet, each with the contexts of its run.
   const authorized = new Map<string, object>();
+  const claim = (given: Pick<Settings, 'toolsContext' | 'runtimeContext'> | undefined): void => {
+    for (const context of [given?.toolsContext, given?.runtimeContext]) claimContext(context, ctx.message.id);
+  };
   // Parallel tools get one object that holds both contexts, so that their changes are tracked together.
   const contexts = new WeakMap<object, Pick<ApprovalQuery, 'toolsContext' | 'runtimeContext'>>();
   const findContexts = ({ toolsContext, runtimeContext }: ApprovalQuery): object => {
@@ -166,11 +170,9 @@ function durableSettings(
         const verdict = await calls.authorize(call, {});
         if (!verdict.allowed) throw new Error(verdict.reason);
       }
-      return await calls.tool(call, callerSignal, (abortSignal, progress) => {
-        const invoke = (): Promise<unknown> => finalOutput(execute.call(tool, input, { ...given, abortSignal }), progress);
-        warnOfUnseenCalls(name, execute);
-        return enclosingTool(ctx) === undefined ? warnOfPlainCalls(name, invoke) : countPlainCalls(calls, invoke);
-      });
+      return await calls.tool(call, callerSignal, (abortSignal, progress) =>
+        finalOutput(execute.call(tool, input, { ...given, abortSignal }), progress),
+      );
     };
     // The SDK reports the outputs of a generator as preliminary, so only a generator is wrapped in one.
     async function* runGenerator(input: unknown, given: ExecuteOptions): AsyncGenerator {
@@ -193,6 +195,8 @@ function durableSettings(
     (appApproval: ToolApproval): ToolApproval =>
     async (query: ApprovalQuery): Promise<ToolApprovalStatus> => {
       const { toolCallId: id, toolName: name, input, providerExecuted, dynamic } = query.toolCall;
+      // A context that was passed beside the result of `durable` first appears here.
+      claim(query);
       const status = await evaluateAppApproval(appApproval, query);
       if (providerExecuted === true || query.tools?.[name]?.execute === undefined) return status;
       const { type, reason } = typeof status === 'object' ? status : { type: status, reason: undefined };
@@ -219,6 +223,7 @@ function durableSettings(
 
   const wrap = (given: Settings): Settings => {
     const { tools, toolApproval = {}, prepareStep, prepareCall } = given;
+    claim(given);
     const entries = Object.entries(tools ?? {}).map(([name, tool]) => [name, wrapOnce(tool, (one) => wrapTool(name, one))]);
     const result: Record<string, unknown> = {
       ...wrapModel(given, given),
@@ -230,6 +235,7 @@ function durableSettings(
     if (prepareStep)
       result.prepareStep = wrapOnce(prepareStep, () => async (step: StepQuery) => {
         const prepared = await prepareStep(step);
+        claim(prepared);
         const problem = enclosingTool(ctx) === undefined ? findLostChange(ctx, step, prepared) : null;
         // The model call throws the error, because `streamText` would only report one from here.
         if (problem !== null) calls.failNextCall(new NonRetryableError(problem));

@@ -7,6 +7,7 @@ import type { LanguageModel, wrapProvider } from 'ai';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import { asFinal } from '../../flow/failures.ts';
 import type { DurableCalls } from '../durable-calls.ts';
+import { expectDurableCall } from '../tool-usage.ts';
 import {
   type ChunkTimeouts,
   type Model,
@@ -41,7 +42,7 @@ export function durableModel(
     if (!Array.isArray(params.prompt)) throw unsupportedModel(model.modelId);
     // Structured output is read whole for a caller that does not stream: only then is it clear which text is that output.
     const streams = isStreamed ? stream !== false : stream === true && params.responseFormat?.type !== 'json';
-    return await calls.model({
+    const stored: Response = await calls.model({
       model: model.modelId,
       provider: model.provider,
       prompt: [params.prompt, params.tools],
@@ -63,6 +64,8 @@ export function durableModel(
         return { output, usage: toModelUsage(output.usage) };
       },
     });
+    expectDurableCall(model.modelId, toModelUsage(stored.usage));
+    return stored;
   };
   const wrapStream = async ({
     model,

@@ -1,8 +1,8 @@
 /** Wraps the AI SDK's embedding and image models so that each call is a durable step. */
 import type { EmbeddingModel, ImageModel } from 'ai';
 import type { DurableCalls } from '../durable-calls.ts';
+import { expectDurableCall } from '../tool-usage.ts';
 import { defaultProvider, storedMetadata } from './model.ts';
-import { expectDurableCall } from './plain-calls.ts';
 import { sdk } from './sdk.ts';
 
 /** A step stores at most 16 MiB. That holds this many vectors of 4,096 numbers. */
@@ -14,9 +14,8 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
     middleware: {
       overrideMaxEmbeddingsPerCall: async ({ model }) =>
         Math.min((await model.maxEmbeddingsPerCall) ?? Infinity, EMBEDDINGS_PER_STEP_MAX),
-      wrapEmbed({ model, params }) {
-        expectDurableCall();
-        return calls.model({
+      async wrapEmbed({ model, params }) {
+        const stored = await calls.model({
           kind: 'embedding',
           model: model.modelId,
           provider: model.provider,
@@ -32,6 +31,8 @@ export function durableEmbeddingModel(calls: DurableCalls, given: EmbeddingModel
             };
           },
         });
+        expectDurableCall(model.modelId, { inputTokens: stored.usage?.tokens || 0 });
+        return stored;
       },
     },
   });

@@ -40,7 +40,7 @@ export interface DurableCallOptions<Tools extends ToolSet = ToolSet> extends Omi
   readonly pricePerImage?: number;
   /**
    * Whether the message needs the answer of each streamed call: the handler's return waits for it, and fails if the call has failed,
-   * even if that error was caught. Pass `false` if the handler has a fallback. Default: true.
+   * even if that error was caught or another call has answered. Pass `false` for a call that has a fallback. Default: true.
    */
   readonly requireAnswer?: boolean;
 }

@@ -37,19 +37,17 @@ export class StreamedCalls {
 
   /**
    * Starts a call and returns its own promise. `isAborted` is given for a streamed call, and tells whether the application has
-   * stopped it. A call that starts after a failure is its fallback: its answer replaces the missing one.
+   * stopped it.
    */
   track<T>(ctx: DurableContext, start: () => Promise<T>, isAborted?: () => boolean): Promise<T> {
     if (runningStep() !== undefined) return start();
     const isRequired = isAborted !== undefined && ctx.patched(PATCH);
-    const [earlier, call] = [this.#failure, start()];
-    const replace = (): void => void (this.#failure === earlier && (this.#failure = undefined));
-    if (earlier !== undefined) call.then(replace, () => {});
+    const call = start();
     if (!isRequired) return call;
     const end = (): boolean => this.#open.delete(ended);
     const ended: Promise<unknown> = call.then(end, (cause: unknown) => {
       end();
-      const problem = `a streamed model call failed: ${errorMessage(cause)}; if the handler deals with that itself, pass requireAnswer: false to durable`;
+      const problem = `a streamed model call failed: ${errorMessage(cause)}; if the handler has a fallback, pass requireAnswer: false to durable for this call`;
       if (!isAborted()) this.#failure ??= new NonRetryableError(problem, { cause });
     });
     this.#open.add(ended);

@@ -7,6 +7,7 @@ import type { ClientTools } from '../chat/client-tools.ts';
 import type { Extractor } from '../chat/memory.ts';
 import { TURN_HOOKS, type TurnHooks } from '../chat/turn-hooks.ts';
 import { type ChatAgent, type ChatLimits, defineChat, type PerTurn } from '../chat/turns.ts';
+import { claimForAll } from '../context-changes.ts';
 import { HISTORY, userItem } from './chat-history.ts';
 import { anSdkAgent, type AnyAgent, durableRun, type DurableRunOptions, RUN_RULES } from './durable-run.ts';
 import { holdsText, withoutText, writeHeldText } from './held-text.ts';
@@ -33,6 +34,7 @@ export interface AgentChatOptions extends DurableRunOptions, ChatOptions<AgentIn
 export function chatAgent(name: string, agent: PerTurn<AnyAgent>, options: AgentChatOptions & ChatLimits = {}): ChatAgent {
   if (typeof agent !== 'function') checkArgument('chatAgent', 'agent', agent, anSdkAgent);
   sdk(); // a missing SDK is reported here, and not in the first turn
+  claimForAll(options?.context);
   return defineChat<AgentInputItem, AgentChatOptions>(name, options, {
     rules: { ...RUN_RULES, clientTools: is.listOf(is.text) },
     format: HISTORY,

@@ -68,7 +68,7 @@ export const anSdkAgent: OptionRule = is.rule(
  * the message's stream and usage to its budgets. A tool call passes the fleet's policy, and waits for Skein's approval if
  * `needsApproval` asks for one. It resolves when the run has ended; with `stream: true`, the result then yields the run's events.
  *
- * @throws InvalidOptionError if an option is invalid, or a tool cannot be made durable: a computer, a shell or a patch editor.
+ * @throws InvalidOptionError if an option is invalid, or a tool cannot be made durable: a computer or a patch editor.
  * @throws The SDK's own error if a guardrail trips. The handler is not retried.
  * @example
  * const { finalOutput } = await durableRun(ctx, assistant, question, { price });

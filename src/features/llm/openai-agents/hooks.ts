@@ -4,7 +4,7 @@
  */
 import type { EventEmitter } from 'node:events';
 import { isDeepStrictEqual } from 'node:util';
-import { type ContextChanges, ContextTracker, isReference } from '../context-changes.ts';
+import { claimContext, type ContextChanges, ContextTracker, isReference } from '../context-changes.ts';
 import type { AnyAgent, RunScope } from './scope.ts';
 
 export class HookChanges {
@@ -16,8 +16,7 @@ export class HookChanges {
   constructor(scope: RunScope, context: unknown) {
     this.#scope = scope;
     this.#context = scope.isLegacy ? undefined : context;
-    // From now on the run may write to the context, so no other message may store changes in the same objects.
-    if (isReference(context)) new ContextTracker(context, scope.ctx.message.id).claim();
+    claimContext(context, scope.ctx.message.id);
   }
 
   /** Call before a hook, and call the result after it. */

@@ -104,7 +104,8 @@ async function runDurably(
       wrapper.outputGuardrails = durableGuardrails(scope, hooks, 'output', original.outputGuardrails);
       const isGuarded = wrapper.outputGuardrails.length + runner.config.outputGuardrails!.length > 0;
       const mayBeJudged = isGuarded && original.toolUseBehavior !== 'run_llm_again';
-      wrapper.getAllTools = async (...args) => (await original.getAllTools(...args)).map((one) => tools.wrap(one, mayBeJudged));
+      wrapper.getAllTools = async (...args) =>
+        (await original.getAllTools(...args)).map((one) => tools.wrap(one, mayBeJudged, options.context.context));
       hooks.trackEvents(wrapper);
     },
   })(agent);

@@ -1,5 +1,14 @@
 /** Wraps the tools of one run, so that each call is authorized and then runs as a step. */
-import type { FunctionTool, RunContext, RunState, RunToolApprovalItem, Tool } from '@openai/agents';
+import type {
+  FunctionTool,
+  RunContext,
+  RunState,
+  RunToolApprovalItem,
+  Shell,
+  ShellResult,
+  ShellTool,
+  Tool,
+} from '@openai/agents';
 import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { Authorization } from '../../flow/context.ts';
 import { asFinal } from '../../flow/failures.ts';
@@ -39,6 +48,9 @@ export class DurableTools {
   readonly #asked = new Set<string>();
   /** Outputs that may become the run's answer, and wait for the agent's output guardrails. */
   readonly #held: (() => void)[] = [];
+  /** The id of each authorized shell call, by its action, which is all that the shell gets. */
+  readonly #shellCalls = new WeakMap<object, string>();
+  #unaskedShellCalls = 0;
 
   constructor(scope: RunScope, hooks: HookChanges) {
     this.#scope = scope;
@@ -46,7 +58,8 @@ export class DurableTools {
   }
 
   /** A tool that runs at the provider is left as it is. `mayBeJudged`: output guardrails may get the output as the answer. */
-  wrap(tool: Tool, mayBeJudged: boolean): Tool {
+  wrap(tool: Tool, mayBeJudged: boolean, context: unknown): Tool {
+    if (tool.type === 'shell') return tool.shell === undefined ? tool : this.#wrapShell(tool, tool.shell, context);
     if (tool.type === 'hosted_tool' && tool.providerData?.execution !== 'client') return tool;
     if (tool.type !== 'function')
       throw asFinal(
@@ -109,6 +122,38 @@ export class DurableTools {
     if (verdict.allowed) return state.approve(item);
     this.#open.delete(call.id);
     state.reject(item, { message: verdict.reason });
+  }
+
+  /** The SDK is told that every call needs approval, so that each reaches `onApproval`, where the policy is checked too. */
+  #wrapShell(tool: ShellTool, shell: Shell, context: unknown): ShellTool {
+    const { name, onApproval } = tool;
+    const { calls } = this.#scope;
+    const decide: NonNullable<ShellTool['onApproval']> = async (runContext, item) => {
+      const { callId: id, action } = item.rawItem as Extract<typeof item.rawItem, { type: 'shell_call' }>;
+      await this.#hooks.settled();
+      const needsApproval = await tool.needsApproval(runContext, action, id);
+      const own =
+        needsApproval && onApproval !== undefined
+          ? await calls.step(`approval ${name.slice(0, 100)}`, context, () => onApproval(runContext, item))
+          : undefined;
+      if (own?.approve === false) return own;
+      const verdict = await this.#authorize({ id, name, input: action }, needsApproval && own?.approve !== true);
+      this.#open.delete(id);
+      if (!verdict.allowed) return { approve: false, reason: verdict.reason };
+      this.#shellCalls.set(action, id);
+      return { approve: true };
+    };
+    const run: Shell['run'] = async (input) => {
+      const authorizedId = this.#shellCalls.get(input);
+      const call = { id: authorizedId ?? `${name}-${++this.#unaskedShellCalls}`, name, input, context };
+      await this.#hooks.settled();
+      // The SDK does not ask about a tool that the given `RunContext` approves for good. The policy still applies.
+      const verdict = authorizedId === undefined ? await calls.authorize(call, {}) : undefined;
+      if (verdict?.allowed === false) throw new Error(verdict.reason);
+      const invoke = (): Promise<ShellResult> => this.#scope.withNestedRuns(() => shell.run(input));
+      return (await this.#callsFor(call.id).tool(call, undefined, invoke)) as ShellResult;
+    };
+    return copyWith(tool, { needsApproval: () => Promise.resolve(true), onApproval: decide, shell: { run } });
   }
 
   /** Whether a call interrupts the SDK's run: to wait for a person, or to be rejected because the policy denies it. */
