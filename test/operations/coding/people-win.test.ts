@@ -154,6 +154,25 @@ it("checks a person's commit against the base, also past an answer of the agent"
   expect(git(origin, 'show', 'work:value')).toBe('good again');
 });
 
+it('gives a reply to a held merge to the agent, which keeps the repair that it has made', async () => {
+  const { call, push, origin, at } = await started();
+  await call();
+  push('work', 'extra', 'a person');
+  const broken = at('broken');
+  git(origin, 'clone', '-q', '-b', 'work', origin, broken);
+  writeFileSync(join(broken, 'value'), 'bad\n');
+  git(broken, 'commit', '-qam', 'Break the check');
+  git(broken, 'push', '-q');
+  push('main', 'other', 'a person');
+  const record = `printf '%s\\n%s' "$(cat value)" "$SKEIN_PROMPT" > ${at('seen')}`;
+  writeFileSync(at('agent.sh'), `${record}; echo 'good again' > value; rm -f extra`);
+  expect(await call({ update: true })).toMatchObject({ state: 'held' });
+  expect(readFileSync(at('seen'), 'utf8')).toMatch(/^bad\n/);
+
+  await call(say('Keep the extra file'));
+  expect(readFileSync(at('seen'), 'utf8')).toMatch(/^good again\n.*is now merged into your files.*Keep the extra file/s);
+});
+
 it('keeps an approval across an update from the base, and across nothing else', async () => {
   const { call, push, rewrite, facts, origin } = await started();
   git(origin, 'branch', 'release', 'main');

@@ -4,7 +4,7 @@
  */
 import { mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import { BASES, branchOf, CHAT, INTRUDER, type Site } from './site.ts';
+import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, type Site } from './site.ts';
 
 export interface Witnessed {
   readonly kills: readonly number[];
@@ -205,11 +205,13 @@ async function uncausedCalls(site: Site, { number, onTicket, onPull, rounds }: H
     return { from, until, tasks: isMergeOnly(cause) ? 0 : 1 + repeats, merges: 1 + repeats + byPeople.length };
   });
   for (const { at, isMerge, wasFailing, prompt } of site.calls.filter(({ ticket }) => ticket === number)) {
-    const [kind, time] = [isMerge ? 'merges' : 'tasks', new Date(at).toISOString()];
+    // An instruction that arrives while a merge is held goes to that merge, whose files the agent has already repaired.
+    const isInstructed = isMerge && !wasFailing && Object.values(INSTRUCTIONS).some((text) => prompt.includes(text));
+    const [kind, time] = [isMerge && !isInstructed ? 'merges' : 'tasks', new Date(at).toISOString()];
     const round = left.find((one) => one.from <= at && at <= one.until && one[kind] > 0);
     if (round === undefined) found.push(`cause: no round accounts for the call at ${time}`);
     else round[kind] -= 1;
-    if (isMerge && !wasFailing) found.push(`cause: the merge at ${time} needed no agent`);
+    if (kind === 'merges' && !wasFailing) found.push(`cause: the merge at ${time} needed no agent`);
     for (const mark of [CHAT, INTRUDER]) if (prompt.includes(mark)) found.push(`cause: the call at ${time} was given ${mark}`);
   }
   return found;

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import type { Random } from '../../../src/core/kernel/index.ts';
-import { BASES, branchOf, CHAT, INTRUDER, type Site } from './site.ts';
+import { BASES, branchOf, CHAT, INSTRUCTIONS, INTRUDER, type Site } from './site.ts';
 
 /** The actions of an episode keep their order, and those of other episodes may come between them. */
 const EPISODES = [
@@ -125,10 +125,10 @@ export async function team(site: Site, random: Random, size: { repeats: number; 
         return void ticket.objectors.delete(person);
       }
       case 'request changes':
-        await repository.review(person, pull, 'REQUEST_CHANGES', 'Please add another file.');
+        await repository.review(person, pull, 'REQUEST_CHANGES', INSTRUCTIONS.review);
         return ticket.objectors.add(person);
       case 'instruct':
-        return repository.comment(person, pull, '/skein add one more file');
+        return repository.comment(person, pull, `/skein ${INSTRUCTIONS.comment}`);
       case 'approve the held change': {
         const comments = [...(await repository.comments(number)), ...(await repository.comments(pull))].toSorted(
           (a, b) => a.id - b.id,

@@ -13,6 +13,8 @@ import { watchedRepository } from '../watched-repository.ts';
 export const BASES = ['main', 'release'];
 /** Marks the texts that must never reach the agent. */
 export const [CHAT, INTRUDER] = ['CHATTER', 'INTRUDER'];
+/** What named people ask of the agent, and what Skein tells it after `/skein retry`. */
+export const INSTRUCTIONS = { review: 'Please add another file.', comment: 'add one more file', retry: 'Try again.' };
 /** In each group of six tickets, `rename` and `use` break the check together, and the two `append`s conflict. */
 const KINDS = ['rename', 'use', 'append', 'append', 'plain', 'foreign'];
 
