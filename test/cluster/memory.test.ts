@@ -24,6 +24,16 @@ const textsOf = (memory) =>
     .toSorted();
 const count = async (database, from) => Number((await database.query(`SELECT count(*) FROM skein.${from}`))[0].count);
 
+/** Puts the fleet back into a rolling upgrade, with a node `old` that announces no features. */
+const addEarlierNode = (database) =>
+  database.transaction(async (transaction) => {
+    await transaction.query(`UPDATE skein.cluster_fleet SET features = '{}'`);
+    await transaction.query(
+      `INSERT INTO skein.cluster_node SELECT fleet, 'old', session, started_at, now() + interval '1 hour', (info::jsonb - 'features')::json
+       FROM skein.cluster_node WHERE name = 'observer'`,
+    );
+  });
+
 describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { timeout: 120_000 }, () => {
   const servers = useCluster();
 
@@ -85,10 +95,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     });
     const app = await cluster.open(fleet({ name: 'notes', agents: [tagger] }));
     const { database } = await cluster.join('notes', { node: 'observer' });
-    await database.query(
-      `INSERT INTO skein.cluster_node SELECT fleet, 'old', session, started_at, now() + interval '1 hour', (info::jsonb - 'features')::json
-       FROM skein.cluster_node WHERE name = 'observer'`,
-    );
+    await addEarlierNode(database);
     await until(() =>
       app
         .forUser('ann')

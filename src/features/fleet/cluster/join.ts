@@ -107,6 +107,7 @@ export async function joinCluster(options: JoinOptions): Promise<Node> {
     node.monitor({ degraded: () => admission.problems() });
     await node.renew();
     if (messenger !== null) await checkReachable(node, messenger.name);
+    await node.startEnablingFeatures();
     node.emit('joined', 'info', `joined the fleet ${fleet.name} as the node ${name}, in PostgreSQL at ${database.name}`);
     return node;
   } catch (error) {

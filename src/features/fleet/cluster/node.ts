@@ -11,6 +11,7 @@ import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/in
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem } from './admission.ts';
 import { Asker, type EnvelopeTransport, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
+import { enableFeatures, hasAllFeatures } from './feature-switch.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
@@ -60,6 +61,9 @@ export class Node implements ClusterNode {
   /** The current problems that have already been logged. */
   #warned: readonly string[] = [];
   #closing: Promise<void> | null = null;
+  /** The `performance.now()` from which renewals try to enable the fleet's features. */
+  #enableFrom = Infinity;
+  #enabling: Promise<void> | null = null;
 
   /** The node must already be in the roster. */
   constructor(parts: NodeParts, roster: Roster) {
@@ -170,6 +174,15 @@ export class Node implements ClusterNode {
     }));
   }
 
+  /** Enables the features that every node supports, now or after a later renewal. Call it when the node has been admitted. */
+  async startEnablingFeatures(): Promise<void> {
+    if (!hasAllFeatures(this.view)) {
+      if (await enableFeatures(this.database, this.fleet.name)) void this.announce();
+      await this.#asker.read();
+    }
+    this.#enableFrom = 0;
+  }
+
   /** Publishes whether this node runs a sector coordinator, the part of the mesh that manages the node's members. */
   setSector(isSector: boolean): Promise<unknown> {
     this.#sector = isSector ? { isSector } : {};
@@ -267,6 +280,8 @@ export class Node implements ClusterNode {
   close(): Promise<void> {
     return (this.#closing ??= (async () => {
       await this.drain(null);
+      this.#enableFrom = Infinity;
+      await this.#enabling;
       await this.#announcing;
       await this.#heartbeat.stop();
       // If removing the row fails, the lease expires by itself.
@@ -292,6 +307,9 @@ export class Node implements ClusterNode {
   #applyRenewal(roster: Roster, wasCutOff: boolean): void {
     this.#asker.updateRoster(roster);
     this.#holder.applyRoster(roster, wasCutOff);
+    // An outage of the database expires every lease. Nodes of an earlier release get time to renew theirs.
+    if (wasCutOff) this.#enableFrom = Math.max(this.#enableFrom, performance.now() + this.fleet.leaseMs);
+    if (performance.now() >= this.#enableFrom && !hasAllFeatures(roster)) this.#enabling ??= this.#enableFeatures();
     const problems = this.#problems();
     for (const problem of problems) if (!this.#warned.includes(withoutNumbers(problem))) this.report('warn', problem);
     this.#warned = problems.map(withoutNumbers);
@@ -301,6 +319,15 @@ export class Node implements ClusterNode {
       } catch (error) {
         this.report('error', errorMessage(error));
       }
+  }
+
+  async #enableFeatures(): Promise<void> {
+    try {
+      if (await enableFeatures(this.database, this.fleet.name)) void this.announce();
+    } catch (error) {
+      this.report('warn', `the upgrade of the fleet cannot be completed at present: ${errorMessage(error)}`);
+    }
+    this.#enabling = null;
   }
 
   #problems(): string[] {

@@ -36,14 +36,17 @@ export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'
 
 interface RosterRow {
   readonly now: number;
+  readonly enabled: readonly string[] | null;
   readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: NodeEntry }[] | null;
   readonly leases: readonly { host: string; session: string | null }[] | null;
 }
 
 export async function readRoster(database: Queryable, fleet: string): Promise<Roster> {
   const [askedAt, before] = [performance.now(), Date.now()];
+  // `to_jsonb` also works in a database that no node of this release has migrated, which lacks the column `features`.
   const [row] = (await database.query<RosterRow>(
     `SELECT ${epochMillisSql('clock_timestamp()')} AS now,
+       (SELECT to_jsonb(f) -> 'features' FROM skein.cluster_fleet f WHERE name = $1) AS enabled,
        (SELECT json_agg(n ORDER BY name COLLATE "C") FROM (
           SELECT name, session, ${epochMillisSql('started_at')} AS started, ${epochMillisSql('expires_at')} AS expires, info
           FROM skein.cluster_node WHERE fleet = $1) n) AS nodes,
@@ -53,7 +56,9 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
   )) as [RosterRow];
   const { now } = row;
   const nodes = (row.nodes ?? []).map(({ name, session, started, expires, info }): NodeInfo => {
-    return { ...info, name, session, state: expires > now ? info.state : 'dead', startedAt: started, expiresAt: expires };
+    const features = info.features?.filter((feature) => row.enabled?.includes(feature) === true);
+    const state = expires > now ? info.state : 'dead';
+    return { ...info, ...(features && { features }), name, session, state, startedAt: started, expiresAt: expires };
   });
   const live = new Map(nodes.filter(isLive).map(({ session, name }) => [session, name]));
   const leases = row.leases ?? [];
@@ -71,9 +76,12 @@ export function isLive({ state }: NodeInfo): boolean {
   return state !== 'dead';
 }
 
-/** Whether a format that older releases would misread may be written. During a rolling upgrade it may not. */
+/**
+ * Whether a format that older releases would misread may be written. During a rolling upgrade it may not. Once this is true, no
+ * node without the feature can join again (see `feature-switch.ts`). It is false if `nodes` is empty.
+ */
 export function everyNodeSupports({ nodes }: Pick<ClusterView, 'nodes'>, feature: (typeof FEATURES)[number]): boolean {
-  return nodes.every((node) => !isLive(node) || node.features?.includes(feature) === true);
+  return nodes.some((node) => node.features?.includes(feature) === true);
 }
 
 /** Adds the node or renews its lease. Returns false if another live node has its name. */

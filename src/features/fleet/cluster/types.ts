@@ -51,7 +51,10 @@ export interface NodeInfo {
   readonly isSector?: true;
   /** Whether it supports partitions that were added after the fleet was created. Absent on a node of Skein 0.2.0. */
   readonly seesAddedPartitions?: true;
-  /** The formats that it supports and older releases would misread. Absent on a node of Skein 0.3.0. */
+  /**
+   * The formats that it supports and older releases would misread. A node announces all of them, and `readRoster` returns those
+   * that are enabled for the fleet. Absent on a node of Skein 0.3.0.
+   */
   readonly features?: readonly string[];
   /** Milliseconds since the epoch, on the database's clock. */
   readonly startedAt: number;
