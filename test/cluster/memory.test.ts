@@ -1,6 +1,7 @@
 import { rmSync } from 'node:fs';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { importMemory, startMemory } from '../../src/features/fleet/cluster/memory.ts';
+import { userHash } from '../../src/core/protocol/index.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { filesHolding } from '../features/memory/erased-text.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
@@ -47,6 +48,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
       transaction: (work) => (one.isCutOff ? Promise.reject(new Error('cut off')) : node.database.transaction(work)),
     };
     const seen = { database, fleet: node.fleet, home: node.home, cipher: () => node.cipher(), report() {}, monitor() {} };
+    Object.defineProperty(seen, 'view', { get: () => node.view });
     const store = await startMemory(seen, notes, signal);
     onTestFinished(() => store.close());
     return Object.assign(one, { store, memory: await store.open() });
@@ -84,6 +86,48 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     expect(await b.learn({ text: 'tea' }, { ...sender, user: 'ann' })).toBe(id);
     expect(await b.learn({ text: 'tea' }, { ...sender, user: 'bob' })).not.toBe(id);
     expect(textsOf(b)).toEqual(['tea', 'tea']);
+  });
+
+  it("stores a user's learn once if a node of 0.3.0 gets its repeat", async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const [a, b] = [await replica(cluster, 'a'), await replica(cluster, 'observer')];
+    await addEarlierNode(a.node.database);
+    await Promise.all([a.node.renew(), b.node.renew()]);
+    const sender = { agent: 'agent:notes/writer', idempotencyKey: 'k' };
+    const users = ['ann', 'bob', 'cy'];
+    const learnAll = () => Promise.all(users.map((user, i) => [a, b][i % 2].memory.learn({ text: user }, { ...sender, user })));
+    const ids = await learnAll();
+    expect(new Set(ids).size).toBe(3);
+    // With `userKey`, the key is used as given, as in 0.3.0.
+    expect(ids).toContain(await b.memory.learn({ text: 'ann' }, { ...sender, userKey: 'ann' }));
+    await a.node.database.query(`DELETE FROM skein.cluster_node WHERE name = 'old'`);
+    await until(() => [a, b].every(({ node }) => node.view.nodes[0].features.length > 0));
+    expect(await learnAll()).toEqual(ids);
+    expect(textsOf(a.memory)).toEqual(users);
+  });
+
+  it("keeps a user's request for the scope agent private on a node of 0.3.0, and attributes a shared one that is repeated", async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const { node, store, memory } = await replica(cluster, 'a');
+    const [key, user] = ['c'.repeat(64), userHash('ann')];
+    const own = `instance/~user/${user}`;
+    for (const [i, [scope, stored, read]] of [
+      ['agent', own, 'agent'],
+      [own, 'instance', 'instance'],
+    ].entries()) {
+      await store.pending.put(key + i, { text: 'tea', scope, user });
+      const [{ request }] = await node.database.query('SELECT request FROM skein.memory_pending WHERE key = $1', [key + i]);
+      expect(String(request)).toContain(`"scope":"${stored}"`);
+      expect((await store.pending.get(key + i)).scope).toBe(read);
+    }
+    // Without a user, the memory is shared and the key is used as given, as in 0.3.0.
+    const [request, sender] = [
+      { text: 'coffee', scope: 'agent' },
+      { agent: 'agent:notes/writer', idempotencyKey: 'k' },
+    ];
+    const id = await memory.learn(request, sender);
+    expect(await memory.learn(request, { ...sender, user: 'ann' })).toBe(id);
+    expect((await memory.forgetUser('ann')).common).toEqual([id]);
   });
 
   it('commits a request with metadata only when no node of 0.3.0 could take it over', async () => {

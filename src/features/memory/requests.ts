@@ -83,12 +83,15 @@ export class MemoryRequests {
     const request = forCaller(contract, data, caller);
     const { agent = this.#agent, user, idempotencyKey } = caller;
     const headers = { ...this.#callerHeaders(caller), ...ownerHeader(contract, data, caller) };
-    if (contract.type === memory.LearnIntent.type && user !== undefined && idempotencyKey !== undefined) {
-      const sender = { agent, user: userHash(userKey(user)), idempotencyKey };
-      const { repeatsUnscopedLearn } = await import('./unscoped-keys.ts');
-      if (await repeatsUnscopedLearn(this.#host, request, sender)) headers.idempotencyKey = idempotencyKey;
-    }
-    return (await this.#host.say(contract, request, headers)) as unknown as memory.MemoryAnswer;
+    const send = async (key?: string): Promise<memory.MemoryAnswer> =>
+      (await this.#host.say(
+        contract,
+        request,
+        key === undefined ? headers : { ...headers, idempotencyKey: key },
+      )) as unknown as memory.MemoryAnswer;
+    if (contract.type !== memory.LearnIntent.type || user === undefined || idempotencyKey === undefined) return send();
+    const sender = { agent, user: userHash(userKey(user)), idempotencyKey, scopedKey: keyForUser(idempotencyKey, user) };
+    return (await import('./unscoped-keys.ts')).learnForUser(this.#host, request, sender, send);
   }
 
   /**

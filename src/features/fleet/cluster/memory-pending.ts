@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import { NonRetryableError } from '../../flow/index.ts';
+import { scopeOfUserHash } from '../../memory/core/access.ts';
 import { type Cipher, openValue, sealValue } from '../../memory/shared/cipher.ts';
 import type { PendingLearnRequest } from '../../memory/pending-learns.ts';
 import { PendingLearns } from '../memory/fleet-memory-pending.ts';
@@ -41,7 +42,7 @@ export class PendingRows implements RequestStore {
   }
 
   async put(key: string, request: PendingLearn): Promise<void> {
-    const bytes = await sealValue(this.#cipher, Buffer.from(JSON.stringify(request)), key);
+    const bytes = await sealValue(this.#cipher, Buffer.from(JSON.stringify(toStored(request))), key);
     await this.#query(PUT, key, bytes, this.#partition, randomUUID());
   }
 
@@ -89,10 +90,25 @@ export class PendingRows implements RequestStore {
 
   async #decode(key: string, sealed: Buffer): Promise<PendingLearn> {
     const bytes = await openValue(this.#cipher, sealed, key, `PostgreSQL at ${this.#database.name}`);
-    return JSON.parse(new TextDecoder().decode(bytes)) as PendingLearn;
+    return fromStored(JSON.parse(new TextDecoder().decode(bytes)) as PendingLearn);
   }
 
   #query(text: string, ...values: readonly unknown[]): Promise<Row[]> {
     return retryDuringOutage(() => this.#database.query<Row>(text, [this.#fleet, ...values]), this.#giveUp);
   }
+}
+
+/**
+ * A node of 0.3.0 may take a request over, and would share a user's memory in the scope `agent` with all users. So a row has the
+ * full name of the user's scope instead. That node then keeps the memory private, and later releases read the name as `agent`.
+ */
+function toStored(request: PendingLearn): PendingLearn {
+  if (request.user === undefined) return request;
+  const own = scopeOfUserHash(request.user);
+  if (request.scope === own) return { ...request, scope: 'instance' };
+  return request.scope === 'agent' ? { ...request, scope: own } : request;
+}
+
+function fromStored(stored: PendingLearn): PendingLearn {
+  return stored.user !== undefined && stored.scope === scopeOfUserHash(stored.user) ? { ...stored, scope: 'agent' } : stored;
 }

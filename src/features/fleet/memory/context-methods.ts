@@ -160,7 +160,9 @@ export function memoryMethods(
       beforeCommit(async () => {
         if (rootStore.untilSupported !== undefined) await rootStore.untilSupported(request, ctx.signal);
         const { pending } = rootStore.of?.(address) ?? rootStore;
-        await pending.put(key, user === undefined ? request : { ...request, user: userHash(user) }, item);
+        // The store recognises the agent's own scope only by its short name.
+        const scope = request.scope === `agent/${address.slice(address.indexOf('/') + 1)}` && { scope: 'agent' };
+        await pending.put(key, user === undefined ? request : { ...request, ...scope, user: userHash(user) }, item);
       });
     },
   };
