@@ -212,11 +212,20 @@ export function defineContract(
   const type = short === null ? name : `app.${kind}.${short[1]}.${short[2] ?? 'v1'}`;
   const { result, encrypted, user, statePerUser, ...terms } = options;
   const data = createValidator<unknown>(type, schema);
-  return buildContract(type, data, result === undefined ? null : createValidator(`the result of ${type}`, result), terms, {
-    encrypted,
-    user,
-    statePerUser,
-  });
+  const resultValidator = result === undefined ? null : createValidator(`the result of ${type}`, result);
+  const contract = buildContract(type, data, resultValidator, terms, { encrypted, user, statePerUser });
+  if (user !== undefined) withUserField.set(`${type}/${user}`, contract);
+  return contract;
+}
+
+const withUserField = new Map<string, Contract>();
+
+/**
+ * The contracts with a `user` field that this process has defined. A fleet does not declare the contracts of its signals, so only
+ * this list tells whose a signal is if it is sent by name before a handler has waited for it.
+ */
+export function contractsWithUser(): Contract[] {
+  return [...withUserField.values()];
 }
 
 /**

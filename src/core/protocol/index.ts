@@ -24,6 +24,7 @@ export {
   type ContractKind,
   type ContractOptions,
   type ContractTerms,
+  contractsWithUser,
   type DataOf,
   builtInContract,
   defineContract,

@@ -111,7 +111,7 @@ export interface AgentOptions<I extends Contracts, M, O extends Contracts = Cont
   readonly rateLimit?: RateLimit;
   /** Limits the handlers for each value of a field, such as `{ key: 'customer', concurrency: 2 }`, in a cluster on all nodes together. */
   readonly perKey?: KeyLimit;
-  /** Handles only the last of a burst of messages with one ordering key. Calls are not debounced. Default: off. */
+  /** Handles only the last of a burst of messages with one ordering key and user. Calls are not debounced. Default: off. */
   readonly debounce?: Debounce;
   /** Pauses the agent once its handlers have reported this much with `spend`. Default: no limit. */
   readonly budget?: Budget;

@@ -3,7 +3,8 @@
  * That one also has the messages of users that Skein 0.3.0 stored.
  */
 import { SkeinError } from '../../core/kernel/index.ts';
-import { NAME_ATTRIBUTE } from './core/index.ts';
+import { type Contract, contractsWithUser, isContract } from '../../core/protocol/index.ts';
+import { matchesSignal, NAME_ATTRIBUTE, namedUser } from './core/index.ts';
 import type { MessageAccess, MessagePart } from './message-access.ts';
 
 const PAGE = 200;
@@ -51,6 +52,32 @@ export async function findRecipient(
 ): Promise<string | null> {
   const own = await access.parts(given, from);
   return (own.length > 0 || from === undefined ? own : await lookup.byName(given, undefined, undefined))[0]?.id ?? null;
+}
+
+/** The contracts of a signal that is sent by name: those of `known`, which the fleet uses, or else those that the program defines. */
+export function contractsNamed(name: string, known: Iterable<Contract>): Contract[] {
+  const matches = ({ type }: Contract): boolean => matchesSignal(name, type);
+  const used = [...known].filter(matches);
+  return used.length > 0 ? used : contractsWithUser().filter(matches);
+}
+
+/** The user that a signal's data names. For `known`, see `contractsNamed`. */
+export function signalSender(signal: Contract | string, data: unknown, known: Iterable<Contract> = []): string | undefined {
+  if (isContract(signal)) return signal.user === undefined ? undefined : namedUser(signal, signal.parse(data));
+  const [user, other] = new Set(contractsNamed(signal, known).flatMap((contract) => userInUnchecked(contract, data) ?? []));
+  if (other === undefined) return user;
+  throw new SkeinError(
+    'ambiguous',
+    `the signal ${signal} has several contracts, which name different users in its data: send it with its contract or its full type`,
+  );
+}
+
+function userInUnchecked(contract: Contract, data: unknown): string | undefined {
+  try {
+    return signalSender(contract, data);
+  } catch {
+    return namedUser(contract, data); // invalid data must not reach another user either
+  }
 }
 
 export function ambiguousId(name: string): SkeinError {

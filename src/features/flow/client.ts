@@ -33,14 +33,13 @@ import {
 import { packTrace, type RecordWrite } from '../../core/ports/index.ts';
 import { aContract, referencedBlob, type Contract, isContract, scopeKey } from '../../core/protocol/index.ts';
 import { Admission } from './admission.ts';
-import { findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
+import { contractsNamed, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 import {
   FLOW_ACTOR,
   type ApprovalDecision,
   type FlowPlan,
   type FlowQuestion,
   type FlowStatus,
-  namedUser,
   OUTPUT_TABLE,
   outputKey,
   RESULT_TABLE,
@@ -158,6 +157,7 @@ export class FlowClient {
         const parts = isId(id) ? await readParts(this.#port, id, user) : [];
         return parts.length > 0 ? parts : findByChosenId(this.ids, id, user);
       }),
+    byName: (name, scope, owner) => this.guard(() => this.ids.byName(name, scope, owner)),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
     deliver: ({ id }, name, data, key) => this.signal(id, name, decodeValue(data), key),
@@ -271,8 +271,8 @@ export class FlowClient {
   }
 
   signal(given: string, signal: Contract | string, data: unknown = true, key?: string, by: OnBehalf = {}): Promise<boolean> {
-    const sender = (): string | undefined =>
-      by.user ?? (isContract(signal) && signal.user !== undefined ? namedUser(signal, signal.parse(data)) : undefined);
+    const known = (): Contract[] => [...this.#signalContracts.values(), ...this.#inputs.values()];
+    const sender = (): string | undefined => by.user ?? signalSender(signal, data, known());
     const send = async (id: string): Promise<boolean> => {
       const name = isContract(signal) ? signal.type : signal;
       checkArgument('signal', 'signal', name, aName);
@@ -281,7 +281,8 @@ export class FlowClient {
       const named = isContract(signal)
         ? [signal]
         : [...this.#signalContracts.values()].filter(({ type }) => matchesSignal(name, type));
-      if (by.isUserFixed === true) for (const contract of named) requireUser(contract, data, by.user);
+      if (by.isUserFixed === true)
+        for (const contract of named.length > 0 ? named : contractsNamed(name, known())) requireUser(contract, data, by.user);
       const value = encodeValue(named.length === 1 ? acceptPayload(data, what, named[0]) : data, what);
       const commonKey = key === undefined ? key : boundedKey(`${id}/${key}`);
       const user = key === undefined ? undefined : sender();
@@ -511,7 +512,7 @@ export class FlowClient {
         this.#commit(contract, input, choice, causation, packTrace(trace));
       // An input without a key needs no namespace, and neither does a request of a gather, whose id Skein has chosen.
       const user = idempotencyKey === id || (input.to ?? options?.to) !== undefined ? undefined : userOfInput(contract, input);
-      if (user !== undefined && options?.name !== undefined && !this.#hasUsers)
+      if (user !== undefined && options?.name !== undefined && !this.#hasUsers && input.isIdCommon !== true)
         throw new InvalidOptionError(
           `send: a user can choose ids only if a contract names a user: give ${input.type} the option "user"`,
         );

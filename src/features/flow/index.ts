@@ -116,7 +116,7 @@ export {
   idempotencyKeyForName,
 } from './client.ts';
 export { calledId, warnOfConflict } from './key-conflict.ts';
-export { ambiguousId, findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
+export { ambiguousId, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
 export type { Input } from './input.ts';

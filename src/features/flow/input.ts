@@ -13,4 +13,6 @@ export interface Input extends TraceContext {
   readonly causation?: Id;
   readonly person?: string;
   readonly options?: InputOptions;
+  /** The chosen id stays outside its user's namespace. Skein has generated it, so no other user has it. */
+  readonly isIdCommon?: true;
 }

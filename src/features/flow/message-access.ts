@@ -62,6 +62,8 @@ export interface MessageAccess {
    * a user, rejects with the code `ambiguous` if several messages have that chosen id.
    */
   parts(id: string, user?: string): Promise<readonly MessagePart[]>;
+  /** See `IdLookup`. It is present in the fleet's own process. */
+  byName?(name: string, scope: string | undefined, owner: string | undefined): Promise<readonly MessagePart[]>;
   /**
    * Searches the attribute index. Returns index positions in the form `<inverted time>/<id>/<agent>`, in ascending order, which
    * is newest first.

@@ -4,6 +4,7 @@
  */
 import { checkArgument, type Id, InvalidOptionError, isId, type Json, SkeinError } from '../../core/kernel/index.ts';
 import { type Contract, isContract, referencedBlob } from '../../core/protocol/index.ts';
+import { signalSender } from './chosen-ids.ts';
 import { CALLBACK_PREFIX, type Ending, type MessageRequest, namedUser } from './core/index.ts';
 import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
@@ -40,7 +41,8 @@ export class MessageOperations {
     const description = `the signal ${name}`;
     const accepted = contract === null ? data : acceptPayload(data, description, contract);
     const value = encodeValue(accepted, description);
-    const [user, sender] = [this.#user, contract === null ? undefined : namedUser(contract, accepted)];
+    const user = this.#user;
+    const sender = (): string | undefined => (contract === null ? signalSender(name, data) : namedUser(contract, accepted));
     const stem = (scope?: string): string => deriveMessageId(to, 0, scope).slice(0, -2);
     const target = { ...(isId(to) && { id: to }), stem: stem(), ...(user !== undefined && { userStem: stem(user) }) };
     const sent = this.#start(`signal ${name}`, { to, value }, () => {
@@ -55,7 +57,8 @@ export class MessageOperations {
         ...(contract?.user !== undefined && { userField: contract.user }),
       });
       // Without a user of its own, the handler may mean the message of any user. The actor cannot derive that id.
-      const recipient = user === undefined ? flow?.findRecipient?.(to, sender) : undefined;
+      const find = user === undefined ? flow?.findRecipient : undefined;
+      const recipient = find && (async () => find(to, sender()))();
       if (staysInline(value) && recipient === undefined) return request([value, null]);
       return Promise.all([storePayload(blobs, value, description), recipient]).then(request, (error: unknown) => {
         if (!(error instanceof SkeinError && error.code === 'ambiguous')) throw error;

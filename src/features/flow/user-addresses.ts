@@ -69,7 +69,10 @@ export class UserAddresses {
   async #lookUp(contract: Contract, input: Input, user: string, isSupported: boolean): Promise<ChooseAddress> {
     const [port, name] = [this.#port, input.options?.name];
     const common = { id: input.id, idempotencyKey: scopeKey(input.idempotencyKey, undefined) };
-    const id = name === undefined ? input.id : deriveMessageId(name, Number.parseInt(input.id.slice(-2), 16), user);
+    const id =
+      name === undefined || input.isIdCommon === true
+        ? input.id
+        : deriveMessageId(name, Number.parseInt(input.id.slice(-2), 16), user);
     const scoped = { id, idempotencyKey: scopeKey(input.idempotencyKey, user) };
     const [commonReceipt, scopedReceipt, commonParts, scopedParts] = await Promise.all([
       this.#receipt(contract, common.idempotencyKey),

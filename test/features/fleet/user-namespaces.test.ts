@@ -15,11 +15,11 @@ describe('an embedded fleet', () => {
     await app.call(Echo, {});
     const sent = [
       app.send(Hold, { from: 'ann' }, { id: 'x' }),
-      app.signal('x', Reply.type, { from: 'a' }),
+      app.signal('x', Reply.type, { from: 'ann', text: 'first' }),
       app.signal('x', Reply, { from: 'ann' }),
     ];
     expect((await Promise.all(sent)).slice(1)).toEqual([true, true]);
-    expect(await app.result('x')).toEqual(['a', 'ann']);
+    expect(await app.result('x')).toEqual(['first', 'ann']);
   });
 
   it("exports and erases a user's state, and frees their ids", async () => {
@@ -102,6 +102,35 @@ describe('an embedded fleet', () => {
     // oxlint-disable-next-line typescript/no-misused-promises -- `finally` awaits it
     expect(await Promise.all(results).finally(() => app.close())).toEqual(['ann', 'ann', 'bob', 'bob']);
   });
+
+  it('takes the messages of forUser with queueWhenDown if no contract names a user', async () => {
+    const [Ask, Once] = [{}, { idempotency: 'from' }].map((terms, i) =>
+      defineContract(`ask${i}`, fields, { result: Type.Any(), ...terms }),
+    );
+    const home = newHome();
+    const client = await connectFleet({ home, name: 'desk', queueWhenDown: true });
+    const sendAll = async () => {
+      const receipts = [];
+      for (const user of ['ann', 'bob'])
+        for (const [type, key] of [[Ask], [Ask, 'key'], [Once]])
+          receipts.push(await client.forUser(user).send(type, { from: 'x' }, key));
+      return receipts.map(({ id }) => id);
+    };
+    const queued = await sendAll();
+    let runs = 0;
+    const desk = agent('desk', { offers: [Ask, Once] }, (_, ctx) => ((runs += 1), ctx.message.user));
+    const app = await fleet({ name: 'desk', agents: [desk] }).open({ home });
+    try {
+      for (const ids of [queued, await sendAll()])
+        expect(await Promise.all(ids.map((id) => client.result(id)))).toEqual(['ann', 'ann', 'ann', 'bob', 'bob', 'bob']);
+      expect(runs).toBe(8);
+      expect(await client.forUser('ann').result(queued[1])).toBe('ann');
+      await expect(client.forUser('bob').result(queued[1])).rejects.toMatchObject({ code: 'not-found' });
+      await expect(client.forUser('bob').send(Ask, { from: 'x' }, { id: queued[1] })).rejects.toThrow('a user can choose ids');
+    } finally {
+      await app.close();
+    }
+  });
 });
 
 it('a rolling upgrade keeps the common addresses, and recognises repeats in both directions', async () => {
@@ -138,6 +167,32 @@ it('the CLI refuses an ambiguous id, and takes --user', async () => {
   expect(JSON.parse((await skein('signal', 'x', '--status', '--user', 'ann')).out)).toMatchObject({ id: ann.id, user: 'ann' });
   await app.call(Echo, { from: 'ann' }, 'only');
   expect((await skein('explain', 'only')).code).toBe(0);
+});
+
+it('the CLI routes a signal by the user in its data', async () => {
+  const app = await opened(shop());
+  const signal = async (from) =>
+    (await runCli(['signal', 'x', 'reply', JSON.stringify({ from }), '--home', app.home], false)).code;
+  await app.send(Hold, { from: 'ann' }, { id: 'x' });
+  expect(await signal('eve')).toBe(1);
+  await app.send(Hold, {}, { id: 'x' });
+  for (const from of ['ann', 'eve', 'ann', 'bob']) expect(await signal(from)).toBe(0);
+  expect(await app.forUser('ann').result('x')).toEqual(['ann', 'ann']);
+});
+
+it("debounce replaces only the same user's message on a shared ordering key", async () => {
+  const Edit = defineContract('edit', Type.Object({ from: Type.String(), room: Type.String(), n: Type.Number() }), {
+    user: 'from',
+    orderingKey: 'room',
+  });
+  const handled = [];
+  const saver = agent('saver', { inputs: [Edit], debounce: { ms: 3_600_000 } }, ({ n }) => void handled.push(n));
+  await simulateFleet(fleet({ name: 'rooms', agents: [saver] }), { seeds: 1 }, async (app) => {
+    const ids = [];
+    for (const [n, from] of ['ann', 'bob', '', 'ann', ''].entries()) ids.push((await app.send(Edit, { from, room: 'r', n })).id);
+    await Promise.allSettled(ids.map((id) => app.result(id)));
+  });
+  expect(new Set(handled)).toEqual(new Set([1, 3, 4]));
 });
 
 describe('a client of the command socket', () => {

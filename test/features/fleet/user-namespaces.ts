@@ -9,6 +9,7 @@ const Order = contract('order', { idempotency: 'text' });
 const Own = contract('own', { orderingKey: 'text', statePerUser: true });
 const Shared = contract('shared', { orderingKey: 'text' });
 const Hook = defineContract('hook', fields, { result: Type.Any() });
+const ByName = defineContract('by-name', fields, { result: Type.Any() });
 const codeOf = (promise) => promise.then(String, ({ code }) => code);
 
 export const shop = () =>
@@ -18,11 +19,13 @@ export const shop = () =>
       agent('echo', { offers: [Echo, Order] }, ({ from = 'nobody' }) => from),
       agent('hold', { offers: [Hold] }, async ({ from = '' }, ctx) => {
         ctx.write(from);
-        return [(await ctx.waitForSignal(Reply)).from, (await ctx.waitForSignal(Reply)).from];
+        const replies = [await ctx.waitForSignal(Reply), await ctx.waitForSignal(Reply)];
+        return replies.map((reply) => reply.text ?? reply.from);
       }),
       agent('relay', { offers: [Relay, Hook] }, ({ from, text }, ctx) =>
         ctx.sendSignal(text, Reply, from === undefined ? {} : { from }).catch(({ reason }) => reason),
       ),
+      agent('by-name', { offers: [ByName] }, ({ from, text }, ctx) => ctx.sendSignal(text, 'reply', { from })),
       agent('count', { offers: [Own, Shared], state: 0 }, (_, ctx) => (ctx.setState(ctx.state + 1), ctx.state)),
       agent('refund', { offers: [Refund] }, (_, ctx) => ctx.authorize('refund', {}, { approval: 'it needs a person' })),
     ],
@@ -95,6 +98,18 @@ export function userNamespaceTests(run) {
       expect(await app.signal('x', Reply, { from })).toBe(true);
       expect(await app.forUser(from).result('x')).toEqual([from, from]);
     }
+  });
+
+  test('a signal that is sent by name goes to the user in its data, also before a handler waits for it', async (app) => {
+    await app.send(Hold, { from: 'ann' }, { id: 'x', delayMs: 3_600_000 });
+    for (const name of ['reply', Reply.type]) expect(await app.signal('x', name, { from: 'eve' })).toBe(false);
+    expect(await app.call(ByName, { from: 'eve', text: 'x' })).toBe(false);
+    expect(await codeOf(app.forUser('ann').signal('x', 'reply', { from: 'eve' }))).toBe('invalid-data');
+    await app.send(Hold, { from: 'bob' }, { id: 'x' });
+    expect(await app.signal('x', 'reply', { from: 'bob' })).toBe(true);
+    expect(await app.call(ByName, { from: 'bob', text: 'x' })).toBe(true);
+    expect(await app.forUser('bob').result('x')).toEqual(['bob', 'bob']);
+    await app.forUser('ann').cancel('x');
   });
 
   test('state is shared by its ordering key unless the contract has statePerUser', async (app) => {

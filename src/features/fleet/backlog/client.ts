@@ -2,8 +2,7 @@
  * The client's side of the backlog, the durable queue for messages that are sent while a fleet is down. A send goes to the fleet
  * if it answers, and is otherwise added to the backlog.
  */
-import { randomUUID } from 'node:crypto';
-import { ClosedError, sha256Hex } from '../../../core/kernel/index.ts';
+import { ClosedError } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/flow.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { acceptSendOptions } from '../../flow/send-options.ts';
@@ -11,6 +10,7 @@ import type { ConnectClusterOptions } from '../cluster/client.ts';
 import { readRecord } from '../cluster/node-record.ts';
 import { exchangeInHome, FleetConnection } from '../client/connection.ts';
 import type { SendRequest } from '../client/wire.ts';
+import { generateId } from './generated-id.ts';
 import type { QueuedMessage } from './table.ts';
 
 /** What `send` of a client resolves with. */
@@ -93,16 +93,8 @@ export async function connectQueueing(address: FleetAddress, reconnectMs: number
   };
 }
 
-/**
- * Gives the request a client-chosen id, derived from its idempotency key if it has one. The id stays the same when the send is
- * repeated, so the fleet recognises a message whose acknowledgement was lost. `afterBacklog` makes the fleet accept all queued
- * messages before this one.
- */
+/** Gives the request a client-chosen id. `afterBacklog` makes the fleet accept all queued messages before this one. */
 function withChosenId(request: SendRequest, field: unknown, user: string | undefined): SendRequest & { readonly id: string } {
-  const { type, id, key = field === undefined ? undefined : `${type}/${JSON.stringify(field)}` } = request;
-  const derived =
-    key === undefined
-      ? `q-${randomUUID()}`
-      : `q-${sha256Hex(JSON.stringify(user === undefined ? [type, key] : [type, key, user])).slice(0, 32)}`;
-  return { ...request, id: id ?? derived, afterBacklog: true };
+  const { type, id, key } = request;
+  return { ...request, id: id ?? generateId({ type, key, field, user }), afterBacklog: true };
 }

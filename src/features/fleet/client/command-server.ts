@@ -4,6 +4,7 @@
  */
 import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
+import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
 import { FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
@@ -121,7 +122,7 @@ export class CommandServer {
           ),
         );
       case 'signals':
-        return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await resolveMessageId(flow.access, request.id) });
+        return flow.host.ask(FLOW_ACTOR, { ask: 'signals', id: await this.#recipient(flow, request) });
       case 'cancel':
         return flow.cancel(request.id, request);
       case 'forget-user':
@@ -160,6 +161,17 @@ export class CommandServer {
     const accepts = [...new Set([...inputs, ...offers].map(({ type }) => type))];
     const actions = [...new Set(agents.flatMap(({ plan }) => plan.actions ?? []).map(({ type }) => type))];
     return { name, pid: process.pid, ...this.#node, accepts, actions, outputs: outputs.map(({ type }) => type) };
+  }
+
+  async #recipient({ access }: ServedFlow, { id, sent }: Extract<FleetRequest, { op: 'signals' }>): Promise<string> {
+    const sender = sent && signalSender(sent.name, sent.data, [...this.#definition.inputs, ...this.#definition.offers]);
+    const byName = access.byName?.bind(access);
+    if (sender === undefined || byName === undefined) return resolveMessageId(access, id);
+    const own = await findRecipient(access, { byName }, id, sender).catch((error: unknown) =>
+      // During a rolling upgrade, ids are not yet per user.
+      error instanceof SkeinError && error.code === 'unavailable' ? null : Promise.reject(error),
+    );
+    return own ?? resolveMessageId(access, id);
   }
 
   #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<unknown> {

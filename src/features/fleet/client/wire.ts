@@ -45,7 +45,9 @@ export type FleetRequest =
   | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
   | SendRequest
-  | { readonly op: 'result' | 'signals'; readonly id: string }
+  | { readonly op: 'result'; readonly id: string }
+  /** With `sent`, `id` means the message that this signal has reached. */
+  | { readonly op: 'signals'; readonly id: string; readonly sent?: { readonly name: string; readonly data: unknown } }
   | ({ readonly op: 'cancel'; readonly id: string } & OnBehalf)
   | ({
       readonly op: 'signal';

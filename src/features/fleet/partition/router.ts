@@ -17,7 +17,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
-import { findRecipient } from '../../flow/chosen-ids.ts';
+import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
 import { acceptInput, acceptRetryOptions, anId, requireInputContract, inputContracts } from '../../flow/client.ts';
 import {
   FLOW_ACTOR,
@@ -25,7 +25,6 @@ import {
   type FlowPlan,
   type FlowStatus,
   type Layout,
-  namedUser,
   namesUsers,
   OUTPUT_PARTITION,
   owningPartition,
@@ -206,8 +205,7 @@ export class FleetRouter {
     checkArgument('signal', 'key', key, is.string);
     const what = `the signal ${name}`;
     const value = encodeValue(isContract(signal) ? acceptPayload(data, what, signal) : data, what);
-    const user =
-      givenUser ?? (isContract(signal) && signal.user !== undefined ? namedUser(signal, signal.parse(data)) : undefined);
+    const user = givenUser ?? signalSender(signal, data, this.#inputs.values());
     const send = (): Promise<boolean> =>
       this.#withResolvedId(
         'signal',

@@ -10,10 +10,11 @@ import type { ColdEffects, Context, Effects } from '../../../core/ports/index.ts
 import type { InputOptions } from './input-options.ts';
 import type { Item } from './items.ts';
 import type { Lifecycle } from './lifecycle.ts';
+import { anonymousUser } from './users.ts';
 
 export class Delays {
   readonly #work: Lifecycle;
-  /** The newest message of each burst, which waits for the debounce interval. The key is `<agent>/<lane>`. */
+  /** The newest message of each burst, which waits for the debounce interval. See `#debounceKey`. */
   readonly #debounced = new Map<string, Item>();
 
   constructor(work: Lifecycle) {
@@ -75,7 +76,9 @@ export class Delays {
     out.timer(item.key, until);
   }
 
+  /** Each end user has their own bursts, also on a shared ordering key. Messages that name no user share theirs. */
   #debounceKey(item: Item): string {
-    return `${item.record.agent}/${this.#work.laneFor(item)}`;
+    const { agent, user, correlation } = item.record;
+    return JSON.stringify([agent, this.#work.laneFor(item), user === anonymousUser(correlation) ? undefined : user]);
   }
 }

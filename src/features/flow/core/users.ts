@@ -14,7 +14,11 @@ export function withUser<M extends Pick<FlowMessage, 'data' | 'correlation' | 'u
   { user: field }: Pick<Contract, 'user'>,
 ): M & Pick<FlowMessage, 'user'> {
   if (field === undefined) return message;
-  return { ...message, user: namedUser({ user: field }, message.data) ?? message.user ?? `anonymous-${message.correlation}` };
+  return { ...message, user: namedUser({ user: field }, message.data) ?? message.user ?? anonymousUser(message.correlation) };
+}
+
+export function anonymousUser(correlation: string): string {
+  return `anonymous-${correlation}`;
 }
 
 /** The user that the data names, as a `userKey`. Undefined if the contract has no `user` field, or the field is empty. */

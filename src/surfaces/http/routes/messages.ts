@@ -180,7 +180,8 @@ export const MESSAGE_ROUTES: readonly Route[] = [
       if (!(await askFleet(fleet, { op: 'signal', id: own, name: target.name, data, token, ...by }, signal)))
         throw notOpenError(name, target.id);
       // `kept` names the signals that were sent but that no handler has received yet.
-      const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: own }, signal);
+      const sent = { name: target.name, data };
+      const { kept, awaited } = await askFleet<SignalState>(fleet, { op: 'signals', id: own, sent }, signal);
       return { received: !kept.includes(target.name), awaited };
     },
   }),
