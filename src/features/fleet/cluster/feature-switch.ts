@@ -11,6 +11,7 @@ import type { ClusterView } from './types.ts';
 //
 // Each write of a node's row shares an advisory lock that the switch takes exclusively, so one of the two sees the other. The
 // switch first waits for the fleet's row, which a joining node holds. Otherwise a stalled join would hold up every renewal.
+// Triggers fire in name order, and `refuse_revoked` has to come first.
 const MIGRATIONS = [
   `ALTER TABLE skein.cluster_fleet ADD COLUMN features text[] NOT NULL DEFAULT '{}';
   CREATE FUNCTION skein.cluster_refuse_earlier() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -25,7 +26,7 @@ const MIGRATIONS = [
     END IF;
     RETURN NEW;
   END $$;
-  CREATE TRIGGER refuse_earlier BEFORE INSERT ON skein.cluster_node
+  CREATE TRIGGER require_features BEFORE INSERT ON skein.cluster_node
     FOR EACH ROW EXECUTE FUNCTION skein.cluster_refuse_earlier();
   CREATE FUNCTION skein.cluster_can_enable(text, text[]) RETURNS text[] LANGUAGE sql AS $$
     SELECT array_agg(feature) FROM skein.cluster_fleet f, unnest($2) feature
