@@ -7,12 +7,11 @@
  * step. Any other write goes to the part of the operation that ended last, or to part -1 if none has. The step log counts those
  * other writes for each part (`written`), so that a replay skips them.
  */
-import { InvalidOptionError, PayloadTooLargeError } from '../../core/kernel/index.ts';
+import { copyJson, InvalidOptionError, PayloadTooLargeError } from '../../core/kernel/index.ts';
 import { type AttributeChanges, changeAttributes } from './attributes.ts';
 import type { Attributes } from './core/index.ts';
 import type { Execution } from './execution.ts';
 import { asFinal } from './failures.ts';
-import { acceptPayload } from './payloads.ts';
 import type { Published, StreamWriter } from './stream-writer.ts';
 
 const STATUS_CHARS_MAX = 64 * 1024;
@@ -165,7 +164,7 @@ export class Publisher {
 
 function serializeWithin(value: unknown, what: string, charsMax: number): string {
   try {
-    const text = JSON.stringify(acceptPayload(value, what));
+    const text = JSON.stringify(copyJson(value, what, charsMax));
     if (text.length > charsMax) throw new PayloadTooLargeError(what, charsMax);
     return text;
   } catch (error) {

@@ -12,8 +12,9 @@ import { readText } from './text-file.ts';
  * warning.
  */
 const ASSIGNMENT =
-  /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*(?:"((?:\\"|[^"])*)"|'([^']*)'|`([^`]*)`|([^#\n]*?))[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
+  /[^\S\n]*(?:export[^\S\n]+)?([\w.-]+)[^\S\n]*=[^\S\n]*(?:"((?:\\"|[^"])*)"|'([^']*)'|`([^`]*)`|([^#\n]*))[^\S\n]*(?:#[^\n]*)?(?:\n|$)/y;
 const LINE = /[^\n]*\n?/y;
+const WARNINGS_MAX = 20;
 
 /** The variables that the previous call of `applyEnvFiles` set. A reload may change or remove them. */
 const fromFiles = new Map<string, string>();
@@ -52,18 +53,23 @@ export function applyEnvFiles(named: readonly string[], cwd: string): Outcome<re
 /** Parses `NAME=VALUE` lines. Warnings never quote a value, because it may be a secret. */
 function parse(text: string, path: string): [string, string][] {
   const entries: [string, string][] = [];
-  const warn = (at: number, what: string): void => warnOnce(`line ${text.slice(0, at).split('\n').length} of ${path} ${what}`);
+  let [line, problems] = [1, 0];
+  const warn = (what: string): void => {
+    if ((problems += 1) <= WARNINGS_MAX) warnOnce(`line ${line} of ${path} ${what}`);
+  };
   for (let at = 0; at < text.length;) {
     ASSIGNMENT.lastIndex = LINE.lastIndex = at;
-    const [matched, name, doubleQuoted, ...others] = ASSIGNMENT.exec(text) ?? LINE.exec(text)!;
+    const [matched, name, doubleQuoted, singleQuoted, backquoted, unquoted] = ASSIGNMENT.exec(text) ?? LINE.exec(text)!;
     if (name !== undefined) {
-      const value = doubleQuoted?.replaceAll('\\n', '\n') ?? others.find((one) => one !== undefined)!;
-      if (value.includes('\uFFFD')) warn(at, `is not UTF-8, so characters of ${name} are replaced`);
-      if (/^["'`“‘]/.test(others.at(-1) ?? '')) warn(at, `has no matching straight quotes, so the quote is part of ${name}`);
+      const value = doubleQuoted?.replaceAll('\\n', '\n') ?? singleQuoted ?? backquoted ?? unquoted!.trimEnd();
+      if (value.includes('\uFFFD')) warn(`is not UTF-8, so characters of ${name} are replaced`);
+      if (/^["'`“‘]/.test(unquoted ?? '')) warn(`has no matching straight quotes, so the quote is part of ${name}`);
       entries.push([name, value]);
-    } else if (!/^\s*(?:#|$)/.test(matched)) warn(at, 'is ignored: it is not NAME=VALUE');
+    } else if (!/^\s*(?:#|$)/.test(matched)) warn('is ignored: it is not NAME=VALUE');
     at += matched.length;
+    line += matched.split('\n').length - 1;
   }
+  if (problems > WARNINGS_MAX) warnOnce(`${path} has ${problems - WARNINGS_MAX} more problems after those of the lines above`);
   return entries;
 }
 

@@ -1,0 +1,32 @@
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { applyEnvFiles } from './env-file.ts';
+
+function load(text) {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-env-'));
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => {
+    warn.mockRestore();
+    rmSync(join(directory, '.env'));
+    applyEnvFiles([], directory);
+    rmSync(directory, { recursive: true });
+  });
+  writeFileSync(join(directory, '.env'), text);
+  expect(applyEnvFiles([], directory).ok).toBe(true);
+  return warn.mock.calls.map(([message]) => String(message).replace(directory, ''));
+}
+
+it('numbers the first invalid lines, counts the rest, and reads what follows them', () => {
+  const warnings = load(`ENV_TEST_FIRST="a\nb"\n${'not valid\n'.repeat(200_000)}ENV_TEST_LAST=z # note\r\n`);
+  expect([warnings[0], warnings.length]).toEqual(['line 3 of /.env is ignored: it is not NAME=VALUE', 21]);
+  expect(warnings.at(-1)).toContain('199980 more problems');
+  expect([process.env.ENV_TEST_FIRST, process.env.ENV_TEST_LAST]).toEqual(['a\nb', 'z']);
+});
+
+it('keeps a long run of spaces inside a value, and drops those around it', () => {
+  const spaces = ' '.repeat(200_000);
+  expect(load(`${spaces}ENV_TEST_WIDE${spaces}=${spaces}a${spaces}b${spaces}\r\n`)).toEqual([]);
+  expect(process.env.ENV_TEST_WIDE).toBe(`a${spaces}b`);
+});
