@@ -135,6 +135,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     );
     ids.push(await send({}));
     await rotateKeys(database, 'bank', first, second);
+    await expect(rotateKeys(database, 'bank', second)).rejects.toThrow(/still have the earlier master key.*: a\. Restart/);
     await a.close();
     const waiting = await dumpHas(cluster);
     expect([waiting(CARD), waiting(NOTE)]).toEqual([false, encrypt === 'fields']);
@@ -150,6 +151,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
       [15, 5000 * CARD.length, 0].map((size) => ({ card: CARD, size })),
     );
     expect((await dumpHas(cluster))(CARD)).toBe(false);
+    expect(await rotateKeys(database, 'bank', second)).toBe(3);
   });
 
   it.each(['all', 'fields'])(

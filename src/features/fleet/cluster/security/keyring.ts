@@ -15,6 +15,8 @@ import { fieldSealer, openSealed, sealWhole } from './sealed-json.ts';
 import { changeSecurity, dropMessageKey, migrateSecurity } from './tables.ts';
 
 const NUMBER_BYTES = 4;
+/** The time of the first data key's row is the time since which the fleet has had its present master key. */
+const NOTE_NEW_MASTER_KEY = 'UPDATE skein.security_key SET created_at = clock_timestamp() WHERE fleet = $1 AND number = 1';
 
 interface KeyRow {
   readonly number: number;
@@ -120,6 +122,8 @@ export async function enableEncryption(database: Database, fleet: string, source
  * Rotates keys, and returns the number of the newest data key.
  * - With `to`, it replaces the master key: every data key is rewrapped under the master key at that source.
  * - Without `to`, it adds a new data key, and rewraps the others under the current version of the same master key.
+ *
+ * @throws SkeinError with the code `busy` if a running node could not unwrap the new data key.
  */
 export async function rotateKeys(database: Database, fleet: string, source: string | undefined, to?: string): Promise<number> {
   await migrateSecurity(database);
@@ -140,10 +144,27 @@ export async function rotateKeys(database: Database, fleet: string, source: stri
   await changeSecurity(database, fleet, async (transaction) => {
     if (JSON.stringify(await readKeys(transaction, fleet)) !== JSON.stringify(rows))
       throw new SkeinError('busy', `another process has rotated the keys of the fleet ${fleet} meanwhile: try again`);
+    if (to === undefined) await requireRestartedNodes(transaction, fleet);
     for (const row of rewrapped) await insertKey(transaction, fleet, row);
     if (to === undefined) await dropMessageKey(transaction, fleet);
+    else await transaction.query(NOTE_NEW_MASTER_KEY, [fleet]);
   });
   return keys.at(-1)!.number;
+}
+
+/** A node keeps the master key that it started with. */
+async function requireRestartedNodes(transaction: Queryable, fleet: string): Promise<void> {
+  const nodes = await transaction.query<{ name: string }>(
+    `SELECT name FROM skein.cluster_node n JOIN skein.security_key k USING (fleet)
+     WHERE fleet = $1 AND k.number = 1 AND n.started_at < k.created_at AND n.expires_at > clock_timestamp() ORDER BY name`,
+    [fleet],
+  );
+  if (nodes.length === 0) return;
+  const names = nodes.map(({ name }) => name).join(', ');
+  throw new SkeinError(
+    'busy',
+    `these nodes still have the earlier master key, and could not read a new data key: ${names}. Restart them with the new one first`,
+  );
 }
 
 function keyMissingError(fleet: string, source: string): SkeinError {
