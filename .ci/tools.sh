@@ -3,7 +3,7 @@
 # Not below /tmp, which a sandbox hides.
 tools="${XDG_CACHE_HOME:-$HOME/.cache}/skein-ci"
 PATH="$PATH:$tools/only"
-export SKEIN_TEST_MODELS="$tools-models"
+export SKEIN_TEST_MODELS="$tools-models" SKEIN_TEST_DEBIAN="$tools-debian"
 
 # Prints the tools of the gate or of a capability. A name is a Debian package in debian_command, or has an install_ function.
 tools_for() {
@@ -13,11 +13,11 @@ tools_for() {
     runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
-    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment maven kafka ;;
+    cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ;;
     memory) echo postgresql nats-server redis-server llama models ;;
     mesh) echo postgresql nats-server ;;
-    surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go ;;
+    surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go buildah debootstrap debian ;;
     *) return 1 ;;
   esac
 }
@@ -33,7 +33,7 @@ debian_command() {
     python3-pytest) echo pytest-3 ;;
     python3-pip) echo pip3 ;;
     maven) echo mvn ;;
-    cargo | chromium | cmake | fish | git-crypt | git-lfs | nats-server | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
+    buildah | cargo | chromium | cmake | debootstrap | fish | git-crypt | git-lfs | nats-server | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
     *) return 1 ;;
   esac
 }
@@ -87,6 +87,7 @@ install_deployment() { from_conda cluster 'vault kubernetes-helm docker-compose'
 install_gitea() { from_conda forge gitea=1.25.5 gitea; }
 install_go() { from_conda go go go gofmt; }
 install_gradle() { from_conda gradle gradle=9.3.1 gradle; }
+install_kubernetes() { from_conda kubernetes 'kubernetes-server etcd' kube-apiserver etcd; }
 install_llama() { from_conda llama llama.cpp llama-server; }
 install_ruff() { from_conda scanner ruff ruff; }
 install_seaweedfs() { from_conda storage seaweedfs=4.18 weed; }
@@ -98,6 +99,13 @@ install_kafka() {
   mkdir -p "$logs/kafka" "$(dirname "$tools")" && cp test/fixtures/kafka-pom.xml "$logs/kafka/pom.xml" &&
     timeout 240 mvn -q -B -f "$logs/kafka/pom.xml" dependency:copy-dependencies -DoutputDirectory="$logs/kafka/jars" &&
     mv "$logs/kafka/jars" "$tools-kafka"
+}
+
+# The root file system of the base on which the image is built.
+install_debian() {
+  [ ! -d "$SKEIN_TEST_DEBIAN" ] || return 0
+  rm -rf "$SKEIN_TEST_DEBIAN.new" && debootstrap --variant=minbase bookworm "$SKEIN_TEST_DEBIAN.new" &&
+    mv "$SKEIN_TEST_DEBIAN.new" "$SKEIN_TEST_DEBIAN"
 }
 
 # Transformers.js takes 475 MB, and is therefore no dependency.

@@ -9,7 +9,11 @@ COPY package.json package-lock.json skein-*.tgz ./
 RUN npm ci --omit=dev
 
 FROM ${NODE_IMAGE}
-RUN install -d -o 1000 -g 1000 /var/lib/skein
+# Coding agents need git, and leave orphaned processes, which tini reaps. Add your agent's CLI and your checks' tools here.
+RUN apt-get update \
+  && apt-get install -y --no-install-recommends ca-certificates git openssh-client tini \
+  && rm -rf /var/lib/apt/lists/* \
+  && install -d -o 1000 -g 1000 /var/lib/skein
 WORKDIR /app
 COPY --from=dependencies /app/node_modules node_modules
 COPY . .
@@ -22,5 +26,5 @@ ENV SKEIN_HOME=/var/lib/skein/state
 USER 1000:1000
 EXPOSE 9464
 HEALTHCHECK --interval=10s --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:9464/readyz').then(({ ok }) => process.exit(ok ? 0 : 1))"]
-ENTRYPOINT ["skein"]
+ENTRYPOINT ["tini", "-s", "--", "skein"]
 CMD ["up", "fleet.ts", "--listen", "0.0.0.0:9464"]

@@ -3,10 +3,13 @@ groups:
   - name: skein-cluster
     rules:
       - alert: SkeinNoNode
-        expr: absent(skein_cluster_lease_held)
+        # The first part finds a silent fleet beside others. The second also fires if no fleet has ever reported.
+        expr: >-
+          (group by (job) (last_over_time(skein_cluster_lease_held[7d])) unless group by (job) (skein_cluster_lease_held))
+          or absent_over_time(skein_cluster_lease_held[7d])
         for: 1m
         labels: { severity: page }
-        annotations: { summary: No node reports metrics }
+        annotations: { summary: No node of a fleet reports metrics }
       - alert: SkeinPartitionUnowned
         expr: max by (job) (skein_cluster_partitions_unowned) > 0
         for: 1m

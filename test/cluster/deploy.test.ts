@@ -1,12 +1,14 @@
 /** The files in deploy/. No container runs: what Helm and Compose render is given to the real CLI and the real servers. */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { get as httpGetRequest } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
 import { SECURITY_VARIABLES } from '../../src/features/fleet/cluster/security/options.ts';
+import { newHome } from '../features/fleet/running-fleets.ts';
 import { freePort } from '../runtime/nats/server.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
@@ -61,7 +63,7 @@ async function startAsInImage(cluster, args, variables) {
   const homes = { HOME: join(root, IMAGE.env.HOME), SKEIN_HOME: join(root, IMAGE.env.SKEIN_HOME) };
   for (const directory of [homes.HOME, app]) mkdirSync(directory, { recursive: true });
   copyFileSync(inCheckout('examples/hello/fleet.ts'), join(app, 'fleet.ts'));
-  expect(instructions('ENTRYPOINT')).toEqual(['["skein"]']);
+  expect(instructions('ENTRYPOINT')).toEqual(['["tini", "-s", "--", "skein"]']);
   expect(args.join(' ')).toContain('0.0.0.0:');
   const env = { ...IMAGE.env, ...homes, PATH: process.env.PATH, ...variables };
   const skein = ['--conditions=skein-source', inCheckout('src/surfaces/cli/bin.ts')];
@@ -87,6 +89,8 @@ describe.skipIf(!hasHelm)('the Helm chart (needs helm)', () => {
     ['partitions=257', 'partitions'],
     ['labels.region=e u', 'region'],
     ['tls.trustDomain=example.org', 'requires tls.existingSecret'],
+    ['api.accessSecret=access', 'requires api.publicUrl'],
+    ['api.publicUrl=desk.example.org', 'publicUrl'],
   ])('refuses the value %s by name', (value, named) => {
     const { status, stderr } = run('helm', ['template', 'desk', CHART, ...REQUIRED, '--set', value]);
     expect([status, stderr]).toEqual([1, expect.stringContaining(named)]);
@@ -138,13 +142,35 @@ describe.skipIf(!hasCompose)('the Compose file (needs docker-compose)', () => {
   });
 });
 
+it.skipIf(run('promtool', ['--version']).status !== 0)('the alert for a silent fleet fires while another fleet is up', () => {
+  const series = (job, values) => ({ series: `skein_cluster_lease_held{job="${job}",instance="a"}`, values });
+  const alerts = (time, ...labels) => ({
+    eval_time: time,
+    alertname: 'SkeinNoNode',
+    exp_alerts: labels.map((one) => ({
+      exp_labels: { severity: 'page', ...one },
+      exp_annotations: { summary: 'No node of a fleet reports metrics' },
+    })),
+  });
+  const twoFleets = [series('shop', '1x30'), series('desk', '1x5 stale')];
+  const tests = [
+    { interval: '1m', input_series: twoFleets, alert_rule_test: [alerts('4m'), alerts('20m', { job: 'desk' })] },
+    { interval: '1m', input_series: [], alert_rule_test: [alerts('5m', {})] },
+  ];
+  const file = join(newHome(), 'test.json');
+  writeFileSync(file, JSON.stringify({ rule_files: [inCheckout('deploy/alerts.yaml')], tests }));
+  const { status, stdout, stderr } = run('promtool', ['test', 'rules', file]);
+  expect(status, stdout + stderr).toBe(0);
+});
+
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', () => {
   const servers = useCluster();
 
   it.skipIf(!hasHelm)("runs with the chart's arguments and variables, and answers its probes (needs helm)", async () => {
     const cluster = await servers.create();
-    const { container } = render(`port=${await freePort()},partitions=2,leaseSeconds=60,labels.region=eu`);
-    const secret = { SKEIN_STORE: cluster.store, SKEIN_NATS: cluster.nats };
+    const values = `port=${await freePort()},partitions=2,leaseSeconds=60,labels.region=eu`;
+    const { container } = render(values, 'api.publicUrl=https://desk.example.org');
+    const secret = { SKEIN_STORE: cluster.store, SKEIN_NATS: cluster.nats, SKEIN_API_TOKEN: 'a-token-for-every-pod' };
     const resolve = ({ fieldRef, secretKeyRef }) =>
       fieldRef?.fieldPath === 'metadata.name' ? 'pod-1' : secret[secretKeyRef.key];
     const variables = Object.fromEntries(container.env.map(({ name, value, valueFrom }) => [name, value ?? resolve(valueFrom)]));
@@ -153,6 +179,14 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a node', () => {
       fetch(`http://127.0.0.1:${container.ports.find(({ name }) => name === port).containerPort}${path}`);
     for (const { httpGet } of [container.startupProbe, container.livenessProbe, container.readinessProbe])
       await expect.poll(async () => (await get(httpGet.path, httpGet.port)).status).toBe(200);
+    // As an ingress would ask.
+    const headers = {
+      host: 'desk.example.org',
+      authorization: `Bearer ${secret.SKEIN_API_TOKEN}`,
+      'x-forwarded-for': '192.0.2.1',
+    };
+    const asked = httpGetRequest({ host: '127.0.0.1', port: container.ports[0].containerPort, path: '/api/v1/fleets', headers });
+    expect((await once(asked, 'response'))[0].resume().statusCode).toBe(200);
 
     const link = await cluster.link();
     expect(await link.nodes()).toMatchObject([{ name: 'pod-1', labels: { region: 'eu' }, nats: 'up' }]);

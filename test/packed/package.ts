@@ -75,6 +75,15 @@ export async function installPacked(): Promise<Installed> {
   };
 }
 
+/** Builds this working tree, and puts its tarball into a directory. Returns the tarball's name. */
+export async function packInto(directory: string): Promise<string> {
+  const source = snapshot(join(temporary('packed'), 'source'));
+  symlinkSync(join(HERE, 'node_modules'), join(source, 'node_modules'));
+  await npm(source, ['run', 'prepack']);
+  const [{ filename }] = JSON.parse(await npm(source, ['pack', '--json', '--ignore-scripts', '--pack-destination', directory]));
+  return filename;
+}
+
 /** A repository whose only commit is this working tree, uncommitted changes included. */
 function snapshot(top: string): string {
   const listed = ['-c', 'safe.directory=*', 'ls-files', '-z', '--cached', '--others', '--exclude-standard'];

@@ -39,7 +39,7 @@ const PATTERNS = {
     'test/{cluster,chaos/cluster}/**',
     'test/chaos/machines',
     'test/manual/{cluster,multiple-machines}',
-    'test/real/prometheus',
+    'test/real/{kubernetes,prometheus}',
   ],
   fleet: [
     '{src,test}/features/{fleet,flow,decide}/**',

@@ -18,8 +18,23 @@ leaseSeconds: null
 drainSeconds: 25
 # Skein's labels for placement, such as `region: eu`. For a region with a database, add SKEIN_REGION_STORES to the Secret.
 labels: {}
-# Of /healthz, /readyz and /metrics.
+# Of /healthz, /readyz, /metrics and the HTTP API.
 port: 9464
+
+api:
+  # The https URL of your ingress. It adds the Service NAME-api, and needs the key SKEIN_API_TOKEN in existingSecret.
+  publicUrl: ''
+  # An existing Secret with access.yaml and the files that it names, for sign-in and further tokens.
+  accessSecret: ''
+
+# Runs the nodes as a StatefulSet, so that each keeps its witness of the ledgers, its membership and its copy of the memory.
+persistence:
+  enabled: false
+  size: 10Gi
+  storageClass: ''
+
+# Containers beside each node, such as a Vault proxy or spiffe-helper. They need Kubernetes 1.29.
+sidecars: []
 
 tls:
   # An existing Secret with ca.crt, tls.crt and tls.key, as cert-manager writes it. Empty: TLS only as the URLs ask for it.

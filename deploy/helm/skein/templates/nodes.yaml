@@ -1,18 +1,44 @@
+{{- /* The defaults are for `helm upgrade --reuse-values` from a chart that lacks these values. */}}
+{{- $api := .Values.api | default dict }}
 {{- $tls := .Values.tls }}
 {{- if and $tls.trustDomain (not (and $tls.existingSecret $tls.mutual)) }}
 {{- fail "tls.trustDomain requires tls.existingSecret and tls.mutual" }}
 {{- end }}
+{{- if and .Values.sidecars (semverCompare "<1.29.0-0" .Capabilities.KubeVersion.Version) }}
+{{- fail "sidecars require Kubernetes 1.29 or newer" }}
+{{- end }}
+{{- if and $api.accessSecret (not $api.publicUrl) }}
+{{- fail "api.accessSecret requires api.publicUrl" }}
+{{- end }}
+{{- $persistence := .Values.persistence | default (dict "enabled" false) }}
 apiVersion: apps/v1
-kind: Deployment
+kind: {{ $persistence.enabled | ternary "StatefulSet" "Deployment" }}
 metadata:
   {{- include "skein.metadata" . | nindent 2 }}
 spec:
   replicas: {{ .Values.replicas }}
+  {{- if $persistence.enabled }}
+  serviceName: {{ include "skein.name" . | quote }}
+  # Otherwise a halted fleet, whose pods are not ready, could start only its first pod.
+  podManagementPolicy: Parallel
+  volumeClaimTemplates:
+    - metadata:
+        name: state
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $persistence.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests:
+            storage: {{ quote $persistence.size }}
+  {{- else }}
   strategy:
     type: RollingUpdate
     rollingUpdate:
       maxSurge: 1
       maxUnavailable: 0
+  {{- end }}
   selector:
     matchLabels:
       {{- include "skein.selector" . | nindent 6 }}
@@ -34,6 +60,8 @@ spec:
         runAsUser: 1000
         runAsGroup: 1000
         fsGroup: 1000
+        # Otherwise every start would make the keys on a lasting volume readable for the group.
+        fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
       {{- range $key := list "serviceAccountName" "imagePullSecrets" "nodeSelector" "tolerations" "affinity" }}
@@ -52,6 +80,13 @@ spec:
               {{- include "skein.selector" $ | nindent 14 }}
         {{- end }}
       {{- end }}
+      {{- with .Values.sidecars }}
+      # As init containers that keep running, they start before the node and stop after it has drained.
+      initContainers:
+        {{- range . }}
+        - {{- merge (dict "restartPolicy" "Always") . | toYaml | nindent 10 }}
+        {{- end }}
+      {{- end }}
       containers:
         - name: skein
           image: {{ printf "%s:%s" .Values.image.repository .Values.image.tag | quote }}
@@ -61,6 +96,12 @@ spec:
             - {{ quote .Values.fleetFile }}
             - --listen=0.0.0.0:{{ .Values.port }}
             - --drain-seconds={{ .Values.drainSeconds }}
+            {{- with $api.publicUrl }}
+            - {{ printf "--public-url=%s" . | quote }}
+            {{- end }}
+            {{- if $api.accessSecret }}
+            - --access=/etc/skein/access/access.yaml
+            {{- end }}
             {{- with .Values.partitions }}
             - --partitions={{ . }}
             {{- end }}
@@ -85,6 +126,16 @@ spec:
                 secretKeyRef:
                   name: {{ quote $.Values.existingSecret }}
                   key: {{ . }}
+            {{- end }}
+            {{- with $api.publicUrl }}
+            - name: SKEIN_PUBLIC_URL
+              value: {{ quote . }}
+            {{- /* Required: without it each pod would create a token of its own. */}}
+            - name: SKEIN_API_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  name: {{ quote $.Values.existingSecret }}
+                  key: SKEIN_API_TOKEN
             {{- end }}
             {{- if $tls.existingSecret }}
             - name: SKEIN_TLS_CA
@@ -144,16 +195,29 @@ spec:
               mountPath: /etc/skein/tls
               readOnly: true
             {{- end }}
+            {{- if $api.accessSecret }}
+            - name: access
+              mountPath: /etc/skein/access
+              readOnly: true
+            {{- end }}
             {{- with .Values.volumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
+        {{- if not $persistence.enabled }}
         - name: state
           emptyDir: {}
+        {{- end }}
         - name: tmp
           emptyDir: {}
         {{- with $tls.existingSecret }}
         - name: tls
+          secret:
+            secretName: {{ quote . }}
+            defaultMode: 288 # 0440
+        {{- end }}
+        {{- with $api.accessSecret }}
+        - name: access
           secret:
             secretName: {{ quote . }}
             defaultMode: 288 # 0440
