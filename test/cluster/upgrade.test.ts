@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.ts';
 import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
+import { shop, Tell } from '../features/fleet/erasure.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
@@ -39,6 +40,19 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await removeNode(database, 'shop', 's');
     await expect(writeOld(undefined)).rejects.toThrow(REFUSED);
     expect(enabled(await cluster.join('shop'))).toEqual(FEATURES);
+  });
+
+  it('compresses the journal only when the last earlier node has left', async () => {
+    const { cluster, database, writeOld } = await setUp();
+    await writeOld(undefined);
+    const app = await cluster.open(shop());
+    const compressedRows = async () => {
+      await app.call(Tell, { who: 'ann', text: 'tea', how: 'recall' });
+      return (await database.query('SELECT 1 FROM skein.journal WHERE get_byte(inputs, 0) = 1')).length;
+    };
+    expect(await compressedRows()).toBe(0);
+    await removeNode(database, 'shop', 's');
+    await until(async () => (await compressedRows()) > 0);
   });
 
   it('lets either an earlier node or the switch win when they race', async () => {
