@@ -12,8 +12,8 @@ import {
 } from '../../core/protocol/ledger.ts';
 import type { MerkleRange } from '../../core/structures/index.ts';
 import { sha256 } from '../embedded/crypto/sha256.ts';
-import { compressRow } from '../embedded/store/journal-compression.ts';
 import { type JournalTexts, type LedgerEnd, Packet, unpack } from '../embedded/store/packing.ts';
+import { compressRow } from './journal-compression.ts';
 
 const COMMITS_MAX = 1000;
 export const GROUP_BYTES_MAX: number = 4 * 2 ** 20;

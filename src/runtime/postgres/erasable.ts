@@ -2,7 +2,6 @@
 import { decryptRecords, type StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
-import { compressRow, isCompressedRow } from '../embedded/store/journal-compression.ts';
 import { type ErasedParts, withoutParts } from '../embedded/store/journal-parts.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import { postgresBlobs } from './blobs.ts';
@@ -12,6 +11,7 @@ import { inSnapshot, readableRow, type Span, type StoredHost, WHOLE_LOG } from '
 import { sweepBlobs } from './prune-blobs.ts';
 import { readRecords } from './records.ts';
 import { postgresSearch } from './search-tables.ts';
+import { compressRow, isCompressedRow } from './journal-compression.ts';
 
 const PAGE_ROWS = 5000;
 

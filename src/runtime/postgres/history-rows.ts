@@ -4,10 +4,10 @@
  */
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
 import { asBuffer } from '../embedded/crypto/stream-key.ts';
-import { decompressRow } from '../embedded/store/journal-compression.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
 import type { Database, Queryable } from './database.ts';
+import { decompressRow } from './journal-compression.ts';
 
 const PAGE_BYTES = 2 * 2 ** 20;
 const [FIRST_ROWS, ROWS_MAX] = [16, 500];

@@ -10,6 +10,7 @@ export { migrateStore } from './store-tables.ts';
 export { postgresBlobs } from './blobs.ts';
 export { type FleetStores, type LocatedHead, locatedHeads, type UnreachedRegion, unreachedLedgers } from './fleet-stores.ts';
 export { indexHistory } from './history-index.ts';
+export { compressRow, decompressRow } from './journal-compression.ts';
 export {
   inSnapshot,
   type LedgerHead,

@@ -7,7 +7,7 @@ import { zstdDecompressSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
-import { decompressRow } from '../../../src/runtime/embedded/store/journal-compression.ts';
+import { decompressRow } from '../../../src/runtime/postgres/journal-compression.ts';
 import { scaled, SEED } from '../../seeds.ts';
 import { runCli } from './places.ts';
 import { newHome } from './running-fleets.ts';
@@ -81,7 +81,7 @@ export function filesWith(home, mark) {
     writeFileSync(copy, bytes);
     const database = new DatabaseSync(copy);
     const hasBlocks = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'archive'").get() !== undefined;
-    const blocks = hasBlocks ? database.prepare('SELECT data FROM archive UNION ALL SELECT writes FROM journal').all() : [];
+    const blocks = hasBlocks ? database.prepare('SELECT data FROM archive').all() : [];
     database.close();
     return blocks.some(({ data }) => has(unpacked(data))) ? [`${path} (archive)`] : [];
   });

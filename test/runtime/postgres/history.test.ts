@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
+import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupByIncarnation } from '../../../src/runtime/embedded/store/journal.ts';
 import { PostgresHistory } from '../../../src/runtime/postgres/history.ts';
@@ -7,6 +8,7 @@ import { indexHistory } from '../../../src/runtime/postgres/history-index.ts';
 import { inSnapshot, journalIn, WHOLE_LOG } from '../../../src/runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../../src/runtime/postgres/history-tables.ts';
 import { Database, PostgresStore } from '../../../src/runtime/postgres/index.ts';
+import { compressRow, decompressRow } from '../../../src/runtime/postgres/journal-compression.ts';
 import { applyPrunings } from '../../../src/runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../src/runtime/postgres/prune-blobs.ts';
 import { vacuumRecords } from '../../../src/runtime/postgres/vacuum.ts';
@@ -16,6 +18,25 @@ import { hasPostgres, usePostgres } from './server.ts';
 
 const close = (store) => new Promise((resolve) => store.close(resolve));
 const idOf = (n) => (n + 1).toString(16).padStart(32, '0');
+
+it('restores a compressed row of any size byte for byte', () => {
+  const bytes = fc.tuple(fc.uint8Array({ maxLength: 40 }), fc.nat(500)).map(([part, n]) => Buffer.alloc(part.length * n, part));
+  fc.assert(
+    fc.property(bytes, bytes, (inputs, writes) => {
+      const row = decompressRow(compressRow({ inputs, writes }));
+      return inputs.equals(row.inputs) && writes.equals(row.writes);
+    }),
+  );
+});
+
+it('reads a stored row of format 1, whose dictionary must never change', () => {
+  const stored = Buffer.from('AbNlYGCoxt7QAJUa+LNWolJsLU4bAQ==', 'base64');
+  expect(decompressRow(stored)).toEqual({
+    inputs: Buffer.from('{"kind":"timer","key":"t","room":"flow","scopes":["agent/a"]}'),
+    writes: Buffer.from('"running":true,"tries":[]'),
+  });
+  expect([stored.subarray(0, 8), Buffer.from('{}'), Buffer.alloc(0)].map(decompressRow)).toEqual([null, null, null]);
+});
 
 describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   const server = usePostgres(['fsync = off']);

@@ -208,14 +208,12 @@ describe('history in blocks', () => {
     expect(life!.commits.map((one) => one.sequence)).toEqual([6, 7, 8, 9, 10, 11]);
   });
 
-  it('stores a payload once, in a commit and across the commits of a block', () => {
+  it('stores a payload once in a block, however far apart its copies are', () => {
     const payloads = Array.from({ length: 64 }, () => JSON.stringify(randomBytes(15_000).toString('base64')));
     const write = (key, value) => ({ room: 'r', table: 't', key, version: 1, value });
     const rounds = [0, 1, 2].map((round) => payloads.flatMap((value) => [write(`${round}a`, value), write(`${round}b`, value)]));
     const size = (sql) => change((database) => Number(database.prepare(sql).get()!['bytes'])) / payloads.length;
     for (const writes of rounds) commit([], writes);
-    expect(size('SELECT sum(length(writes)) AS bytes FROM journal')).toBeLessThan(3 * 16_000);
-    expect(readJournal(path)[0]!.commits.map(({ writes }) => writes)).toEqual(rounds);
     archive();
     expect(size('SELECT sum(length(data)) AS bytes FROM archive')).toBeLessThan(16_000);
     expect(change((database) => database.prepare('SELECT 1 FROM journal').all())).toEqual([]);

@@ -16,7 +16,7 @@ import { SEGMENT_TABLE } from './segment.ts';
  * - 2 made the ledger a Merkle log.
  * - 3 added a table for activity results.
  * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
- * - 5 compresses the journal rows that have large payloads.
+ * - 5 has content that version 4 would misread. `ADDED_IN_5` lists it.
  */
 export const LAYOUT: number = 5;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
@@ -31,7 +31,7 @@ const BUSY_MS = 5000; // longer than any WAL checkpoint; only the owner and host
  * - `checkpoint` contains signed checkpoints, as text in `note`.
  * - `journal` has up to two rows per commit, because inputs are kept for different times. The row of `class` 0 is kept until it
  * is pruned. The row of class 1 belongs to the "window", the part of the journal whose oldest rows are dropped beyond a size
- * limit.
+ * limit. Its rows are large, so it has a rowid: without one, SQLite reads a whole row to compare its key. Older files have none.
  *
  * Journal rows with sequence 0 are not commits, but describe an opening of the store:
  *
@@ -49,7 +49,7 @@ CREATE TABLE journal (
   realm TEXT NOT NULL, host TEXT NOT NULL, incarnation INTEGER NOT NULL, sequence INTEGER NOT NULL, class INTEGER NOT NULL,
   inputs TEXT NOT NULL, writes BLOB NOT NULL,
   PRIMARY KEY (realm, host, incarnation, sequence, class)
-) STRICT, WITHOUT ROWID;
+) STRICT;
 `;
 
 /** The table added in schema version 3: long activity results, stored once under the hash by which the journal refers to them. */

@@ -6,7 +6,6 @@ import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
-import { decompressRow } from './journal-compression.ts';
 import { decryptTextFromStore } from './encryption.ts';
 
 /**
@@ -90,18 +89,16 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
         'WHERE realm = ? AND host = ? AND (incarnation, sequence) > (?, ?) ORDER BY incarnation, sequence, class',
     )
     .iterate(owner['realm']!, owner['host']!, after.incarnation, after.sequence) as unknown as Iterable<JournalRow>;
+  if (results === null) return yield* rows;
   const inline = (reference: string, digest: string): string => {
-    const stored = results!.get(Buffer.from(digest, 'hex'))?.['value'];
+    const stored = results.get(Buffer.from(digest, 'hex'))?.['value'];
     const value = typeof stored === 'string' ? decryptTextFromStore(database, stored) : null;
     return typeof value === 'string' && hash('sha256', value) === digest
       ? `"outcome":{"status":"done","value":${value}}`
       : reference;
   };
   for (const row of rows)
-    // A compressed row is stored in `writes`, because `inputs` is a text column.
-    if (row.inputs.length === 0) yield { ...row, ...decompressRow(row.writes) };
-    else if (results === null) yield row;
-    else yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
+    yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
 }
 
 /**

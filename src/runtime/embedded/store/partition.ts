@@ -22,12 +22,10 @@ import { signerBeside } from './host-key.ts';
 import { rowWeight } from './history-archive.ts';
 import { HistoryKeeper } from './history-keeper.ts';
 import { noteOpening } from './journal.ts';
-import { compressRow } from './journal-compression.ts';
-import type { JournalRow } from './journal-rows.ts';
 import { writeLedgerName } from './ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
-import { hasLargeValues, ledgerWriter, unpack } from './packing.ts';
+import { ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
 import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
@@ -37,8 +35,6 @@ import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
 /** Ledger entries between signed checkpoints. Without a witness, truncation is detectable only to this granularity. */
 export const CHECKPOINT_EVERY = 10_000;
-/** For a smaller journal row, compression takes longer than the writing that it saves. Archiving compresses every row. */
-const COMPRESSED_BYTES_MIN = 32 * 1024;
 
 /** Returns the origin line that identifies a host's ledger in its checkpoints. */
 export function ledgerOrigin(realm: string, host: string): string {
@@ -231,18 +227,10 @@ export class Partition {
     const { path, realm, host, instance } = this.#data;
     const { begin, end, put, remove, advance, journal } = this.#statements;
     const database = this.#database;
-    let weight = length;
-    const addRow = (sequence: number, kind: number, row: Pick<JournalRow, 'inputs' | 'writes'>): void => {
-      const bytes = row.inputs.length + row.writes.length;
-      const isCompressed = bytes >= COMPRESSED_BYTES_MIN && hasLargeValues(row.inputs, row.writes);
-      const inputs = isCompressed ? '' : encryptTextForStore(database, row.inputs);
-      const writes = encryptForStore(database, isCompressed ? compressRow(row) : row.writes);
-      journal.run(realm, host, this.incarnation, sequence, kind, inputs, writes);
-      weight -= bytes - rowWeight(row);
-    };
     try {
       begin.run();
       let records = 0;
+      let weight = length;
       unpack(buffer, length, {
         onWrite: (write) => {
           records += 1;
@@ -254,9 +242,29 @@ export class Partition {
         // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and class 1 for those that are
         // dropped beyond a size limit (`window`).
         onJournal: (commit, full, window, writes) => {
-          if (full !== null) addRow(first + commit, 0, { inputs: full, writes });
-          // A commit's writes are stored in only one of its rows.
-          if (window !== null) addRow(first + commit, 1, { inputs: window, writes: full === null ? writes : EMPTY_BYTES });
+          const inputs = full ?? window!;
+          weight -= inputs.length + writes.length - rowWeight({ inputs, writes });
+          if (full !== null)
+            journal.run(
+              realm,
+              host,
+              this.incarnation,
+              first + commit,
+              0,
+              encryptTextForStore(database, full),
+              encryptForStore(database, writes),
+            );
+          if (window === null) return;
+          const rowWrites = full === null ? writes : EMPTY_BYTES; // a commit's writes are stored in only one of its rows
+          journal.run(
+            realm,
+            host,
+            this.incarnation,
+            first + commit,
+            1,
+            encryptTextForStore(database, window),
+            encryptForStore(database, rowWrites),
+          );
         },
       });
       this.#segmentWriter.flush();

@@ -4,10 +4,10 @@
  */
 import { LEDGER_KINDS } from '../../../../core/protocol/ledger.ts';
 import type { StoreCipher } from '../../../../runtime/embedded/crypto/store-cipher.ts';
-import { compressRow, decompressRow } from '../../../../runtime/embedded/store/journal-compression.ts';
 import { packWrites, unpackWrites } from '../../../../runtime/embedded/store/packing.ts';
 import { ENCRYPTED_LATER } from '../../../../runtime/postgres/history-rows.ts';
 import { type Cipher, sealValue } from '../../../memory/shared/cipher.ts';
+import { compressRow, decompressRow } from '../../../../runtime/postgres/journal-compression.ts';
 
 export interface Ciphers {
   readonly store: StoreCipher;
