@@ -1,5 +1,5 @@
 /** The API reference as Markdown. */
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import ts from 'typescript-classic';
 import { type Export, exportsOf } from './exports.ts';
@@ -98,7 +98,29 @@ function describe({ name, declarations, specifier }: Export): readonly string[] 
 
 /** A plain interface or class says nothing in its first line that the heading does not. */
 function hasSignature(node: ts.Statement): boolean {
-  return !(ts.isInterfaceDeclaration(node) || ts.isClassDeclaration(node)) || node.heritageClauses !== undefined;
+  if (!ts.isInterfaceDeclaration(node) && !ts.isClassDeclaration(node)) return true;
+  return node.heritageClauses !== undefined && abstractBase(node) === undefined;
+}
+
+/** The imported abstract class that a class extends. Such a class only splits the source, so its members count as the subclass's. */
+function abstractBase(node: ts.ClassDeclaration | ts.InterfaceDeclaration): ts.ClassDeclaration | undefined {
+  const [file, name] = [node.getSourceFile(), node.heritageClauses?.[0]?.types[0]?.expression.getText()];
+  const imported = file.statements.filter(ts.isImportDeclaration).find(({ importClause }) => {
+    const names = importClause?.namedBindings;
+    return names !== undefined && ts.isNamedImports(names) && names.elements.some((one) => one.name.text === name);
+  });
+  const specifier = imported?.moduleSpecifier.getText().slice(1, -1);
+  if (specifier?.startsWith('.') !== true) return undefined;
+  const path = join(dirname(file.fileName), specifier);
+  return ts
+    .createSourceFile(path, readFileSync(path, 'utf8'), ts.ScriptTarget.Latest, true)
+    .statements.filter(ts.isClassDeclaration)
+    .find((one) => one.name?.text === name && one.modifiers?.some(({ kind }) => kind === ts.SyntaxKind.AbstractKeyword) === true);
+}
+
+function membersOf(node: ts.ClassDeclaration | ts.InterfaceDeclaration): readonly (ts.TypeElement | ts.ClassElement)[] {
+  const base = abstractBase(node);
+  return [...node.members, ...(base === undefined ? [] : membersOf(base))];
 }
 
 function signatureOf(node: ts.Node): string {
@@ -117,8 +139,7 @@ function signatureOf(node: ts.Node): string {
 
 function memberTable(node: ts.Statement): string {
   if (!ts.isInterfaceDeclaration(node) && !ts.isClassDeclaration(node)) return '';
-  const members: readonly (ts.TypeElement | ts.ClassElement)[] = node.members;
-  const rows = members
+  const rows = membersOf(node)
     .filter((member) => member.name !== undefined && !ts.isPrivateIdentifier(member.name) && !isHidden(member))
     .map((member) => {
       const comment = commentOf(member);

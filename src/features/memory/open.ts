@@ -45,7 +45,8 @@ import { createDamageHandler, DamageNotice } from './storage/repair.ts';
 // A scrub is slow, so it waits this long for further erasures, unless a caller is waiting for it.
 const SCRUB_DELAY_MS = 1000;
 
-export type { Memory, Placing } from './client.ts';
+export type { Memory } from './client.ts';
+export type { Placing } from './client-replication.ts';
 export type { MemoryStats } from './stats.ts';
 export { MemoryRefused } from './errors.ts';
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';

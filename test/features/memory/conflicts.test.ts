@@ -173,7 +173,10 @@ describe('mistaken input', () => {
   it('gets a Skein error from every method', async () => {
     const memory = await open();
     const skipped = new Set(['constructor', 'close', 'serve', 'card', 'export']);
-    const names = Object.getOwnPropertyNames(Object.getPrototypeOf(memory)).filter((name) => !skipped.has(name));
+    const methodsOf = (one) =>
+      one === Object.prototype ? [] : [...Object.getOwnPropertyNames(one), ...methodsOf(Object.getPrototypeOf(one))];
+    const names = methodsOf(Object.getPrototypeOf(memory)).filter((name) => !skipped.has(name));
+    expect(names).toEqual(expect.arrayContaining(['recall', 'learn', 'share', 'sync']));
     const engineErrors = [];
     for (const name of names) {
       for (const wrong of [undefined, null, 5, Symbol('x'), 1n, () => {}, [null], { x: 1 }]) {

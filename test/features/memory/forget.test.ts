@@ -101,7 +101,7 @@ describe('erasing', () => {
 
       const fact = { subject: 'payer', relation: 'is' };
       const side = await opened.learn({ text, ...fact, object: WORD });
-      await opened.learn({ text: 'somebody else pays', ...fact, object: 'other', tags: ['other'] });
+      await opened.learn({ text: 'another customer pays', ...fact, object: 'other', tags: ['other'] });
       expect(await opened.conflicts()).toHaveLength(1);
       await erases(side, 0);
 
