@@ -4,7 +4,13 @@ export { type ActivityFunction, type ActivityIo, ActivityError, rejectOnInterrup
 export { type ActivitiesOptions, type ActivityTable, embeddedActivities, errorToOutcome } from './activities.ts';
 export { syncPath, syncPathSync, writeAtomic, writeAtomicSync } from './atomic-file.ts';
 export { type Lock, lockFile } from './file-lock.ts';
-export { type Draft, draftBeside, removeAbandonedFiles } from './temporary-files.ts';
+export {
+  type Draft,
+  draftBeside,
+  ownTemporaryDirectory,
+  removeAbandonedDirectories,
+  removeAbandonedFiles,
+} from './temporary-files.ts';
 export { BLOB_CACHE, type Blobs, fileBlobs, blobPath, readBlobSync } from './blobs.ts';
 export { inProcessBus } from './bus/in-process-bus.ts';
 export { callAt, embeddedClock } from './clock.ts';

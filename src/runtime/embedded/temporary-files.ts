@@ -2,9 +2,9 @@
  * Temporary files and directories that may contain users' data. Each name identifies the owning process, so that another process
  * can remove what a crash left without touching what is in use.
  */
-import { existsSync, lstatSync, readdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
+import { existsSync, lstatSync, readdirSync, readFileSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, resolve } from 'node:path';
 import { isAbandoned, temporaryName } from './process-identity.ts';
 
 export interface Draft {
@@ -46,4 +46,40 @@ export function removeAbandonedFiles(directory: string): void {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error; // another process has removed it
     }
   }
+}
+
+const OWNER_SUFFIX = '.owner';
+
+/**
+ * Records this process as the owner of a temporary directory whose name cannot identify it, so that an erasure can remove the
+ * directory after a crash. The name must start with `skein-`. Returns the function that removes the record.
+ */
+export function ownTemporaryDirectory(path: string): () => void {
+  const record = join(tmpdir(), basename(path) + OWNER_SUFFIX);
+  const release = (): void => rmSync(record, { force: true });
+  release();
+  writeFileSync(record, `${temporaryName()}\n${path}`, { flag: 'wx', mode: 0o600 });
+  return release;
+}
+
+/** Removes the directories of `ownTemporaryDirectory` whose owner has ended. Returns those that could not be removed. */
+export function removeAbandonedDirectories(): string[] {
+  const names = existsSync(tmpdir()) ? readdirSync(tmpdir()) : [];
+  return names.flatMap((name) => {
+    if (!name.startsWith('skein-') || !name.endsWith(OWNER_SUFFIX)) return [];
+    const record = join(tmpdir(), name);
+    let path = record;
+    try {
+      const status = lstatSync(record);
+      if (!status.isFile() || status.uid !== (process.getuid?.() ?? status.uid)) return [];
+      const [owner = '', directory = ''] = readFileSync(record, 'utf8').split('\n');
+      if (!isAbandoned(owner) || basename(directory) + OWNER_SUFFIX !== name) return [];
+      path = directory;
+      rmSync(directory, { recursive: true, force: true });
+      rmSync(record, { force: true });
+      return [];
+    } catch (error) {
+      return (error as NodeJS.ErrnoException).code === 'ENOENT' ? [] : [path]; // ENOENT: its owner has removed it
+    }
+  });
 }

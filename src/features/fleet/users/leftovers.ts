@@ -1,13 +1,13 @@
 /**
- * As part of an erasure, removes the copies of payloads that killed commands have left behind: large requests, and unfinished
- * backups, restores and exports.
+ * As part of an erasure, removes the copies of payloads that killed commands have left behind: large requests, the
+ * attachments of coding agents, and unfinished backups, restores and exports.
  */
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { lockFile } from '../../../runtime/embedded/file-lock.ts';
 import { readProcessIdentity } from '../../../runtime/embedded/process-identity.ts';
-import { removeAbandonedFiles } from '../../../runtime/embedded/temporary-files.ts';
+import { removeAbandonedDirectories, removeAbandonedFiles } from '../../../runtime/embedded/temporary-files.ts';
 import { REQUEST_FOLDER } from '../names.ts';
 
 const REQUEST_AGE_MS_MAX = 600_000;
@@ -16,7 +16,8 @@ const REQUEST_AGE_MS_MAX = 600_000;
 export function removeLeftovers(home: string): string[] {
   removeAbandonedFiles(tmpdir());
   for (const host of namesIn(join(home, 'hosts'))) removeRequests(join(home, 'hosts', host, REQUEST_FOLDER));
-  return [...removeBackups(home), ...removeRestore(`${resolve(home)}.restore`)];
+  const kept = removeAbandonedDirectories().map((path) => `a killed coding agent has left files in ${path}: delete them`);
+  return [...kept, ...removeBackups(home), ...removeRestore(`${resolve(home)}.restore`)];
 }
 
 function removeRequests(folder: string): void {

@@ -24,6 +24,7 @@ import { type MemoryAccess, NO_MEMORY, openMemoryAccess } from './memory/access.
 import type { AgentActivityDependencies } from './activity-dependencies.ts';
 import { type Preset, presetForAgent } from './presets/preset-table.ts';
 import { type AgentError, oneLine, classifyProviderError } from './provider-errors.ts';
+import { ownTemporaryDirectory } from '../../../../runtime/embedded/temporary-files.ts';
 import { shortTemp } from './short-temp.ts';
 import type { Usage } from './usage.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
@@ -38,6 +39,7 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
     const scratch = join(dirname(payload.workspace), `${basename(payload.workspace)}.agent`);
     const temp = shortTemp(payload.workspace);
     const removeTempDirectories = (): Promise<unknown> => Promise.all([removeTree(scratch), removeTree(temp)]);
+    const releaseTemp = ownTemporaryDirectory(temp); // it gets a copy of the task's attachments
     await removeTempDirectories(); // remove leftovers of a crashed attempt
     // A task's reproduction is finished once another agent starts, so nothing resumes its conversation any more.
     if (payload.role === undefined && dependencies.privateState !== undefined)
@@ -63,6 +65,7 @@ export function agentActivity(dependencies: AgentActivityDependencies): Activity
     } finally {
       await memory.close();
       await removeTempDirectories();
+      releaseTemp();
     }
   };
 }
