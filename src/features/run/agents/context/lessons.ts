@@ -4,6 +4,10 @@
  * A failed test or a compiler error is about one part of the code, so its lesson is found by its words like any memory. A linter
  * or script that rejects a change states a rule for every change in the repository, which a task's text rarely mentions. The
  * newest of those lessons therefore go to every task.
+ *
+ * Only the output tells a compiler from a linter: both violate the same rules, and a check's `kind` is `findings` for both, or
+ * `build` for any unknown script. Without the distinction, three compiler errors would displace every rule from all prompts. A
+ * wrong guess changes only which prompts get the lesson.
  */
 import type { memory, work } from '../../../../core/contracts/index.ts';
 import { sha256Hex } from '../../../../core/kernel/index.ts';
