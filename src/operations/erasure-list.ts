@@ -1,35 +1,100 @@
 /**
- * Exports and applies the list of erasures, which carries them over a restore into empty state directories. It has hashes and
- * times, and no user's id.
+ * Exports and applies the list of erasures, which carries them over a restore into empty state directories. It has hashes,
+ * times and the ids of memories, but no user's id and no text.
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
-import { openDatabase } from '../features/fleet/cluster/client.ts';
-import { addPendingErasures, type FleetErasure, listErasures } from '../features/fleet/cluster/erasure-table.ts';
+import { connectCluster, openDatabase } from '../features/fleet/cluster/client.ts';
+import {
+  addPendingErasures,
+  addPendingMemories,
+  type FleetErasure,
+  listErasures,
+  readPendingMemories,
+} from '../features/fleet/cluster/erasure-table.ts';
+import {
+  collectErased,
+  type ErasedMemories,
+  erasedInReplicas,
+  inspectDatabaseMemory,
+} from '../features/fleet/cluster/memory-inspection.ts';
 import { recordPath, recordPaths } from '../features/fleet/cluster/node-record.ts';
+import { markErasuresApplied } from '../features/fleet/cluster/restore-notice.ts';
 import { isLive, readRoster } from '../features/fleet/cluster/roster.ts';
-import { findStoredFleet } from '../features/fleet/cluster/settings.ts';
+import { findStoredFleet, storedFleets } from '../features/fleet/cluster/settings.ts';
 import { partitionDirectory } from '../features/fleet/names.ts';
 import { askRemoteFleet } from '../features/fleet/users/methods.ts';
 import { readErasures } from '../features/fleet/users/node-data.ts';
 import { askEmbeddedFleet, embeddedOutlines } from '../features/fleet/users/stopped.ts';
+import type { FleetTask } from '../features/fleet/users/types.ts';
 import type { Database } from '../runtime/postgres/index.ts';
 import type { ClusterSettings } from './location.ts';
 import { connectToFleet } from './running-fleet.ts';
 
 export type { FleetErasure };
 
+export interface ErasureList {
+  readonly erasures: readonly FleetErasure[];
+  /** Every clustered fleet that the list covers, with the ids of its erased memories. */
+  readonly clusters: readonly { readonly fleet: string; readonly memories: readonly string[] }[];
+}
+
 export interface AppliedErasures {
   readonly fleet: string;
   readonly erasures: number;
+  readonly memories: number;
   /** True if no node of the cluster is up. The first one that starts then repeats the erasures. */
   readonly pending: boolean;
   readonly unreached: readonly string[];
 }
 
-/** Lists the erasures of the state directory's embedded fleets and nodes, and those in the configured database. */
-export async function exportErasures(home: string, cluster: ClusterSettings): Promise<FleetErasure[]> {
+/**
+ * Lists the erasures of the state directory's embedded fleets and nodes, and those in the configured database: of all fleets, or
+ * `only` of one. `unreached` says why some may be missing.
+ */
+export async function exportErasures(
+  home: string,
+  cluster: ClusterSettings,
+  only: string | null,
+): Promise<ErasureList & { readonly unreached: readonly string[] }> {
+  const isChosen = (fleet: string): boolean => fleet === (only ?? fleet);
+  const erasures = (await listUserErasures(home, cluster)).filter(({ fleet }) => isChosen(fleet));
+  const local = recordPaths(home).map((path) => basename(dirname(path)));
+  const stored = cluster.store === undefined ? [] : (await withDatabase(cluster, storedFleets)).map(({ name }) => name);
+  const clusters: ErasureList['clusters'][number][] = [];
+  const unreached: string[] = [];
+  for (const fleet of new Set([...local, ...stored].filter(isChosen))) {
+    const found = [
+      await erasedInReplicas(home, fleet),
+      ...(stored.includes(fleet) ? [await erasedInDatabases(cluster, fleet)] : []),
+    ];
+    clusters.push({ fleet, memories: [...new Set(found.flatMap(({ erased }) => erased))].toSorted() });
+    unreached.push(...found.flatMap(({ problems }) => problems));
+  }
+  return { erasures, clusters, unreached };
+}
+
+async function erasedInDatabases(cluster: ClusterSettings, fleet: string): Promise<ErasedMemories> {
+  const client = await connectCluster({ ...cluster, store: cluster.store!, fleet });
+  try {
+    const keys = await client.cipher().catch((error: unknown) => {
+      if (error instanceof SkeinError && error.code === 'key-missing') return 'no-key' as const;
+      throw error;
+    });
+    const { databases, unreached } = await client.stores();
+    const inspections = await Promise.all(databases.map((one) => inspectDatabaseMemory(one, client.fleet, keys)));
+    const { erased, problems } = collectErased(inspections.filter((one) => one !== null));
+    return {
+      erased: [...erased, ...(await readPendingMemories(client.database, fleet))],
+      problems: [...problems, ...unreached.map(({ problem }) => problem)],
+    };
+  } finally {
+    await client.close();
+  }
+}
+
+async function listUserErasures(home: string, cluster: ClusterSettings): Promise<FleetErasure[]> {
   const directories = [
     ...embeddedOutlines(home).map(({ name }) => [name, partitionDirectory(home, name, 0)] as const),
     ...recordPaths(home).map((path) => [basename(dirname(path)), dirname(path)] as const),
@@ -46,16 +111,23 @@ export async function exportErasures(home: string, cluster: ClusterSettings): Pr
 }
 
 /** Repeats those of the erasures that their fleets have not completed. */
-export async function applyErasures(
-  home: string,
-  cluster: ClusterSettings,
-  list: readonly FleetErasure[],
-): Promise<AppliedErasures[]> {
+export async function applyErasures(home: string, cluster: ClusterSettings, list: ErasureList): Promise<AppliedErasures[]> {
   const results: AppliedErasures[] = [];
-  for (const [fleet, erasures] of Map.groupBy(list, (one) => one.fleet)) {
+  const byFleet = Map.groupBy(list.erasures, (one) => one.fleet);
+  for (const fleet of new Set([...byFleet.keys(), ...list.clusters.map((one) => one.fleet)])) {
+    const erasures = byFleet.get(fleet) ?? [];
+    const memories = list.clusters.flatMap((one) => (one.fleet === fleet ? one.memories : []));
     // oxlint-disable-next-line no-await-in-loop -- one fleet at a time, because they may call each other
-    const unreached = await applyToFleet(home, cluster, fleet, erasures).catch((error: unknown) => [errorMessage(error)]);
-    results.push({ fleet, erasures: erasures.length, pending: unreached === null, unreached: unreached ?? [] });
+    const unreached = await applyToFleet(home, cluster, fleet, erasures, memories).catch((error: unknown) => [
+      errorMessage(error),
+    ]);
+    results.push({
+      fleet,
+      erasures: erasures.length,
+      memories: memories.length,
+      pending: unreached === null,
+      unreached: unreached ?? [],
+    });
   }
   return results;
 }
@@ -66,6 +138,7 @@ async function applyToFleet(
   given: ClusterSettings,
   fleet: string,
   list: readonly FleetErasure[],
+  memories: readonly string[],
 ): Promise<string[] | null> {
   const task = {
     do: 'repeat',
@@ -74,15 +147,23 @@ async function applyToFleet(
   if (given.store === undefined) {
     // A node's record may name the database from before the restore.
     if (existsSync(recordPath(home, fleet))) throw new Error('it runs in a cluster: pass --store with the restored database');
+    if (memories.length > 0) throw new Error('the list has memories of a cluster: pass --store with the restored database');
     if (!existsSync(join(partitionDirectory(home, fleet, 0), 'store.db'))) throw new Error(`${home} has no such fleet`);
     return (await askEmbeddedFleet(home, fleet, task)) as string[];
   }
   const isUp = await withDatabase(given, async (database) => {
     await findStoredFleet(database, fleet);
     await addPendingErasures(database, fleet, task.erasures);
+    await addPendingMemories(database, fleet, memories);
     return (await readRoster(database, fleet)).nodes.some(isLive);
   });
-  if (!isUp) return null;
+  const unreached = isUp ? await repeatOnNodes(home, given, fleet, task) : null;
+  await withDatabase(given, (database) => markErasuresApplied(database, fleet));
+  return unreached;
+}
+
+/** Returns null if no node is running after all. */
+async function repeatOnNodes(home: string, given: ClusterSettings, fleet: string, task: FleetTask): Promise<string[] | null> {
   const link = await connectToFleet(home, given, fleet).catch((error: unknown) => {
     // A restored database lists the nodes that ran during the backup, until their leases expire.
     if (error instanceof SkeinError && error.code === 'not-running') return null;

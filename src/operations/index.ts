@@ -54,7 +54,7 @@ export { removeTokens, openWatchSources } from './watch/sources.ts';
 export { WATCH_DEFAULTS, watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
 export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
-export { applyErasures, exportErasures, type FleetErasure } from './erasure-list.ts';
+export { applyErasures, type ErasureList, exportErasures, type FleetErasure } from './erasure-list.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';
 export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/users.ts';
 export { selectWritableMemories } from './memory/targets.ts';

@@ -38,7 +38,23 @@ export type { ActOptions, ActResult, FleetMesh, MeshMember } from './mesh/types.
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
-export { addPendingErasures, type FleetErasure, listErasures } from './cluster/erasure-table.ts';
+export {
+  addPendingErasures,
+  addPendingMemories,
+  type FleetErasure,
+  listErasures,
+  readPendingMemories,
+} from './cluster/erasure-table.ts';
+export {
+  collectErased,
+  type ErasedMemories,
+  erasedInReplicas,
+  inspectDatabaseMemory,
+  inspectReplicas,
+} from './cluster/memory-inspection.ts';
+export { markErasuresApplied } from './cluster/restore-notice.ts';
+export { runJob } from './users/jobs.ts';
+export type { FleetTask } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather-client.ts';
 export { isFinal } from './inspect/rows.ts';

@@ -50,6 +50,6 @@ export type {
 export { isScopeOfUser, scopeOfUserHash } from './core/access.ts';
 export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from './cluster-key.ts';
 export { resolvePassphrase } from './names.ts';
-export { type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
-export { type SharedContents, verifySharedRows } from './shared/verify.ts';
-export { clusterMemoryCipher } from './shared/cipher.ts';
+export { inspectStoredMemory, type MemoryInspection, type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
+export { inspectSharedRows, type SharedContents } from './shared/verify.ts';
+export { clusterMemoryCipher, passphraseCipher } from './shared/cipher.ts';

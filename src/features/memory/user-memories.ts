@@ -78,6 +78,22 @@ export class UserMemories {
     return { ...erasure, missing: [], sameText, common };
   }
 
+  /** Erases those of `ids` that a restore has brought back. Returns the ids whose text is gone, and the memories that remain. */
+  async forgetAgain(ids: readonly string[]): Promise<{ readonly gone: readonly string[]; readonly kept: Erasure['kept'] }> {
+    const inState = (state: 'stored' | 'erased'): Promise<readonly string[]> =>
+      this.#ask({ ask: 'in-state', ids, state }) as Promise<readonly string[]>;
+    await this.#catchUp();
+    const { kept, missing } = await this.#client.forget(await inState('stored'), 'it was erased before a restore');
+    await this.#client.flushStore();
+    const gone = await inState('erased');
+    const isGone = new Set(gone);
+    const hidden = missing.filter((id) => !isGone.has(id));
+    return {
+      gone,
+      kept: [...kept, ...hidden.map((id) => ({ id, reason: 'refused' as const, message: 'this node may not read it' }))],
+    };
+  }
+
   async #catchUp(): Promise<void> {
     await this.#client.syncStore();
     await this.#client.settled();

@@ -5,24 +5,26 @@
  * passed.
  */
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
-import { type SharedContents, verifySharedRows } from '../../features/memory/shared/verify.ts';
+import { inspectDatabaseMemory, inspectReplicas } from '../../features/fleet/cluster/memory-inspection.ts';
+import { readRecord } from '../../features/fleet/cluster/node-record.ts';
+import { runJob } from '../../features/fleet/users/jobs.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { readKeys } from '../../runtime/embedded/store/host-key.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
 import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
-import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName, streamRows } from '../../runtime/postgres/history-rows.ts';
-import type { Queryable } from '../../runtime/postgres/index.ts';
+import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { hostLedgerOrigin, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
 import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
 import { nodeWitnessPath } from '../../runtime/postgres/witness.ts';
 import { cipherIfAvailable, type Cluster, findPartitions } from './cluster.ts';
 import type { EntryProofReport, FleetLedgers, NamedMemoryVerdict } from './types.ts';
 import { MISSING_LEDGER_TEXT } from './verify-all.ts';
-import { verifyMemories, withMemories } from './verify-memory.ts';
+import { withMemories } from './verify-memory.ts';
 
 const ASK_MS = 10_000;
+const JOB_MS = 120_000;
 
 export interface VerifyClusterOptions {
   /** The partition to verify, or null for all. */
@@ -122,16 +124,13 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   ];
   const memories: NamedMemoryVerdict[] = [];
   for (const database of databases) {
-    const contents = await inSnapshot(database, (snapshot) => readMemory(snapshot, fleet.name));
-    if (contents !== null)
-      memories.push({
-        name: `the memory in ${database.name}`,
-        ...(await verifySharedRows(contents, fleet.id, cipher === 'no-key' ? null : cipher)),
-      });
+    const inspection = await inspectDatabaseMemory(database, fleet, cipher);
+    if (inspection !== null) memories.push({ name: inspection.name, ...inspection.verdict });
   }
-  // The replicas of a node that runs in this state directory. A region's replica has the region's name after an underscore.
+  const nodeVerdicts = memories.length === 0 ? [] : await verifyOtherReplicas(cluster, options.home);
   if (isWholeFleet && options.home !== undefined)
-    memories.push(...(await verifyMemories(options.home, ({ host }) => host?.split('_')[0] === `fleet-${fleet.name}`)));
+    for (const { name, verdict } of await inspectReplicas(options.home, fleet.name)) memories.push({ name, ...verdict });
+  memories.push(...nodeVerdicts);
   const report: ClusterLedgers = {
     sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
     root: null,
@@ -147,20 +146,24 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   return { ok: true, value: withMemories(report, memories) };
 }
 
-/** Reads the fleet's memory from one database, or returns null if nothing was ever written to it. */
-async function readMemory(snapshot: Queryable, fleet: string): Promise<SharedContents | null> {
-  const tables = await snapshot.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'memory_row'");
-  if (tables.length === 0) return null;
-  const select = async <Row extends object>(columns: string, table: string): Promise<Row[]> => {
-    const rows: Row[] = [];
-    for await (const row of streamRows<Row>(snapshot, `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`, [fleet]))
-      rows.push(row);
-    return rows;
-  };
-  const [{ version } = { version: 0 }] = await select<{ version: number }>('version::float8', 'memory_head');
-  const rows = await select<SharedContents['rows'][number]>('key, version::float8, bytes', 'memory_row');
-  const claimed = (await select<{ memory: string }>('memory', 'memory_claim')).map(({ memory }) => memory);
-  return version + rows.length + claimed.length === 0 ? null : { version, rows, claimed };
+/** Has each running node verify its memory replicas, except the node of `home`, whose files this process reads. */
+async function verifyOtherReplicas(cluster: Cluster, home: string | undefined): Promise<NamedMemoryVerdict[]> {
+  const own = home === undefined ? undefined : readRecord(home, cluster.fleet.name)?.session;
+  const nodes = (await cluster.nodes()).filter(({ state, session }) => state !== 'dead' && session !== own);
+  const verdicts = nodes.map(async ({ name: node }): Promise<NamedMemoryVerdict[]> => {
+    try {
+      const found = await runJob<NamedMemoryVerdict[]>(async (job) => {
+        const answer = await cluster.ask({ node }, { verb: 'verify-memory', ...job }, { timeoutMs: JOB_MS });
+        if (!answer.ok) throw new Error(answer.detail);
+        return answer['slice'];
+      });
+      return found.map((one) => ({ ...one, name: `${one.name} on node ${node}` }));
+    } catch (error) {
+      const unchecked = `it was not checked (${errorMessage(error)}): run skein verify on that node`;
+      return [{ name: `the memory on node ${node}`, memories: 0, findings: [], unchecked }];
+    }
+  });
+  return (await Promise.all(verdicts)).flat();
 }
 
 export async function proveInCluster(

@@ -36,7 +36,7 @@ export async function withMemoryRecords(home: string, path: string, report: Ledg
 export function withMemories<Report extends FleetLedgers>(report: Report, memories: readonly NamedMemoryVerdict[]): Report {
   if (memories.length === 0) return report;
   const failed = new Map(memories.flatMap(({ name, findings }) => (findings.length === 0 ? [] : [[name, findings] as const])));
-  const sound = report.sound && failed.size === 0;
+  const sound = report.sound && failed.size === 0 && memories.every(({ incomplete }) => incomplete !== true);
   const ledgers = report.ledgers.map((ledger) => {
     const [first, ...others] = failed.get(ledger.name) ?? [];
     if (first === undefined || !ledger.sound) return ledger;

@@ -1,8 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { DatabaseSync } from 'node:sqlite';
+import { crc32 } from 'node:zlib';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { encryptStoredRows } from '../../../src/features/fleet/cluster/security/encrypt-stored.ts';
 import { enableEncryption, rotateKeys } from '../../../src/features/fleet/cluster/security/keyring.ts';
+import { listMemories } from '../../../src/features/memory/list-memories.ts';
 import { agent, fleet } from '../../../src/fleet.ts';
 import { cli, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
 import { runCli } from '../../features/fleet/places.ts';
@@ -72,12 +75,12 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
       expect((await runCli(['proof', '--check', cluster.write('proof.json', out)])).code).toBe(0);
     }
     const keyless = await cli({ flags: ['--store', cluster.store, '--home', cluster.directory] }, 'verify', '--all');
-    expect(keyless).toMatchObject({ code: 0, memories: [{ unchecked: expect.stringContaining("the fleet's key") }] });
+    expect([keyless.code, keyless.memories[0].unchecked]).toEqual([0, expect.stringContaining("the fleet's key")]);
     expect(keyless.uncheckedBodies).toBeGreaterThan(0);
     expect(await a.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
     expect(await inHome(cluster, 'a', 'verify', '--all')).toMatchObject({
       code: 0,
-      memories: [{ memories: 4 }, { findings: [] }],
+      memories: [{ memories: 4 }, { findings: [] }, { name: expect.stringContaining('node b'), findings: [], unchecked: null }],
     });
 
     const late = 'get_byte(body, 0) = 32 AND index = (SELECT min(index) FROM skein.ledger_entry WHERE get_byte(body, 0) = 32)';
@@ -156,11 +159,60 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
       [`UPDATE skein.memory_row SET bytes = set_byte(bytes, 20, 120) WHERE ${has('of ann')}`, 'its scope, author or position'],
       [`DELETE FROM skein.memory_row WHERE ${has('of bob')}`, 'was learned, but its row is missing'],
       ['DELETE FROM skein.memory_row WHERE version = (SELECT version FROM skein.memory_head)', 'written last is missing'],
+      [`UPDATE skein.memory_row SET bytes = set_byte(bytes, 0, 1) WHERE ${has('of ann')}`, 'its first byte'],
+      [`UPDATE skein.memory_row SET bytes = '\\x01ffff' WHERE ${has('of bob')}; ${replace('of ann', 'of eve')}`, 'its signature'],
       [`UPDATE skein.memory_row SET bytes = substring(bytes FOR 9) WHERE ${has('of ann')}`, 'malformed'],
     ]) {
       await database.query(edit);
       expect(await inHome(cluster, 'a', 'verify'), edit).toMatchObject({ code: 1, out: expect.stringContaining(finding) });
       await database.query('DELETE FROM skein.memory_row; INSERT INTO skein.memory_row SELECT * FROM saved');
     }
+
+    const lock = (which) =>
+      database.query(`UPDATE skein.memory_row SET bytes = '\\x01ffff' WHERE version = (SELECT ${which}(version) FROM saved)`);
+    await lock('max');
+    const incomplete = await inHome(cluster, 'a', 'verify');
+    expect(incomplete).toMatchObject({ code: 4, sound: false, findings: [] });
+    expect(incomplete.memories[0]).toMatchObject({ incomplete: true, unchecked: expect.stringContaining('marked as encrypted') });
+    expect(incomplete.memories[0].memories).toBeGreaterThan(0);
+    // Version 0.3.0 did not record a passphrase, and its newest rows are encrypted if one was added later.
+    await database.query('DROP TABLE skein.memory_cipher');
+    expect((await inHome(cluster, 'a', 'verify')).code).toBe(0);
+    await lock('min');
+    expect((await inHome(cluster, 'a', 'verify')).code).toBe(4);
+  });
+
+  it('verify passes without the passphrase that the nodes use, and says what it left out', async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    onTestFinished(() => vi.unstubAllEnvs());
+    vi.stubEnv('SKEIN_MEMORY_KEY', 'secret');
+    const app = await cluster.open(shop(), { node: 'a' });
+    await (await app.memory()).learn({ text: 'note Quixobar', scope: 'universal' });
+    await app.close();
+    vi.unstubAllEnvs();
+    const { code, memories } = await inHome(cluster, 'a', 'verify');
+    expect([code, memories[0].unchecked]).toEqual([0, expect.stringContaining('without SKEIN_MEMORY_KEY')]);
+    expect(await cli({ flags: ['--store', cluster.store, '--home', cluster.directory] }, 'forget', '--list')).toMatchObject({
+      code: 4,
+    });
+  });
+
+  it("verify finds an edit with a new checksum in any node's replica", async () => {
+    const cluster = await servers.create({ partitions: 1 });
+    const app = await cluster.open(shop(), { node: 'a' });
+    const id = await (await app.memory()).learn({ text: 'note Quixobar', scope: 'universal' });
+    const elsewhere = () =>
+      cli({ flags: ['--store', cluster.store, '--nats', servers.nats.url, '--home', cluster.directory] }, 'verify');
+    expect(await elsewhere()).toMatchObject({ code: 0, memories: [{ memories: 1 }, { memories: 1, unchecked: null }] });
+    const store = new DatabaseSync(listMemories(app.home)[0].store, { timeout: 10_000 });
+    const { value } = store.prepare(`SELECT value FROM record WHERE "table" = 'engram' AND key = ?`).get(id);
+    const rest = value.replace(/^\{"sum":\d+,/, '').replace('Quixobar', 'Zanzubar');
+    store
+      .prepare(`UPDATE record SET value = ? WHERE "table" = 'engram' AND key = ?`)
+      .run(`{"sum":${crc32(id + rest)},${rest}`, id);
+    store.close();
+    const found = { code: 1, out: expect.stringContaining('differs from its signed log in: text') };
+    expect(await elsewhere()).toMatchObject(found);
+    expect(await inHome(cluster, 'a', 'verify')).toMatchObject(found);
   });
 });

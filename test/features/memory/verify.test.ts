@@ -46,6 +46,11 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
   it.each([
     ['a changed text', [`UPDATE record SET value = replace(value, 'six', 'two') WHERE key = ?`], 'does not match its checksum'],
     ['a changed text with a new checksum', [replaced('six', 'two')], 'signed log in: text'],
+    [
+      'a record that is made to look encrypted',
+      [`UPDATE record SET value = '"sealed.1.AAAA"' WHERE key = ?`],
+      'cannot be decrypted',
+    ],
     ['another author', [replaced(agent, 'agent:memory/bob')], 'signed log in: author'],
     ['another scope', [replaced('"agent/ann"', '"universal"')], 'signed log in: scope'],
     ['another tag', [replaced('"port"', '"sport"')], 'signed log in: tags'],

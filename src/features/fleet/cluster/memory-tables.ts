@@ -1,11 +1,12 @@
 /**
- * Stores a clustered fleet's memory in PostgreSQL, in four tables:
+ * Stores a clustered fleet's memory in PostgreSQL, in these tables:
  * - `memory_row`: the signed operations of all replicas. Each write gives a row the next version number, so a replica can read
  * everything after a version.
  * - `memory_head`: one row per fleet, with the latest version number and a random id that identifies this store.
  * - `memory_claim`: the *claims*. Each maps an idempotency key to the id of the entry that was learned under it, so that a
  * request repeated on another node creates no second entry.
  * - `memory_pending`: the requests of `ctx.learn` that are not yet written to the memory.
+ * - `memory_cipher`: whether a node has used `SKEIN_MEMORY_KEY`, which tells `skein verify` whether rows may be encrypted with it.
  */
 import { randomUUID } from 'node:crypto';
 import type { RowsHead, RowsPage, RowsWrite } from '../../../core/contracts/memory-rows.ts';
@@ -22,6 +23,9 @@ const MIGRATIONS = [
      fleet text, key text, request bytea NOT NULL, partition text NOT NULL, version uuid NOT NULL, PRIMARY KEY (fleet, key)
    )`,
 ];
+
+/** A component of its own, because nodes of earlier releases refuse a newer version of `memory`. */
+const CIPHER_MIGRATIONS = ['CREATE TABLE skein.memory_cipher (fleet text PRIMARY KEY, has_passphrase boolean NOT NULL)'];
 
 const READ = `
   SELECT head.id, head.version AS head, found.* FROM skein.memory_head head
@@ -99,6 +103,15 @@ export class PostgresRows implements SharedRows {
       if ((await transaction.query(lock, [this.#fleet, id, version])).length === 0) return false;
       return (await transaction.query(WRITE, [this.#fleet, ...columns, [...claims.keys()], [...claims.values()]])).length > 0;
     });
+  }
+
+  async recordPassphrase(isSet: boolean): Promise<void> {
+    await migrate(this.#database, 'memory-cipher', CIPHER_MIGRATIONS);
+    await this.#database.query(
+      `INSERT INTO skein.memory_cipher AS stored VALUES ($1, $2)
+       ON CONFLICT (fleet) DO UPDATE SET has_passphrase = stored.has_passphrase OR excluded.has_passphrase`,
+      [this.#fleet, isSet],
+    );
   }
 
   /** Returns the id of the entry that was learned under an idempotency key, or null. */

@@ -2,19 +2,23 @@
  * A fleet's memory on a cluster node: a local replica that syncs from PostgreSQL, and writes to PostgreSQL before it
  * acknowledges. A node in a region with its own database has a second replica, for that region's memory.
  */
-import { dirname, join } from 'node:path';
+import { once } from 'node:events';
+import { dirname, extname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
+import { Worker } from 'node:worker_threads';
+import { checkOptions, errorMessage, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { type Database, retryDuringOutage } from '../../../runtime/postgres/index.ts';
 import type { Memory, MemoryOptions } from '../../memory/index.ts';
-import { clusterMemoryCipher } from '../../memory/shared/cipher.ts';
+import { clusterMemoryCipher, passphraseCipher } from '../../memory/shared/cipher.ts';
 import { FleetMemory, WITHOUT_MODELS } from '../memory/fleet-memory.ts';
 import { agentAddress, memoryHost } from '../names.ts';
 import type { RecallStore } from '../memory/context-methods.ts';
 import type { FleetDefinition } from '../types.ts';
 import { type PartitionMemory, SweptRequests } from '../memory/uncommitted-learns.ts';
+import { type JobRequest, Jobs } from '../users/jobs.ts';
 import type { UserMemory } from '../users/node-data.ts';
+import { addPendingMemories } from './erasure-table.ts';
 import { PendingRows } from './memory-pending.ts';
 import { PostgresRows } from './memory-tables.ts';
 import { recordPath } from './node-record.ts';
@@ -74,6 +78,13 @@ export async function startMemory(
   };
   const regionAgents = definition.agents.filter(({ plan }) => plan.placement?.['region'] === region?.name);
   const addresses = new Set(regionAgents.map(({ plan }) => agentAddress(node.fleet.name, plan.name)));
+  const jobs = new Jobs();
+  const stopServing = node.serve({
+    'verify-memory': async (request) => ({
+      ok: true,
+      slice: await jobs.answer(request as unknown as JobRequest, () => verifyReplicas(node)),
+    }),
+  });
   return {
     ...fleetReplica,
     open,
@@ -88,8 +99,21 @@ export async function startMemory(
         sweep: (partition) => void Promise.all([common.pending.sweep(partition), local?.pending.sweep(partition)]),
       };
     },
-    close: async () => void (await Promise.all([fleetReplica.close(), regionReplica?.close()])),
+    async close() {
+      stopServing();
+      await Promise.all([fleetReplica.close(), regionReplica?.close()]);
+    },
   };
+}
+
+/** Recalls are answered from the node's replicas, which `skein verify` cannot read from another machine. */
+async function verifyReplicas({ home, fleet }: ClusterNode): Promise<unknown> {
+  const thread = new Worker(new URL(`./replica-thread${extname(import.meta.url)}`, import.meta.url), {
+    workerData: { home, fleet: fleet.name },
+    execArgv: ['--disable-warning=ExperimentalWarning'],
+  });
+  thread.unref();
+  return ((await once(thread, 'message')) as unknown[])[0];
 }
 
 /**
@@ -119,6 +143,11 @@ async function startReplica(
     fleet.name,
     join(dirname(recordPath(home, fleet.name)), `${name}.position`),
     async () => {
+      // The replica may be the only record of the memories that were erased after the backup.
+      const { erasedInReplicas } = await import('./memory-inspection.ts');
+      const { erased, problems } = await erasedInReplicas(home, fleet.name, memoryHost(name));
+      await addPendingMemories(node.database, fleet.name, erased);
+      for (const detail of problems) node.report('warn', detail);
       (await import('../../memory/maintenance.ts')).forgetMemory({ home, host: memoryHost(name) });
       node.report('warn', `PostgreSQL at ${database.name} was restored, so this node fetches its memory from there again`);
     },
@@ -126,6 +155,9 @@ async function startReplica(
   const hasFleetKey = cipher !== null && memorySettings.passphrase === undefined;
   const stopFollowingKey = hasFleetKey ? await encryptReplica(node, memoryHost(name)) : null;
   const opened = await replica.open();
+  await rows
+    .recordPassphrase(passphraseCipher(fleet.id) !== null)
+    .catch((error: unknown) => node.report('warn', `cannot record whether the memory has a passphrase: ${errorMessage(error)}`));
   node.monitor({ degraded: () => (problem === null ? [] : [problem]) });
   return {
     pending,

@@ -32,6 +32,7 @@ import { startMemory } from './memory.ts';
 import { MESH_LEDGER } from './mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh-link.ts';
 import { nodeReadiness } from './readiness.ts';
+import { watchForRestore } from './restore-notice.ts';
 import { startRegions } from './regions/start.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
@@ -67,6 +68,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     async start(mesh) {
       void failure.promise.then(context.onFailed);
       const regions = addPlugin(await startRegions(node, definition, openOptions));
+      addPlugin(await watchForRestore(node, regions.own));
       addPlugin(await startHistory(node, definition.retention, regions.stores));
       const control = addPlugin(await startControl(node));
       // Subject the memory's embedding calls to the fleet's halts and budget.

@@ -14,7 +14,7 @@ import type { Partitions } from '../partition/start.ts';
 import type { FleetDefinition } from '../types.ts';
 import { completeErasures } from '../users/erase.ts';
 import { type JobRequest, Jobs, runJob } from '../users/jobs.ts';
-import { clearPendingErasures, readPendingErasures } from './erasure-table.ts';
+import { clearPendingErasures, clearPendingMemories, readPendingErasures, readPendingMemories } from './erasure-table.ts';
 import { recordPath } from './node-record.ts';
 
 const NODE_TIMEOUT_MS = 120_000;
@@ -30,9 +30,9 @@ export function startUsers(
   const jobs = new Jobs();
   // Runs an erasure or export task on a node. The task may outlast one request, so it runs there as a background job, and
   // `runJob` repeats the request until it has the result. `slice` is the node's reply to one such request.
-  const askNode = (name: string, task: NodeTask): Promise<unknown> =>
+  const askNode = (name: string, request: { readonly verb: string; readonly task?: NodeTask }): Promise<unknown> =>
     runJob(async (job) => {
-      const answer = await node.ask({ node: name }, { verb: 'user', task, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
+      const answer = await node.ask({ node: name }, { ...request, ...job }, { timeoutMs: NODE_TIMEOUT_MS });
       if (!answer.ok) throw new Error(answer.detail);
       return answer['slice'];
     });
@@ -45,14 +45,40 @@ export function startUsers(
     partitions: partitions(),
     nodes: (await node.nodes()).map(({ name, state }) => ({
       name: `the node ${name}`,
-      ask: state === 'dead' ? rejectAsDown : (task) => askNode(name, task),
+      ask: state === 'dead' ? rejectAsDown : (task) => askNode(name, { verb: 'user', task }),
     })),
     backlogs,
     fields: userFields(definition),
     isCluster: true,
   });
   const own = { home, fleet: definition.name, directory, memories };
+  /** Erases the memories that a restore has brought back. An id stays pending if only another region's replica has it. */
+  const forgetPending = async (): Promise<string[]> => {
+    const ids = await readPendingMemories(node.database, definition.name);
+    const unreached: string[] = [];
+    for (const replica of ids.length === 0 ? [] : memories) {
+      const { gone = [], kept = [] } = (await (await replica.settled())?.users.forgetAgain(ids)) ?? {};
+      await clearPendingMemories(node.database, definition.name, gone);
+      for (const { id, message } of kept) unreached.push(`the memory ${id} was not erased: ${message}`);
+    }
+    return unreached;
+  };
+  const forgetPendingEverywhere = async (): Promise<string[]> => {
+    if ((await readPendingMemories(node.database, definition.name)).length === 0) return [];
+    const running = (await node.nodes()).filter(({ state }) => state !== 'dead');
+    const answers = running.map(({ name }) =>
+      (askNode(name, { verb: 'forget-pending' }) as Promise<string[]>).catch((error: unknown) => [
+        `the node ${name} was not reached: ${errorMessage(error)}`,
+      ]),
+    );
+    return [...new Set((await Promise.all(answers)).flat())];
+  };
+  const service = userMethods(holders);
   const close = node.serve({
+    'forget-pending': async (request) => ({
+      ok: true,
+      slice: await jobs.answer(request as unknown as JobRequest, forgetPending),
+    }),
     'expire-decisions': ({ before }) => (new PolicyFiles(home).expireDecisions(Number(before)), Promise.resolve({ ok: true })),
     user: async (request) => ({
       ok: true,
@@ -82,9 +108,16 @@ export function startUsers(
   };
   return {
     close,
-    methods: userMethods(holders),
+    methods: {
+      ...service,
+      async performUserTask(task) {
+        const result = await service.performUserTask(task);
+        return task.do === 'repeat' ? [...(result as string[]), ...(await forgetPendingEverywhere())] : result;
+      },
+    },
     /** Waits for the erasures that `skein forget --apply` has left for the nodes. Any others are repeated in the background. */
     async start() {
+      for (const detail of await forgetPending()) warn(`an erasure is incomplete: ${detail}`);
       const pending = await readPendingErasures(node.database, definition.name);
       const hasUsers = Object.keys(userFields(definition)).length + readErasures(directory).length > 0;
       if (pending.length === 0) return void (hasUsers && catchUp());

@@ -109,6 +109,8 @@ export type MemoryQuestion =
   | { readonly ask: 'common-links'; readonly user: string }
   /** Those of the ids that belong to no end user's scope, and whose text is still stored. */
   | { readonly ask: 'stored-common'; readonly ids: readonly string[] }
+  /** Those of the ids whose text is still stored, or is known to be gone, on this replica. */
+  | { readonly ask: 'in-state'; readonly ids: readonly string[]; readonly state: 'stored' | 'erased' }
   /** The scopes of an end user that an agent may read. `user` is their id in stored form. */
   | { readonly ask: 'user-scopes'; readonly agent: string; readonly user: string }
   /** A list with the name of a memory's scope, also after the memory was erased. Empty if the scope is unknown. */
@@ -342,6 +344,7 @@ export class MemoryActor implements Actor<ActorInput, MemoryQuestion, MemoryRepl
       return question.ids.filter(
         (id) => storageState(this.#scopes, id) === 'stored' && !isUserScope(this.#scopes.findByEntryId(id)!.name),
       );
+    if (question.ask === 'in-state') return question.ids.filter((id) => storageState(this.#scopes, id) === question.state);
     if (question.ask === 'user-scopes') return this.#userScopes(question.agent, question.user);
     if (question.ask === 'positions')
       return question.scopes

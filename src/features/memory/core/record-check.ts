@@ -20,6 +20,7 @@ import { ScopeLogs } from './log-storage.ts';
 import { Scope, type ScopeOptions } from './scope.ts';
 import { BACKLOG_MARK_TABLE, GENERATION_TABLE, GROUP_KEY, memoryScopeTerms } from './scope-registry.ts';
 import { type ScopeSummary, SUMMARY_TABLE } from './scope-summary.ts';
+import { erasedIds } from './tombstones.ts';
 
 /** A time at which every operation is due. */
 export const END_OF_TIME: number = 2 ** 47;
@@ -46,6 +47,8 @@ export interface RecordsChecked {
   /** The entries that were waiting to be derived again, and so cannot be compared. */
   readonly pending: number;
   readonly findings: readonly string[];
+  /** The ids of the memories that the logs have erased. */
+  readonly erased: readonly string[];
 }
 
 /** An empty replica of a scope, which is only used to verify operations. */
@@ -74,6 +77,7 @@ export function checkRecords(
   const logs = groupBy((tables.get('log') ?? []).toSorted(byKey), ({ key }) => key.slice(0, 16));
   const names = new Set([...allSettings.keys(), ...summaries.keys(), ...Array.from(entries.values(), ({ scope }) => scope)]);
   const findings: string[] = [];
+  const erased: string[] = [];
   const rebuilding = new Set<string>();
   let [memories, pending] = [0, 0];
 
@@ -91,6 +95,8 @@ export function checkRecords(
       findings.push(`the record log/${key} of the scope ${name} was changed, or the one before it is missing`);
     if (damaged.length === 0 && lacksOperations(scope, summaries.get(name)))
       findings.push(`operations were deleted from the signed log of the scope ${name}`);
+
+    for (const id of erasedIds(scope)) erased.push(id);
 
     const [mark, backlog] = [marks.get(storageKey), new Backlog()];
     if (mark !== undefined) backlog.restore(mark, scope);
@@ -115,7 +121,7 @@ export function checkRecords(
     if (rebuilding.has(scope)) pending += 1;
     else findings.push(`the memory ${id} in ${scope} is in no signed log: it was added, or its log was changed`);
   for (const [first] of logs.values()) findings.push(`the record log/${first!.key} belongs to no known scope`);
-  return { memories, pending, findings };
+  return { memories, pending, findings, erased };
 }
 
 /** `mayBeEarlier` is true if an earlier release, which knew no metadata, may have derived the entry. */

@@ -7,6 +7,7 @@ import { END_OF_TIME, groupBy, scratchScope } from './record-check.ts';
 import { SEGMENT, segmentRowKey, SNAPSHOT } from './relay-index.ts';
 import type { Scope } from './scope.ts';
 import { mergeSnapshot, readSnapshot } from './snapshot.ts';
+import { erasedIds } from './tombstones.ts';
 
 const NAME_BYTES_MAX = 4096;
 
@@ -20,14 +21,22 @@ export interface RowsChecked {
   /** Whether a scope has a snapshot, which has replaced earlier rows. */
   readonly isCompacted: boolean;
   readonly findings: readonly string[];
+  /** How many rows could not be checked, because they continue a row that was left out. */
+  readonly skipped: number;
+  /** The ids of the memories that the logs have erased. */
+  readonly erased: readonly string[];
 }
 
-/** `rows` are all decrypted rows. `learned` has ids of memories that the store is known to have received. */
-export function checkRows(rows: readonly Row[], learned: readonly string[], primitives: Crypto): RowsChecked {
+/**
+ * `rows` are decrypted. `learned` has ids of memories that the store is known to have received. It is null if some rows were left
+ * out, in which case nothing is reported as missing.
+ */
+export function checkRows(rows: readonly Row[], learned: readonly string[] | null, primitives: Crypto): RowsChecked {
   const findings: string[] = [];
   const parsed = rows.flatMap((row) => parseRow(row) ?? (findings.push(`the row ${row.key} was changed: it is malformed`), []));
   const lengths = new Map<string, number>();
-  let memories = 0;
+  const erased: string[] = [];
+  let [memories, skipped] = [0, 0];
   for (const [name, own] of groupBy(parsed, (row) => row.name)) {
     const changed = (key: string, why: string): void => void findings.push(`the row ${key} of the scope ${name} ${why}`);
     const scope = scratchScope(name, primitives);
@@ -38,7 +47,8 @@ export function checkRows(rows: readonly Row[], learned: readonly string[], prim
         if (!takeSnapshot(rest, scope)) changed(key, 'was changed: it is not a valid snapshot');
       } else {
         const taken = scope.take(segment, END_OF_TIME, true);
-        if (!taken.ok)
+        if (!taken.ok && taken.reason === 'gap' && learned === null) skipped += 1;
+        else if (!taken.ok)
           changed(
             key,
             taken.reason === 'gap'
@@ -47,15 +57,24 @@ export function checkRows(rows: readonly Row[], learned: readonly string[], prim
           );
       }
     }
-    if (scope.held().some(({ reason }) => reason === 'withheld'))
+    for (const id of erasedIds(scope)) erased.push(id);
+    if (learned !== null && scope.held().some(({ reason }) => reason === 'withheld'))
       findings.push(`text was removed from the scope ${name}, and no signed operation erases it`);
     for (const { tag, length } of scope.logs) lengths.set(tag, length);
     for (const record of scope.fold.records()) if (scope.read(record) !== null) memories += 1;
   }
-  for (const id of learned)
+  for (const id of learned ?? [])
     if (!((lengths.get(id.slice(0, 16)) ?? 0) > Number.parseInt(id.slice(17), 36)))
       findings.push(`the memory ${id} was learned, but its row is missing or was changed`);
-  return { memories, isCompacted: parsed.some(({ segment }) => segment === null), findings };
+  return { memories, isCompacted: parsed.some(({ segment }) => segment === null), findings, skipped, erased };
+}
+
+/** Whether the bytes are an unencrypted row that belongs under its key. */
+export function isPlainRow(row: Row): boolean {
+  const parsed = parseRow(row);
+  return (
+    parsed !== null && row.key === (parsed.segment === null ? sha256Hex(parsed.name) : segmentRowKey(parsed.name, parsed.segment))
+  );
 }
 
 /** `segment` is null for a snapshot. Returns null if the row is malformed. */

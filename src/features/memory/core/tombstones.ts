@@ -7,7 +7,7 @@
  * compaction, and earlier releases accept it.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { parseEntryId } from './entry-derivation.ts';
+import { formatEntryId, parseEntryId } from './entry-derivation.ts';
 import type { EntryScope } from './entry-scope.ts';
 import { DOTS_PER_LOG, type LocalDot } from './live-record.ts';
 import type { Log } from './log.ts';
@@ -18,7 +18,7 @@ import type { WriteResult } from './writer.ts';
 const operation = new OperationReader();
 
 /** Returns how a memory was deleted, or null if it is live or unknown. */
-export function tombstoneKind({ scope }: EntryScope, id: string): 'withdrawn' | 'erased' | null {
+export function tombstoneKind({ scope }: Pick<EntryScope, 'scope'>, id: string): 'withdrawn' | 'erased' | null {
   const record = parseEntryId(scope, id);
   if (record === null || scope.fold.isUnchanged(record)) return null;
   // `live` holds pairs of a dot and a bit mask, for the record's operations that are not superseded.
@@ -38,6 +38,12 @@ export function tombstoneKind({ scope }: EntryScope, id: string): 'withdrawn' | 
 export function unerasedIds(scope: EntryScope): string[] {
   const ids = Array.from(scope.scope.fold.records(), (record) => scope.entryId(record));
   return ids.filter((id) => tombstoneKind(scope, id) !== 'erased');
+}
+
+/** Returns the ids of the erased records. */
+export function erasedIds(scope: Scope): string[] {
+  const ids = Array.from(scope.fold.records(), (record) => formatEntryId(scope, record));
+  return ids.filter((id) => tombstoneKind({ scope }, id) === 'erased');
 }
 
 /**

@@ -24,10 +24,24 @@ export interface MemoryVerdict {
   readonly findings: readonly string[];
   /** What could not be checked and why, or null. */
   readonly unchecked: string | null;
+  /** Set if rows could not be checked and no known key explains that, so that the verification does not pass. */
+  readonly incomplete?: true;
+}
+
+/** A verdict, and the ids of the memories that the verified logs have erased. */
+export interface MemoryInspection {
+  readonly verdict: MemoryVerdict;
+  readonly erased: readonly string[];
+  /** Whether all logs were read and are intact, so that `erased` lacks nothing. */
+  readonly isComplete: boolean;
 }
 
 /** Throws `StoreError` if the store cannot be read at all. */
-export async function verifyStoredMemory(home: string, { host, realm, store }: StoredMemory): Promise<MemoryVerdict> {
+export async function verifyStoredMemory(home: string, stored: StoredMemory): Promise<MemoryVerdict> {
+  return (await inspectStoredMemory(home, stored)).verdict;
+}
+
+export async function inspectStoredMemory(home: string, { host, realm, store }: StoredMemory): Promise<MemoryInspection> {
   const options = { home, realm, ...(host === null ? {} : { host }) };
   const stored = readStore(store).records.filter(({ room }) => room === memory.MEMORY_ROOM);
   let keys: SegmentKeys | null = null;
@@ -35,7 +49,11 @@ export async function verifyStoredMemory(home: string, { host, realm, store }: S
     // Read the keys after the records, so that none is missing.
     if (stored.some(({ value }) => isSealed(value))) keys = await unlockClusterKey(options).then(() => encryptionKeys(options));
   } catch (error) {
-    return { memories: 0, findings: [], unchecked: `its records were not checked: ${errorMessage(error)}` };
+    return {
+      verdict: { memories: 0, findings: [], unchecked: `its records were not checked: ${errorMessage(error)}` },
+      erased: [],
+      isComplete: false,
+    };
   }
   const [records, findings, unreadable] = [[] as StoredRecord[], [] as string[], new Set<string>()];
   for (const record of stored) {
@@ -59,14 +77,15 @@ export async function verifyStoredMemory(home: string, { host, realm, store }: S
     checked = checkRecords(records, unreadable, crypto, boxes);
   } catch (error) {
     // Records without a checksum, such as a scope's settings, can have been given any shape.
-    checked = { memories: 0, pending: 0, findings: [`a record is malformed: ${errorMessage(error)}`] };
+    checked = { memories: 0, pending: 0, erased: [], findings: [`a record is malformed: ${errorMessage(error)}`] };
   }
-  const { memories, pending } = checked;
-  return {
+  const { memories, pending, erased } = checked;
+  const verdict = {
     memories,
     findings: limitFindings([...findings, ...checked.findings]),
     unchecked: pending === 0 ? null : `${pending} memories were not checked, because they are being updated from the log`,
   };
+  return { verdict, erased, isComplete: verdict.findings.length === 0 };
 }
 
 export function limitFindings(findings: readonly string[]): readonly string[] {

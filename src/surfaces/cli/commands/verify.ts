@@ -35,8 +35,17 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
       const { of, name, report } = verified;
       return ledgerText(of === 'run' ? `run ${name}` : name === 'policy' ? 'policy ledger' : displayName(name), report, style);
     };
-    return { document: verificationDocument(verified), text, exit: verified.report.sound ? 0 : 1 };
+    return {
+      document: verificationDocument(verified),
+      text,
+      exit: verified.report.sound ? 0 : verified.of === 'cluster' && isOnlyIncomplete(verified.report) ? 4 : 1,
+    };
   });
+}
+
+/** Whether a verification did not pass only because rows of the memory could not be checked. */
+function isOnlyIncomplete({ findings, unreached, ledgers }: ClusterLedgers): boolean {
+  return findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound);
 }
 
 function ledgerText(name: string, report: LedgerReport, style: Style): string[] {

@@ -16,7 +16,7 @@ export const AUDIT: Commands = {
     summary: 'Check that a ledger has not been altered',
     description: [
       'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Without runs, the default is `--all`. Exits with 1 if anything was changed.',
-      'On a node of a cluster, or with `--store`, it checks every partition and blob of the fleet against the witnesses of its nodes.',
+      'On a node of a cluster, or with `--store`, it checks every partition and blob of the fleet against the witnesses of its nodes, and the memory in the database and on every running node. Exits with 4 if rows of the memory are marked as encrypted although the nodes use no such key.',
     ],
     flags: {
       against: {

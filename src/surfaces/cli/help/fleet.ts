@@ -287,7 +287,7 @@ export const FLEET: Commands = {
       list: {
         type: 'boolean',
         excludes: { flags: ['apply'] },
-        help: 'Print all erasures so far, as hashes, to keep for a restore',
+        help: 'Print all erasures so far, as hashes and ids of memories, to keep for a restore',
       },
       apply: { type: 'string', value: 'FILE', help: 'After a restore: repeat the erasures of such a list' },
     }),

@@ -1,6 +1,6 @@
 /** `skein forget --list` and `--apply`: carry the erasures over a restore. */
 import { getField } from '../../../../core/kernel/index.ts';
-import { applyErasures, exportErasures, type FleetErasure } from '../../../../operations/erasure-list.ts';
+import { applyErasures, type ErasureList, exportErasures } from '../../../../operations/erasure-list.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { resolveHome } from '../../../shared/home.ts';
@@ -14,17 +14,19 @@ const LIST_SCHEMA = 'skein.erasure-list.v1';
 export async function erasureListCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [cluster, fleet, file] = [unwrap(readClusterAddress(flags, surface)), flags.text('fleet'), flags.text('apply')];
   const home = unwrap(resolveHome(flags, surface, { create: cluster !== null }));
-  const isChosen = (one: FleetErasure): boolean => fleet === null || one.fleet === fleet;
+  const isChosen = (one: { readonly fleet: string }): boolean => fleet === null || one.fleet === fleet;
   if (file === null) {
-    const document = { schema: LIST_SCHEMA, erasures: (await exportErasures(home, cluster ?? {})).filter(isChosen) };
-    return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: 0 };
+    const document = { schema: LIST_SCHEMA, ...(await exportErasures(home, cluster ?? {}, fleet)) };
+    // The output is usually redirected to a file.
+    for (const detail of document.unreached) surface.stderr.write(`the list is incomplete: ${clean(detail)}\n`);
+    return { document, text: () => JSON.stringify(document, null, 2).split('\n'), exit: document.unreached.length === 0 ? 0 : 4 };
   }
-  const fleets = await applyErasures(
-    home,
-    cluster ?? {},
-    parseList(file, (await readFileOrObject(surface, file))!).filter(isChosen),
-  );
-  const unreached = fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`));
+  const { erasures, clusters, gaps } = parseList(file, (await readFileOrObject(surface, file))!);
+  const fleets = await applyErasures(home, cluster ?? {}, {
+    erasures: erasures.filter(isChosen),
+    clusters: clusters.filter(isChosen),
+  });
+  const unreached = [...gaps, ...fleets.flatMap((one) => one.unreached.map((detail) => `${one.fleet}: ${detail}`))];
   return {
     document: { schema: 'skein.erasures-applied.v1', fleets, unreached },
     text: (style) => [
@@ -35,7 +37,7 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
           : one.unreached.length === 0
             ? 'complete'
             : 'not complete';
-        return `${style.paint('strong', one.fleet)}  ${plural(one.erasures, 'erasure')}: ${state}`;
+        return `${style.paint('strong', one.fleet)}  ${plural(one.erasures, 'erasure')} of users, ${one.memories} of memories: ${state}`;
       }),
       ...unreached.map((detail) => style.paint('alarm', `not erased: ${clean(detail)}`)),
     ],
@@ -43,16 +45,22 @@ export async function erasureListCommand(flags: Parsed, surface: Surface): Promi
   };
 }
 
-function parseList(file: string, text: string): FleetErasure[] {
+function parseList(file: string, text: string): ErasureList & { readonly gaps: readonly string[] } {
   const isErasure = (one: unknown): boolean =>
     /^[a-z][a-z0-9-]* [0-9a-f]{40}$/.test(
       [getField(one, 'fleet'), getField(one, 'user')].filter((part) => typeof part === 'string').join(' '),
     ) &&
     Number.isSafeInteger(getField(one, 'at')) &&
     (getField(one, 'at') as number) > 0;
+  const matches = (pattern: RegExp, value: unknown): boolean => typeof value === 'string' && pattern.test(value);
+  const isCluster = ({ fleet, memories }: ErasureList['clusters'][number]): boolean =>
+    matches(/^[a-z][a-z0-9-]*$/, fleet) && memories.every((id) => matches(/^[0-9a-f]{16}\.[0-9a-z]{1,7}$/, id));
   try {
-    const { schema, erasures } = JSON.parse(text) as { readonly schema: unknown; readonly erasures: FleetErasure[] };
-    if (schema === LIST_SCHEMA && erasures.every(isErasure)) return erasures;
+    const list = JSON.parse(text) as Pick<ErasureList, 'erasures'> &
+      Partial<ErasureList> & { readonly schema: unknown; readonly unreached?: readonly unknown[] };
+    const { schema, erasures, clusters = [], unreached = [] } = list;
+    if (schema === LIST_SCHEMA && erasures.every(isErasure) && clusters.every(isCluster))
+      return { erasures, clusters, gaps: unreached.map(String) };
   } catch {
     // Reported below.
   }
