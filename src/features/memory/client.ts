@@ -24,9 +24,9 @@ import type { MemoryIdentity } from './keys.ts';
 import type { MemoryRecords } from './records.ts';
 import { ANSWER_MS, checkCaller, type MemoryCaller, MemoryRequests } from './requests.ts';
 import type { MemoryHost } from './shared/link.ts';
-import { type MemoryStats, readStats } from './stats.ts';
+import type { MemoryStats } from './stats.ts';
 import type { MemoryEntry } from './transfer/entries.ts';
-import { type ExportOptions, type ExportResult, exportMemories, exportedEntries } from './transfer/export.ts';
+import type { ExportOptions, ExportResult } from './transfer/export.ts';
 import { type ImportOptions, type ImportResult, type ImportSource, importMemories } from './transfer/import.ts';
 import { TransferStore } from './transfer/store.ts';
 import { createUserMemory } from './user-memory.ts';
@@ -147,13 +147,13 @@ export class Memory extends EntryMethods {
    * @example
    * const { exported, withheld } = await memory.export('memories.jsonl');
    */
-  export(path: string, options?: ExportOptions): Promise<ExportResult> {
-    return exportMemories(this, this.agent, path, options);
+  async export(path: string, options?: ExportOptions): Promise<ExportResult> {
+    return (await import('./transfer/export.ts')).exportMemories(this, this.agent, path, options);
   }
 
   /** The entries that `export` would write, read page by page. */
-  entries(options?: Pick<ExportOptions, 'scopes' | 'tags'>): AsyncGenerator<MemoryEntry, void> {
-    return exportedEntries(this, this.agent, options);
+  async *entries(options?: Pick<ExportOptions, 'scopes' | 'tags'>): AsyncGenerator<MemoryEntry, void> {
+    yield* (await import('./transfer/export.ts')).exportedEntries(this, this.agent, options);
   }
 
   /** @internal */
@@ -216,7 +216,7 @@ export class Memory extends EntryMethods {
 
   /** Counts of memories, scopes and conflicts, and the sync state. */
   async stats(): Promise<MemoryStats> {
-    return readStats(this, this.#records, this.#syncEveryMs);
+    return (await import('./stats.ts')).readStats(this, this.#records, this.#syncEveryMs);
   }
 
   /** Closes the memory, purges erased records and rotates their keys. */

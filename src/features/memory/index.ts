@@ -52,4 +52,4 @@ export { addClusterKey, readClusterKey, unlockClusterKey, writeClusterKey } from
 export { resolvePassphrase } from './names.ts';
 export { inspectStoredMemory, type MemoryInspection, type MemoryVerdict, verifyStoredMemory } from './storage/verify.ts';
 export { inspectSharedRows, type SharedContents } from './shared/verify.ts';
-export { clusterMemoryCipher, passphraseCipher } from './shared/cipher.ts';
+export { clusterMemoryCipher } from './shared/cipher.ts';

@@ -22,7 +22,7 @@ export interface Cluster extends CipherSource {
   readonly fleet: { readonly name: string; readonly id: string };
   /** The databases of the cluster's regions that could be reached, and the regions that could not (`unreached`). */
   stores(): Promise<FleetStores>;
-  nodes(): Promise<readonly { readonly name: string; readonly state: string }[]>;
+  nodes(): Promise<readonly { readonly name: string; readonly state: string; readonly session: string }[]>;
   /** For each partition (`host`), the node that holds it, or null. */
   owners(): Promise<readonly { readonly host: string; readonly node: string | null }[]>;
   ask(

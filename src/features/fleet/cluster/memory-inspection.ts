@@ -20,7 +20,7 @@ export interface ErasedMemories {
 /** Returns null if nothing was ever written to the fleet's memory in this database. */
 export async function inspectDatabaseMemory(
   database: Database,
-  fleet: FleetSettings,
+  fleet: Pick<FleetSettings, 'name' | 'id'>,
   keys: StoreCipher | 'no-key' | null,
 ): Promise<NamedInspection | null> {
   const contents = await inSnapshot(database, (snapshot) => readMemory(snapshot, fleet.name));
