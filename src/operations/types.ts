@@ -45,6 +45,8 @@ export interface VerifyRequest {
   readonly all?: boolean;
   /** The text of a checkpoint that was saved elsewhere. */
   readonly against?: string | null;
+  /** Trusts the entries that `against` covers, and verifies only the later ones. */
+  readonly isContinued?: boolean;
   /** Trusted public keys, one per line. */
   readonly keys?: string | null;
   /** Keeps the event loop free while `all` ledgers are verified, for a process that also runs a fleet. */

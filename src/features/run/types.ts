@@ -605,6 +605,8 @@ export interface LedgerReport {
   readonly erasures: readonly string[];
   /** The number of entries of which only the hash is kept, after `skein prune`. */
   readonly pruned?: number;
+  /** Set if the verification continued from a checkpoint: the number of entries at the start that were not read. */
+  readonly skipped?: number;
   /** For a fleet or flow: how much of its journal and records the ledger covers. */
   readonly journal?: JournalVerdict;
   /** For a memory: how many of its memories match their signed logs, and what could not be checked. */

@@ -22,15 +22,16 @@ const NOT_A_RUN = /^(?:policy$|host\/|mesh\/)/;
  */
 export async function verify(directory: Directory, request: VerifyRequest): Promise<Verification> {
   const { ledger, all = false, against = null, keys = null } = request;
+  const since = request.isContinued === true ? ({ since: 'against' } as const) : {};
   const [{ home }, runs] = [directory, await directory.runs()];
   if (all || (ledger === null && (await runs.list()).length === 0 && existsSync(join(home, 'hosts')))) {
     if (keys !== null)
       throw failure('usage', '--keys applies to one ledger and cannot be combined with --all', 'skein verify RUN --keys FILE');
-    const report = unwrap(await (request.inBackground === true ? verifyInThread(home, against) : runs.verifyAll(against)));
+    const report = unwrap(await (request.inBackground === true ? verifyInThread(home, against) : runs.verifyAll(against, since)));
     return { of: 'directory', report };
   }
   const name = await resolveLedgerName(runs, ledger);
-  const options = { ...(against === null ? {} : { against }), ...(keys === null ? {} : { keys }) };
+  const options = { ...(against === null ? {} : { against }), ...(keys === null ? {} : { keys }), ...since };
   return { of: NOT_A_RUN.test(name) ? 'ledger' : 'run', name, report: unwrap(await runs.verify(name, options)) };
 }
 

@@ -17,6 +17,8 @@ export interface FleetLedgers {
     readonly entries: number;
     /** The number of entries that the witness has countersigned. */
     readonly witnessed: number;
+    /** Set if the verification continued from a checkpoint: the number of entries at the start that were not read. */
+    readonly skipped?: number;
     /** The first problem that was found, or null. */
     readonly finding: string | null;
     /** For a fleet or flow, the result of comparing its journal and records with the ledger. */

@@ -35,9 +35,14 @@ export const MISSING_LEDGER_TEXT = 'was countersigned but is missing';
 
 /**
  * Verifies all ledgers. `runs` are the runs that have a store; other hosts are discovered. `against` is a combined checkpoint
- * that was saved earlier.
+ * that was saved earlier. With `isContinued`, each ledger that it covers is verified only from there on.
  */
-export function verifyAllLedgers(places: Places, runs: readonly string[], against: string | null): Outcome<FleetLedgers> {
+export function verifyAllLedgers(
+  places: Places,
+  runs: readonly string[],
+  against: string | null,
+  isContinued = false,
+): Outcome<FleetLedgers> {
   const witnessState = readWitness(places.witness);
   const findings = [
     ...checkCombinedRoot(places, witnessState?.fleet ?? null, witnessState?.logs.map(({ note }) => note) ?? [], 'the witness'),
@@ -51,7 +56,7 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
     if (fleet === undefined)
       return refuse(
         'usage',
-        'the --against file is not a checkpoint of all ledgers',
+        `the ${isContinued ? '--since' : '--against'} file is not a checkpoint of all ledgers`,
         [],
         'skein verify --all --checkpoint > checkpoint.txt',
       );
@@ -71,7 +76,12 @@ export function verifyAllLedgers(places: Places, runs: readonly string[], agains
       findings.push(`the witness has two ledgers named ${name}: one of them ${MISSING_LEDGER_TEXT}`);
   const ledgers = [...stores].map(([name, store]) => {
     const own = saved.get(originByName.get(name) ?? '');
-    return verifyNamedLedger(places, name, store, own === undefined ? {} : { against: own });
+    return verifyNamedLedger(
+      places,
+      name,
+      store,
+      own === undefined ? {} : { against: own, ...(isContinued && { since: 'against' }) },
+    );
   });
   const { fleet = null, logs = [] } = witnessState ?? {};
   const checkpoint = fleet === null ? null : [fleet, ...logs.map(({ note }) => note)].join('\n');
@@ -89,7 +99,7 @@ export function verifyNamedLedger(
 ): FleetLedgers['ledgers'][number] {
   try {
     const verify = name.startsWith('run/') ? verifyRun : verifyLedger;
-    const { sound, entries, witnessed, findings, journal }: LedgerReport = verify(store, {
+    const { sound, entries, witnessed, findings, journal, skipped }: LedgerReport = verify(store, {
       witness: places.witness,
       name,
       ...verifyOptions,
@@ -101,6 +111,7 @@ export function verifyNamedLedger(
       witnessed: witnessed?.size ?? 0,
       finding: findings[0]?.detail ?? null,
       ...(journal && { journal }),
+      ...(skipped !== undefined && { skipped }),
     };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;

@@ -29,6 +29,8 @@ export interface VerifyClusterOptions {
   readonly partition: string | null;
   /** The text of checkpoints that were saved earlier, to compare the ledgers with. */
   readonly against: string | null;
+  /** Trusts the entries that `against` covers, and verifies only the later ones. */
+  readonly isContinued?: boolean;
   /** Trusted public keys, one per line. Null uses those in the database. */
   readonly keys: string | null;
   /** A state directory. If a node has used it, that node's witness is read from it even while the node is down. */
@@ -61,12 +63,17 @@ interface Witness {
 }
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
-  const { fleet } = cluster;
+  const [{ fleet }, { isContinued = false }] = [cluster, options];
   // Skip the note that a state directory's witness signs over all its ledgers. A checkpoint file has that note if it was saved
   // before the fleet moved to the cluster, and the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
-    return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
+    return refuse(
+      'usage',
+      `the ${isContinued ? '--since' : '--against'} file is not a checkpoint`,
+      [],
+      'skein verify --checkpoint > checkpoint.txt',
+    );
   const witnesses = await collectWitnesses(cluster, options.home);
   const heads = await findPartitions(cluster, options.partition);
   if (!heads.ok) return heads;
@@ -77,6 +84,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const keys = options.keys === null ? undefined : readKeys(options.keys);
   const ledgers: ClusterLedgers['ledgers'][number][] = [];
   const notes: string[] = [];
+  const writtenBlobs = new Set<string>();
   let uncheckedBodies = 0;
   for (const host of heads.value) {
     const [name, origin] = [ledgerName(host), hostLedgerOrigin(host)];
@@ -88,13 +96,15 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     const savedNotes = saved
       .filter((note) => note.startsWith(`${origin}\n`))
       .map((note) => ({ note, what: 'the saved checkpoint' }));
-    const { sound, entries, signed, pruned, checkpoint, findings, journal, ...verdict } = await inSnapshot(
+    const { sound, entries, signed, pruned, checkpoint, findings, journal, skipped, ...verdict } = await inSnapshot(
       host.database,
       async (snapshot) =>
         verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, {
           kept: [...witnessedNotes, ...savedNotes],
           keys,
           cipher,
+          since: isContinued && savedNotes.length > 0 ? parseNote(savedNotes[0]!.note)?.checkpoint : undefined,
+          onBlob: isContinued ? (sha256) => void writtenBlobs.add(sha256) : undefined,
         }),
     );
     uncheckedBodies += verdict.uncheckedBodies ?? 0;
@@ -108,13 +118,15 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
       witnessed,
       finding: findings[0]?.detail ?? null,
       ...(journal && { journal }),
+      ...(skipped !== undefined && { skipped }),
     });
     if (checkpoint !== null) notes.push(checkpoint);
   }
   const isWholeFleet = options.partition === null || options.partition === fleet.name;
   const { databases, unreached } = isWholeFleet ? await cluster.stores() : { databases: [], unreached: [] };
+  const onlyBlobs = ledgers.some(({ skipped }) => skipped !== undefined) ? [...writtenBlobs] : null;
   const blobResults = await Promise.all(
-    databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),
+    databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher, onlyBlobs))),
   );
   const findings = [
     ...findContradictions(heads.value, witnesses, saved, isWholeFleet, unreached),

@@ -44,9 +44,9 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     approvals: async (isShown) => (await flows()).openApprovals(cluster, isShown),
     deadLetters: async (query) => (await flows()).openLetters(await link(), query),
     ledgers: async () => (await import('../ledger/sources.ts')).clusterLedgers(await link()),
-    async verify({ ledger, all = false, against = null, keys = null }) {
+    async verify({ ledger, all = false, against = null, keys = null, isContinued = false }) {
       const [{ verifyCluster }, client] = await Promise.all([proofs(), link()]);
-      const report = unwrap(await verifyCluster(client, { partition: all ? null : ledger, against, keys, home }));
+      const report = unwrap(await verifyCluster(client, { partition: all ? null : ledger, against, keys, home, isContinued }));
       return { of: 'cluster', fleet: client.fleet.name, report };
     },
     prove: async (ledger, index) => unwrap(await (await proofs()).proveInCluster(await link(), ledger, index)),

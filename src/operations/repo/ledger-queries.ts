@@ -39,10 +39,10 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
   });
 }
 
-export async function verifyAll(site: Site, against: string | null): Promise<Outcome<FleetLedgers>> {
+export async function verifyAll(site: Site, against: string | null, isContinued = false): Promise<Outcome<FleetLedgers>> {
   const runs = await runsWithStore(site);
   try {
-    const all = verifyAllLedgers(site.places, runs, against);
+    const all = verifyAllLedgers(site.places, runs, against, isContinued);
     const { verifyMemories, withMemories } = await memoryChecks();
     return all.ok ? { ok: true, value: withMemories(all.value, await verifyMemories(site.places.home, () => true)) } : all;
   } catch (error) {

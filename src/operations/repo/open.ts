@@ -152,7 +152,7 @@ function createRuns(site: Site): Fleet {
     drill: async () => (await import('../../platform/halt/drill.ts')).drill(places),
 
     verify: (run, options) => verifyOne(site, run, options),
-    verifyAll: (against) => verifyAll(site, against),
+    verifyAll: (against, options) => verifyAll(site, against, options?.since === 'against'),
     prove: (run, entry) => prove(site, run, entry),
     replay: (run) => replay(site, run),
     explain: (run, subject) => explain(site, run, subject),

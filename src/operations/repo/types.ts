@@ -89,9 +89,15 @@ export interface Runs {
   /** Returns a run's state, processes and disk usage, whichever process runs it. */
   read(run: string): Promise<Outcome<RunReading>>;
   /** Verifies a run's ledger and records. `against` is a signed checkpoint saved earlier; `keys` has trusted public keys, one per line. */
-  verify(run: string, options?: { readonly against?: string; readonly keys?: string }): Promise<Outcome<LedgerReport>>;
-  /** Verifies all ledgers and detects missing ones. `against` is the `checkpoint` of an earlier result. */
-  verifyAll(against: string | null): Promise<Outcome<FleetLedgers>>;
+  verify(
+    run: string,
+    options?: { readonly against?: string; readonly keys?: string; readonly since?: 'against' },
+  ): Promise<Outcome<LedgerReport>>;
+  /**
+   * Verifies all ledgers and detects missing ones. `against` is the `checkpoint` of an earlier result. With `since`, here and in
+   * `verify`, the entries that it covers are trusted and not read again.
+   */
+  verifyAll(against: string | null, options?: { readonly since?: 'against' }): Promise<Outcome<FleetLedgers>>;
   /** Returns an inclusion proof for one ledger entry, which can be checked without the ledger or Skein. */
   prove(run: string, entry: number): Promise<Outcome<EntryProofReport>>;
   /** Replays a run's journaled inputs with this build and reports whether the results are the same. */

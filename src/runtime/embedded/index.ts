@@ -151,7 +151,8 @@ export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.
 export { type StoredEntry, storedEntries } from './store/segment.ts';
 export { inputsIn, matchingEntries, type MentionsOptions, commitWrites, sourceJournalRow } from './store/history-mentions.ts';
 export { prunedBefore } from './store/history-blocks.ts';
-export { findEntryDefect, EntryCheck, withJournal } from './store/ledger-check.ts';
+export { findEntryDefect, EntryCheck, verifySnapshot, withJournal } from './store/ledger-check.ts';
+export { findResumePoint, type ResumePoint, type TreeHead } from './store/ledger-resume.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
 export { PrunedEntryError } from './store/proof.ts';
 export {

@@ -13,6 +13,7 @@ import { checkConsistency, checkInclusion, consistencyPath, inclusionPath } from
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../embedded/store/host-key.ts';
 import { findEntryDefect } from '../embedded/store/ledger-check.ts';
+import { findResumePoint, type ResumePoint } from '../embedded/store/ledger-resume.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
@@ -120,6 +121,17 @@ export async function proveEntry(from: Queryable, head: LedgerHead, index: numbe
     path: path.map(hex),
     checkpoint: isSigned ? head.note : null,
   };
+}
+
+/** Returns the point from which a verification can continue after `trusted`, or null. See `findResumePoint`. */
+export async function resumePoint(
+  from: Queryable,
+  host: StoredHost,
+  trusted: Root,
+  earlier: readonly Root[],
+): Promise<ResumePoint | null> {
+  const last = trusted.size < 2 ? null : await entryAt(from, host, trusted.size - 1);
+  return last === null ? null : withNodes(from, host, (nodes) => findResumePoint(trusted, last, earlier, nodes));
 }
 
 async function entryAt(from: Queryable, host: StoredHost, index: number): Promise<StoredEntry | null> {

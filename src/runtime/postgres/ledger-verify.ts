@@ -4,6 +4,7 @@
  */
 import { hash } from 'node:crypto';
 import type { StoredWrite } from '../../core/ports/index.ts';
+import { parseNote } from '../../core/protocol/checkpoint.ts';
 import type { NoteKey } from '../../core/protocol/index.ts';
 import { BLOB_FIELD } from '../../core/protocol/stored-payload.ts';
 import type { StoreCipher } from '../embedded/crypto/store-cipher.ts';
@@ -12,6 +13,7 @@ import { CheckpointCheck, type DueCheckpoint } from '../embedded/store/checkpoin
 import { JournalCheck } from '../embedded/store/journal-check.ts';
 import { DIGESTED_REALM } from '../embedded/store/journal.ts';
 import { EntryCheck, type LedgerVerdict, withJournal } from '../embedded/store/ledger-check.ts';
+import type { ResumePoint, TreeHead } from '../embedded/store/ledger-resume.ts';
 import type { Queryable } from './database.ts';
 import {
   entriesIn,
@@ -20,10 +22,11 @@ import {
   journalIn,
   type LedgerHead,
   OF_FLEET,
+  type Span,
   streamRows,
   WHOLE_LOG,
 } from './history-rows.ts';
-import { openCheckpoint, recordedKeys } from './ledger-proofs.ts';
+import { openCheckpoint, recordedKeys, resumePoint } from './ledger-proofs.ts';
 
 const FINDINGS_MAX = 100;
 /** A regular expression for a reference to a blob in a record's JSON. It captures the blob's hash. */
@@ -49,7 +52,16 @@ export interface LedgerEvidence {
    * checked.
    */
   readonly cipher?: StoreCipher | 'no-key' | null;
+  /**
+   * Continues from this checkpoint, which was verified before. The ledger is verified in full if that is not possible, or if
+   * anything is wrong.
+   */
+  readonly since?: TreeHead | undefined;
+  /** Called with the hash of each blob that a checked commit refers to. */
+  readonly onBlob?: ((sha256: string) => void) | undefined;
 }
+
+type Verdict = Omit<LedgerVerdict, 'witnessed'> & { readonly uncheckedBodies?: number };
 
 /**
  * Verifies one ledger: recomputes its Merkle tree entry by entry, and compares the root with each checkpoint on reaching that
@@ -58,27 +70,43 @@ export interface LedgerEvidence {
  * The ledgers of fleets and flows (`DIGESTED_REALM`) also contain a digest of each commit, so their journal and records are
  * checked too.
  */
-export async function verifyLedger(
+export async function verifyLedger(snapshot: Queryable, head: LedgerHead, evidence: LedgerEvidence): Promise<Verdict> {
+  const { since, kept } = evidence;
+  if (since !== undefined) {
+    const earlier = kept.flatMap(({ note }) => parseNote(note)?.checkpoint ?? []).filter(({ size }) => size < since.size);
+    const point = await resumePoint(snapshot, head, since, earlier);
+    const verdict = point === null ? null : await checkLedger(snapshot, head, evidence, point);
+    // A skipped entry may explain what looks wrong in the later ones, so only the full verification reports problems.
+    if (verdict?.sound === true) return verdict;
+  }
+  return checkLedger(snapshot, head, evidence, null);
+}
+
+/** Verifies the whole ledger, or only what follows `point`. */
+async function checkLedger(
   snapshot: Queryable,
   head: LedgerHead,
   evidence: LedgerEvidence,
-): Promise<Omit<LedgerVerdict, 'witnessed'> & { readonly uncheckedBodies?: number }> {
-  const check = new EntryCheck();
+  point: ResumePoint | null,
+): Promise<Verdict> {
+  const check = new EntryCheck(point?.range);
+  // A full verification starts below index 0, so that even a row with a negative index is checked.
+  const skipped = point === null ? Number.MIN_SAFE_INTEGER + 1 : check.length;
+  const entries: Span = { ...WHOLE_LOG, after: [0, skipped - 1] };
   const { cipher = null } = evidence;
   const host = { ...head, cipher: cipher === 'no-key' ? null : cipher };
   let uncheckedBodies = 0;
   const keys = evidence.keys ?? (await recordedKeys(snapshot, head));
-  const query = `SELECT note, 'the checkpoint at ' || size AS what FROM skein.ledger_checkpoint WHERE host = $1`;
+  const query = `SELECT note, 'the checkpoint at ' || size AS what FROM skein.ledger_checkpoint WHERE host = $1 AND size > $2`;
   const openedCheckpoints: DueCheckpoint[] = [];
-  for (const { note, what } of [...evidence.kept, ...(await snapshot.query<KeptNote>(query, [head.id]))]) {
+  for (const { note, what } of [...evidence.kept, ...(await snapshot.query<KeptNote>(query, [head.id, skipped]))]) {
     const opened = openCheckpoint(note, head, keys);
     // `check.find` records a finding (a problem) at a ledger index.
     if (!opened.ok) check.find(0, 'checkpoint', `${what}: ${opened.detail}`);
-    else openedCheckpoints.push({ note, what, ...opened.checkpoint });
+    else if (opened.checkpoint.size > skipped) openedCheckpoints.push({ note, what, ...opened.checkpoint });
   }
   const checkpoints = new CheckpointCheck(openedCheckpoints, check.find);
-  // Starts below index 0, so that even a row with a negative index is checked.
-  for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, Number.MIN_SAFE_INTEGER] })) {
+  for await (const entry of entriesIn(snapshot, host, entries)) {
     const isBodyUnchecked = cipher === 'no-key' && isEncryptedLater(entry.body);
     if (isBodyUnchecked) uncheckedBodies += 1;
     check.next(isBodyUnchecked ? { ...entry, isBodyUnchecked } : entry);
@@ -89,15 +117,23 @@ export async function verifyLedger(
   const verdict = { ...check.finish(), checkpoint: checkpoints.checkpoint, signed: checkpoints.signed };
   if (uncheckedBodies > 0) return { ...verdict, uncheckedBodies };
   if (!verdict.sound || head.realm !== DIGESTED_REALM || cipher === 'no-key') return verdict;
-  return withJournal(verdict, await checkJournal(snapshot, head, cipher));
+  const journal = await checkJournal(snapshot, head, cipher, entries, point?.journalAfter ?? null);
+  for (const sha256 of journal.blobs.keys()) evidence.onBlob?.(sha256);
+  return withJournal(verdict, journal);
 }
 
 /**
  * Checks the journal and the records against the commit digests in the ledger. Also checks that every blob that the journal
- * refers to exists.
+ * refers to exists. With `after`, it checks only the later commits, and the records and blobs that they wrote.
  */
-async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: StoreCipher | null): Promise<JournalCheck> {
-  const check = new JournalCheck(cipher);
+async function checkJournal(
+  snapshot: Queryable,
+  head: LedgerHead,
+  cipher: StoreCipher | null,
+  entries: Span,
+  after: ResumePoint['journalAfter'] | null,
+): Promise<JournalCheck> {
+  const check = new JournalCheck(cipher, after !== null);
   // Tampered ciphertext is passed on undecrypted, so that it is reported as a digest mismatch.
   const decrypt = (text: string): string => {
     try {
@@ -106,7 +142,8 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
       return text;
     }
   };
-  const rows = journalIn(snapshot, { ...head, cipher: null }, WHOLE_LOG);
+  const commits: Span = after === null ? WHOLE_LOG : { ...WHOLE_LOG, after: [after.incarnation, after.sequence] };
+  const rows = journalIn(snapshot, { ...head, cipher: null }, commits);
   let row = await rows.next();
   // The ledger and the journal are read side by side. After `check` has read a commit's digest from the ledger, this feeds it the
   // journal rows up to that commit.
@@ -116,13 +153,15 @@ async function checkJournal(snapshot: Queryable, head: LedgerHead, cipher: Store
         cipher === null ? row.value : { ...row.value, inputs: Buffer.from(decrypt(asBuffer(row.value.inputs).toString())) },
       );
   };
-  for await (const entry of entriesIn(snapshot, head, WHOLE_LOG)) if (check.entry(entry)) await checkRowsUpToDigest();
+  for await (const entry of entriesIn(snapshot, head, entries)) if (check.entry(entry)) await checkRowsUpToDigest();
   check.endLedger();
   await checkRowsUpToDigest();
   const records = 'SELECT room, "table", key, version, value FROM skein.record WHERE host = $1';
-  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, records, [
-    head.id,
-  ]))
+  const written = [...check.written.values()];
+  const byKey = `${records} AND (room, "table", key) IN (SELECT * FROM unnest($2::text[], $3::text[], $4::bytea[]))`;
+  const keys = [written.map(({ room }) => room), written.map(({ table }) => table), written.map(({ key }) => Buffer.from(key))];
+  const [query, values] = after === null ? [records, [head.id]] : [byKey, [head.id, ...keys]];
+  for await (const { key, value, ...record } of streamRows<Omit<StoredWrite, 'key'> & { key: Buffer }>(snapshot, query, values))
     check.record({ ...record, key: key.toString(), value: decrypt(value) });
   const missingBlobsQuery = `SELECT named FROM unnest($2::text[]) AS named
     WHERE NOT EXISTS (SELECT 1 FROM skein.blob WHERE owner = $1 AND sha256 = named) LIMIT ${FINDINGS_MAX}`;
@@ -145,11 +184,15 @@ export interface BlobVerdict {
   readonly findings: readonly string[];
 }
 
-/** Checks the hash of every blob of the fleet, and that each blob referenced by an unencrypted record exists. */
+/**
+ * Checks the hash of every blob of the fleet, and that each blob referenced by an unencrypted record exists. With `only`, it just
+ * checks the hashes of those blobs.
+ */
 export async function verifyBlobs(
   snapshot: Queryable,
   fleet: string,
   cipher: StoreCipher | 'no-key' | null = null,
+  only: readonly string[] | null = null,
 ): Promise<BlobVerdict> {
   const findings: string[] = [];
   let [blobs, unchecked] = [0, 0];
@@ -160,14 +203,16 @@ export async function verifyBlobs(
     const plain = await cipher.decryptBytes(row!.content).catch(() => null);
     return plain !== null && hash('sha256', plain) === sha256;
   };
-  const blobHashesQuery = `SELECT sha256, encode(sha256(content), 'hex') AS found FROM skein.blob WHERE owner = $1`;
-  for await (const { sha256, found } of streamRows<{ sha256: string; found: string }>(snapshot, blobHashesQuery, [fleet])) {
+  const blobHashesQuery = `SELECT sha256, encode(sha256(content), 'hex') AS found FROM skein.blob
+    WHERE owner = $1 AND ($2::text[] IS NULL OR sha256 = ANY($2))`;
+  for await (const { sha256, found } of streamRows<{ sha256: string; found: string }>(snapshot, blobHashesQuery, [fleet, only])) {
     // A blob is named by the hash of its plaintext, so a mismatch means that it is either encrypted or changed.
     if (found !== sha256 && cipher === 'no-key') unchecked += 1;
     else blobs += 1;
     if (found === sha256 || cipher === 'no-key' || findings.length === FINDINGS_MAX) continue;
     if (!(await decryptsTo(sha256))) findings.push(`blob ${sha256} was changed: it does not match its hash`);
   }
+  if (only !== null) return { blobs, unchecked, findings };
   // Finds blobs that a record refers to but that do not exist. A dead letter contains its message as a JSON string, so its quotes
   // are unescaped first.
   const missing = `

@@ -19,10 +19,20 @@ export function explanationDocument(subject: string, { run, lines, left }: Expla
 }
 
 export function verificationDocument(verified: Verification): object {
-  if (verified.of === 'cluster') return { schema: 'skein.verify-all.v1', fleet: verified.fleet, ...verified.report };
-  if (verified.of === 'directory') return { schema: 'skein.verify-all.v1', ...verified.report };
+  const ledgers = 'ledgers' in verified.report ? verified.report.ledgers : [verified.report];
+  const scope = ledgers.some(({ skipped }) => skipped !== undefined) ? { partial: true } : {};
+  if (verified.of === 'cluster') return { schema: 'skein.verify-all.v1', fleet: verified.fleet, ...scope, ...verified.report };
+  if (verified.of === 'directory') return { schema: 'skein.verify-all.v1', ...scope, ...verified.report };
   const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, checkpoint, findings } = verified.report;
-  const counts = { entries, erased, erasures, pruned, memory: verified.report.memory };
+  const counts = {
+    ...scope,
+    entries,
+    skipped: verified.report.skipped,
+    erased,
+    erasures,
+    pruned,
+    memory: verified.report.memory,
+  };
   return { schema: 'skein.verify.v1', run: verified.name, sound, ...counts, root, signed, witnessed, keys, checkpoint, findings };
 }
 

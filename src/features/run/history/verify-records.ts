@@ -88,6 +88,11 @@ const FIELD_LABELS: Readonly<Record<keyof RunTotals | keyof Attempt | 'limits', 
 export function verifyRun(path: string, options: VerifyOptions = {}): LedgerReport {
   const report = verifyLedger(path, options);
   if (!report.sound) return report;
+  if (report.skipped !== undefined) {
+    // A run's records are derived from its whole ledger, so a run with new entries is verified in full.
+    const { since: _, ...inFull } = options;
+    return report.entries === report.skipped + 1 ? report : verifyRun(path, inFull);
+  }
   const { records, entries } = readWithEntries(path);
   const findings: LedgerReport['findings'][number][] = [];
   const addFinding = (index: number, detail: string): void => void findings.push({ index, problem: 'record', detail });

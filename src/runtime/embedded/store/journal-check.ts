@@ -57,6 +57,9 @@ export class JournalCheck {
   /** The blobs that the journal refers to, by hash, each with the ledger index of a commit that refers to it. */
   readonly blobs: Map<string, BlobRef & { readonly index: number }> = new Map();
   readonly findings: { readonly index: number; readonly problem: 'record' | 'blob'; readonly detail: string }[] = [];
+  /** For a check that starts in mid-history: the records that its commits wrote or deleted. Pass only those to `record`. */
+  readonly written: Map<string, Pick<StoredWrite, 'room' | 'table' | 'key'>> = new Map();
+  readonly #isContinued: boolean;
   readonly #cipher: StoreCipher | null | undefined;
   readonly #counts = { commits: 0, records: 0, uncoveredRecords: 0, erasedParts: 0, prunedBefore: 0 };
   /**
@@ -87,7 +90,8 @@ export class JournalCheck {
   #hasDigests = false;
   #ledgerLength = 0;
 
-  constructor(cipher?: StoreCipher | null) {
+  constructor(cipher?: StoreCipher | null, isContinued = false) {
+    this.#isContinued = isContinued;
     this.#cipher = cipher;
   }
 
@@ -174,6 +178,7 @@ export class JournalCheck {
   #applyPart({ content, salt, leaf }: Part, index: number): void {
     if (content === null || !('write' in content)) return;
     const { write } = content;
+    if (this.#isContinued) this.written.set(recordName(write), { room: write.room, table: write.table, key: write.key });
     if (write.value === null) return void this.#lastWrites.delete(recordName(write));
     this.#lastWrites.set(recordName(write), { salt, leaf, at: content.index, index });
     for (const blob of recordBlobRefs(write.value)) this.blobs.set(blob.sha256, { ...blob, index });

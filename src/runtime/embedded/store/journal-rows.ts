@@ -66,6 +66,19 @@ export function* journalRows(database: DatabaseSync): Generator<JournalRow> {
   yield* recentRows(database, START);
 }
 
+/** Yields the rows after a position. It reads at most one archived group that has earlier rows. */
+export function* journalRowsAfter(database: DatabaseSync, after: Position): Generator<JournalRow> {
+  const isLater = (row: Position): boolean => comparePositions(row, after) > 0;
+  const groups: number[] = [];
+  const newestFirst = 'SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first DESC';
+  for (const { first } of hasArchive(database) ? database.prepare(newestFirst).all() : []) {
+    groups.push(Number(first));
+    if (!groupRows(database, Number(first)).every(isLater)) break;
+  }
+  for (const group of groups.toReversed()) yield* groupRows(database, group).filter(isLater);
+  yield* recentRows(database, after);
+}
+
 /**
  * Returns the rows of one archived group: a block of class 0 rows (`kind` 1) and the block of window rows (`kind` 2) for the same
  * commits. The `first` column of both has the group's number.

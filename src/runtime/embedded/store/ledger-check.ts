@@ -16,6 +16,7 @@ import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { concat, equalBytes, hex, errorMessage, type Millis } from '../../../core/kernel/index.ts';
 import type { StoredWrite } from '../../../core/ports/index.ts';
+import { StoreError } from '../../../core/ports/store.ts';
 import type { KeyRow, NoteKey, OpenedNote } from '../../../core/protocol/index.ts';
 import { noteKey, openNote, parseNote, splitNotes } from '../../../core/protocol/checkpoint.ts';
 import { KeyHistory } from '../../../core/protocol/key-history.ts';
@@ -26,6 +27,7 @@ import {
   LEDGER_KINDS,
   ledgerChain,
   ledgerLeafFromHash,
+  ledgerNodes,
 } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';
 import { readBlobSync } from '../blobs.ts';
@@ -36,11 +38,12 @@ import { readPublicKeyFile, keysBeside, readKeys, verifySignature } from './host
 import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
 import { parsePruneRecord, Ranges } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
-import { type StoredEntry, storedEntries } from './segment.ts';
+import { segmentEntries, Segments, type StoredEntry, storedEntries } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { DamagedBlockError } from './history-blocks.ts';
 import { JournalCheck, type JournalVerdict } from './journal-check.ts';
-import { journalRows } from './journal-rows.ts';
+import { journalRows, journalRowsAfter } from './journal-rows.ts';
+import { findResumePoint, type ResumePoint, type TreeHead } from './ledger-resume.ts';
 import { DIGESTED_REALM } from './journal.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from './witness.ts';
 
@@ -92,6 +95,11 @@ export interface LedgerVerdict {
   readonly keys: readonly KeyRow[];
   /** The result of the journal check, for a fleet or flow. */
   readonly journal?: JournalVerdict;
+  /**
+   * Set if the verification continued from a checkpoint: the number of entries at the start that were not read. The counts and
+   * `keys` then describe only the later entries.
+   */
+  readonly skipped?: number;
   /** The first 100 findings. */
   readonly findings: readonly LedgerFinding[];
 }
@@ -108,6 +116,11 @@ export interface VerifyOptions {
   readonly witness?: string;
   /** The name under which the witness knows the ledger expected here, such as `run/12`. */
   readonly name?: string;
+  /**
+   * Continues from a state that was verified before, instead of reading the whole ledger: this size and root, or with `against`
+   * the checkpoint in that option. The ledger is verified in full if that is not possible, or if anything is wrong.
+   */
+  readonly since?: TreeHead | 'against';
 }
 
 /** Verification needs only hashes and signatures, so the MAC function is never called. */
@@ -126,10 +139,17 @@ export class EntryCheck {
     if (this.#findings.length < FINDINGS_MAX) this.#findings.push({ index, problem, detail: `entry ${index}: ${detail}` });
   };
   readonly #order = new OrderCheck(this.find);
-  readonly #tree = new TreeCheck(this.find);
+  readonly #tree: TreeCheck;
+  readonly #skipped: number;
   readonly #erasures = new ErasureCheck();
   readonly #prunings = new PruningCheck();
   readonly #members = new KeyHistory(primitives);
+
+  /** `start` is the Merkle tree of the entries that are skipped. */
+  constructor(start: MerkleRange = new MerkleRange(sha256)) {
+    this.#tree = new TreeCheck(this.find, start);
+    this.#skipped = this.#order.length = start.size;
+  }
 
   get length(): number {
     return this.#order.length;
@@ -154,7 +174,10 @@ export class EntryCheck {
     this.#tree.next(row, defect === null);
     // Byte 1 of a header is the entry's kind, and its time starts at byte 16.
     if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
-      const refused = this.#members.next(row.body, Number(asDataView(row.header).getBigUint64(16)));
+      const refused =
+        this.#skipped > 0
+          ? 'it changes the keys, which only a full verification can check'
+          : this.#members.next(row.body, Number(asDataView(row.header).getBigUint64(16)));
       if (refused !== null) this.find(row.index, 'membership', refused);
     }
   }
@@ -179,7 +202,8 @@ export class EntryCheck {
     const pruned = this.#prunings.finish(this.find);
     const findings = this.#findings.toSorted((a, b) => a.index - b.index);
     const [root, keys] = [hex(this.range.root()), this.#members.keys()];
-    return { sound: findings.length === 0, entries: this.length, ...erased, pruned, root, keys, findings };
+    const skipped = this.#skipped > 0 ? { skipped: this.#skipped } : {};
+    return { sound: findings.length === 0, entries: this.length, ...erased, pruned, root, keys, findings, ...skipped };
   }
 }
 
@@ -187,40 +211,100 @@ export class EntryCheck {
 export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerVerdict {
   // Read the witness first. Beside a running host, it could otherwise have seen entries newer than the snapshot.
   const seen = options.witness === undefined ? null : readWitness(options.witness);
-  return withSnapshot(path, (database) => {
-    const check = new EntryCheck();
-    const { find: report } = check;
-    const owner = database.prepare('SELECT * FROM host').get() as unknown as
-      | (HostRow & { ledger_chain?: Uint8Array })
-      | undefined;
-    const notes = new CheckpointNotesCheck(database, path, owner, { ...options, seen }, report);
-    const checkpoints = new CheckpointCheck(notes.due, report);
-    const onDamage = ({ message }: Error): void => report(check.length, 'changed', message);
-    for (const row of storedEntries(database, readStoreLayout(database, path), { onDamage })) {
-      if (row.realm !== owner?.realm || row.host !== owner.host) {
-        report(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
-        continue;
-      }
-      check.next(row);
-      checkpoints.reached(check.range, check.namedKey);
+  return withSnapshot(path, (database) => verifySnapshot(database, path, { ...options, seen }));
+}
+
+/** `seen` is what the witness had before the snapshot began. */
+type SnapshotOptions = VerifyOptions & { readonly seen: WitnessReading | null };
+type Owner = HostRow & { readonly ledger_chain?: Uint8Array };
+
+/** Like `verifyLedger`, for a snapshot that `withSnapshot` has opened. */
+export function verifySnapshot(database: DatabaseSync, path: string, options: SnapshotOptions): LedgerVerdict {
+  const owner = database.prepare('SELECT * FROM host').get() as unknown as Owner | undefined;
+  try {
+    const tail = owner === undefined ? null : findTail(database, path, owner, options);
+    const verdict = tail === null ? null : checkStore(database, path, owner, options, tail);
+    // A skipped entry may explain what looks wrong in the later ones, so only the full verification reports problems.
+    if (verdict?.sound === true) return verdict;
+  } catch (error) {
+    if (!(error instanceof StoreError)) throw error;
+  }
+  return checkStore(database, path, owner, options, null);
+}
+
+/** The part of a ledger that a continued verification reads. */
+interface Tail extends ResumePoint {
+  readonly entries: () => Generator<StoredEntry>;
+}
+
+function findTail(database: DatabaseSync, path: string, owner: HostRow, options: SnapshotOptions): Tail | null {
+  if (options.since === undefined || readStoreLayout(database, path) < 2) return null;
+  const ownCheckpoints = (notes: readonly string[]): TreeHead[] =>
+    notes
+      .flatMap((note) => parseNote(note)?.checkpoint ?? [])
+      .filter(({ origin }) => origin === ledgerOrigin(owner.realm, owner.host));
+  const saved = ownCheckpoints(splitNotes(options.against ?? ''));
+  const trusted = options.since === 'against' ? saved[0] : options.since;
+  if (trusted === undefined || trusted.size < 2) return null;
+  const segments = new Segments(database, owner);
+  function* entries(): Generator<StoredEntry> {
+    const from = trusted!.size - 1;
+    for (const row of segments.rows(from)) for (const entry of segmentEntries(row, owner)) if (entry.index >= from) yield entry;
+  }
+  const [last] = entries();
+  if (last?.index !== trusted.size - 1) return null;
+  const outside = [...saved, ...ownCheckpoints(options.seen?.logs.map(({ note }) => note) ?? [])];
+  const nodes = ledgerNodes((index) => segments.place(index) ?? { leaf: new Uint8Array(32), nodes: new Uint8Array(0) });
+  const point = findResumePoint(
+    trusted,
+    last,
+    outside.filter(({ size }) => size < trusted.size),
+    nodes,
+  );
+  return point === null ? null : { ...point, entries };
+}
+
+/** Verifies the whole store, or only its `tail`. */
+function checkStore(
+  database: DatabaseSync,
+  path: string,
+  owner: Owner | undefined,
+  options: SnapshotOptions,
+  tail: Tail | null,
+): LedgerVerdict {
+  const check = new EntryCheck(tail?.range);
+  const { find: report } = check;
+  const from = tail === null ? Number.MIN_SAFE_INTEGER : check.length + 1;
+  const notes = new CheckpointNotesCheck(database, path, owner, options, report, from);
+  const checkpoints = new CheckpointCheck(
+    notes.due.filter(({ size }) => size >= from),
+    report,
+  );
+  const onDamage = ({ message }: Error): void => report(check.length, 'changed', message);
+  for (const row of tail?.entries() ?? storedEntries(database, readStoreLayout(database, path), { onDamage })) {
+    if (row.realm !== owner?.realm || row.host !== owner.host) {
+      report(row.index, 'foreign', `is filed under host ${row.host} of realm ${row.realm}, which does not own this file`);
+      continue;
     }
-    check.endsAt(
-      owner === undefined
-        ? null
-        : { length: owner.ledger_length, root: owner.ledger_root ?? null, chain: owner.ledger_chain ?? null },
-    );
-    checkpoints.finish(check.range.size);
-    notes.finish(check.range.size, owner);
-    const verdict = {
-      ...check.finish(),
-      checkpoint: checkpoints.checkpoint,
-      signed: checkpoints.signed,
-      witnessed: notes.witnessed,
-    };
-    // Only the ledgers of fleets and flows contain digests of their journal, and only since layout 4.
-    const hasDigests = owner?.realm === DIGESTED_REALM && readStoreLayout(database, path) >= 4;
-    return verdict.sound && hasDigests ? withJournal(verdict, checkJournal(database, path)) : verdict;
-  });
+    check.next(row);
+    checkpoints.reached(check.range, check.namedKey);
+  }
+  check.endsAt(
+    owner === undefined
+      ? null
+      : { length: owner.ledger_length, root: owner.ledger_root ?? null, chain: owner.ledger_chain ?? null },
+  );
+  checkpoints.finish(check.range.size);
+  notes.finish(check.range.size, owner);
+  const verdict = {
+    ...check.finish(),
+    checkpoint: checkpoints.checkpoint,
+    signed: checkpoints.signed,
+    witnessed: notes.witnessed,
+  };
+  // Only the ledgers of fleets and flows contain digests of their journal, and only since layout 4.
+  const hasDigests = owner?.realm === DIGESTED_REALM && readStoreLayout(database, path) >= 4;
+  return verdict.sound && hasDigests ? withJournal(verdict, checkJournal(database, path, owner, tail)) : verdict;
 }
 
 /** Adds the results of the journal check, which are meaningful only if the ledger itself is intact. */
@@ -229,16 +313,20 @@ export function withJournal<V extends Pick<LedgerVerdict, 'sound' | 'findings' |
   return { ...verdict, journal, sound: check.findings.length === 0, findings: check.findings.slice(0, FINDINGS_MAX) };
 }
 
-/** Checks the journal against the digests in the ledger, the records against the journal, and the blobs against their hashes. */
-function checkJournal(database: DatabaseSync, path: string): JournalCheck {
-  const check = new JournalCheck();
-  const rows = journalRows(database);
+/**
+ * Checks the journal against the digests in the ledger, the records against the journal, and the blobs against their hashes. With
+ * `tail`, it checks only the commits in it, and the records and blobs that they wrote.
+ */
+function checkJournal(database: DatabaseSync, path: string, owner: HostRow, tail: Tail | null): JournalCheck {
+  const check = new JournalCheck(null, tail !== null);
+  const rows = tail === null ? journalRows(database) : journalRowsAfter(database, tail.journalAfter);
   try {
     let row = rows.next();
     const checkDueRows = (): void => {
       for (; row.done !== true && check.isDue(row.value); row = rows.next()) check.row(row.value);
     };
-    for (const entry of storedEntries(database, LAYOUT, { onDamage: () => {} })) if (check.entry(entry)) checkDueRows();
+    for (const entry of tail?.entries() ?? storedEntries(database, LAYOUT, { onDamage: () => {} }))
+      if (check.entry(entry)) checkDueRows();
     check.endLedger();
     checkDueRows();
   } catch (error) {
@@ -247,8 +335,13 @@ function checkJournal(database: DatabaseSync, path: string): JournalCheck {
     damaged.findings.push({ index: 0, problem: 'record', detail: error.message });
     return damaged;
   }
-  for (const record of database.prepare('SELECT room, "table", key, version, value FROM record').iterate())
-    check.record(record as unknown as StoredWrite);
+  const records = 'SELECT room, "table", key, version, value FROM record';
+  if (tail === null) for (const record of database.prepare(records).iterate()) check.record(record as unknown as StoredWrite);
+  const byKey = database.prepare(`${records} WHERE realm = ? AND host = ? AND room = ? AND "table" = ? AND key = ?`);
+  for (const { room, table, key } of check.written.values()) {
+    const record = byKey.get(owner.realm, owner.host, room, table, key);
+    if (record !== undefined) check.record(record as unknown as StoredWrite);
+  }
   for (const { index, ...blob } of check.blobs.values())
     try {
       readBlobSync(join(dirname(path), 'blobs'), blob);
@@ -295,12 +388,13 @@ function asDataView(header: Uint8Array): DataView {
 /** Checks the Merkle nodes, or the hash chain in layout 1. A change is reported once, not for every later entry. */
 class TreeCheck {
   readonly #report: ReportFinding;
-  readonly range: MerkleRange = new MerkleRange(sha256);
+  readonly range: MerkleRange;
   #chain: Uint8Array = LEDGER_CHAIN_START;
   #nodesMatch = true;
 
-  constructor(report: ReportFinding) {
+  constructor(report: ReportFinding, range: MerkleRange) {
     this.#report = report;
+    this.range = range;
   }
 
   next({ index, leaf, nodes, chain }: StoredEntry, isEntryIntact: boolean): void {
@@ -330,6 +424,8 @@ class CheckpointNotesCheck {
   readonly due: DueCheckpoint[] = [];
   readonly #sizes = new Set<number>();
   readonly #layout: number;
+  /** The file's checkpoints of a smaller size are not read. */
+  readonly #from: number;
   /** True if a checkpoint in the file has a witness's signature. */
   #countersigned = false;
   witnessed: LedgerVerdict['witnessed'] = null;
@@ -338,16 +434,18 @@ class CheckpointNotesCheck {
     database: DatabaseSync,
     path: string,
     owner: HostRow | undefined,
-    options: VerifyOptions & { readonly seen: WitnessReading | null },
+    options: SnapshotOptions,
     report: ReportFinding,
+    from: number,
   ) {
     const { keys, against, witness, name, seen } = options;
     this.#report = report;
+    this.#from = from;
     this.#layout = readStoreLayout(database, path);
     this.#origin = owner === undefined ? null : ledgerOrigin(owner.realm, owner.host);
     this.#keys = readKeys(keys ?? readPublicKeyFile(path));
     if (this.#layout > 1) {
-      const rows = database.prepare('SELECT size, note FROM checkpoint ORDER BY size').all();
+      const rows = database.prepare('SELECT size, note FROM checkpoint WHERE size >= ? ORDER BY size').all(from);
       for (const { size, note } of rows as unknown as readonly { size: number; note: string }[])
         this.#addCheckpoint(note, `the checkpoint at ${size}`, size);
     }
@@ -426,7 +524,7 @@ class CheckpointNotesCheck {
   finish(length: number, owner: HostRow | undefined): void {
     if (this.#layout < 2 || owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)
-      if (!this.#sizes.has(size)) this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
+      if (size >= this.#from && !this.#sizes.has(size)) this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
     if (owner.instance === null && length > 0 && !this.#sizes.has(length))
       this.#report(length, 'dropped', `the checkpoint at ${length}, signed when the host closed, is missing`);
   }

@@ -22,12 +22,12 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
   return operateOnHistory(flags, surface, ledgerTarget(ledger), async (deployment) => {
     if (entry !== null && !(all && deployment.kind === 'directory'))
       return printProof(ledger, entry, (index) => deployment.prove(all ? null : ledger, index), surface);
-    // `--against` names checkpoints that were saved earlier, and `--keys` the public keys to trust.
+    // `--against` and `--since` name checkpoints that were saved earlier, and `--keys` the public keys to trust.
     const [against, keys] = [
-      await readFileOrObject(surface, flags.text('against')),
+      await readFileOrObject(surface, flags.text('since') ?? flags.text('against')),
       await readFileOrObject(surface, flags.text('keys')),
     ];
-    const verified = await deployment.verify({ ledger, all, against, keys });
+    const verified = await deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
     if (flags.on('checkpoint')) return printCheckpoint(verified, flags, surface);
     const text: Reply['text'] = (style) => {
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
@@ -39,15 +39,34 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
   });
 }
 
+const SINCE = ' since the checkpoint';
+
+type Scope = { readonly skipped?: number | undefined };
+
+function isPartial(ledgers: readonly Scope[]): boolean {
+  return ledgers.some(({ skipped }) => skipped !== undefined);
+}
+
+function skippedText({ entries, skipped }: Scope & { readonly entries: number }, indent: string): string[] {
+  if (skipped === undefined) return [];
+  return [`${indent}extends the checkpoint; read entries ${skipped} to ${entries - 1}, and not the ${skipped} before them`];
+}
+
+function partialText(ledgers: readonly Scope[]): string[] {
+  return isPartial(ledgers)
+    ? ['not a full verification: the entries, keys, journal, records and blobs from before the checkpoint were not read again']
+    : [];
+}
+
 function ledgerText(name: string, report: LedgerReport, style: Style): string[] {
-  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings, journal } = report;
+  const { sound, entries, erased, erasures, pruned = 0, root, signed, witnessed, keys, findings, journal, skipped } = report;
   // The headline if the ledger itself is intact, but verification failed on the data that it covers.
   const mismatch = findings.some(({ problem }) => problem === 'record')
     ? `the stored records do not match ${report.memory === undefined ? 'the ledger' : 'their signed logs'}`
     : 'stored files were changed or are missing';
   return [
     sound
-      ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered`
+      ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered${skipped === undefined ? '' : SINCE}`
       : style.paint('alarm', `${name}: ${isLedgerSound(report) ? mismatch : 'the ledger was changed'}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
@@ -64,7 +83,9 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
       : []),
     ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records; their hashes are kept`] : []),
+    ...skippedText(report, ''),
     ...(sound ? journalText(journal, '') : []),
+    ...partialText([report]),
     ...(report.memory === undefined ? [] : [memoryText(report.memory)]),
     style.paint(
       'dim',
@@ -78,16 +99,18 @@ function directoryText({ sound, root, ledgers, findings, memories }: FleetLedger
     sound && ledgers.length === 0
       ? 'there are no ledgers yet: skein run creates the first'
       : sound
-        ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing`
+        ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing${isPartial(ledgers) ? SINCE : ''}`
         : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
-    ...ledgers.flatMap(({ name, entries, witnessed, finding, journal }) => {
+    ...ledgers.flatMap(({ name, entries, witnessed, finding, journal, skipped }) => {
       const countersigned = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
       return [
         `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? countersigned : style.paint('alarm', clean(finding))}`,
+        ...skippedText({ entries, skipped }, '    '),
         ...(finding === null ? journalText(journal, '    ') : []),
       ];
     }),
     ...memoriesText(memories),
+    ...partialText(ledgers),
     ...findings.map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(root === null ? [] : [`combined root  ${style.paint('dim', root)}`]),
   ];
@@ -110,16 +133,18 @@ function clusterText(
       : `failed: a ${memories?.some((one) => one.findings.length > 0) === true ? 'memory' : 'ledger or blob'} was changed or is missing`;
   return [
     sound
-      ? `${style.paint('strong', `fleet ${fleet}`)}  ${plural(ledgers.length, 'ledger')} and ${plural(blobs, 'blob')}, none changed, truncated or missing`
+      ? `${style.paint('strong', `fleet ${fleet}`)}  ${plural(ledgers.length, 'ledger')} and ${plural(blobs, 'blob')}, none changed, truncated or missing${isPartial(ledgers) ? SINCE : ''}`
       : style.paint('alarm', `verification of the fleet ${fleet} ${verdict}`),
-    ...ledgers.flatMap(({ name, entries, signed, witnessed, pruned, finding, journal }) => {
+    ...ledgers.flatMap(({ name, entries, signed, witnessed, pruned, finding, journal, skipped }) => {
       const state = `${signed} signed, ${witnessed} countersigned${pruned > 0 ? `, ${pruned} pruned` : ''}`;
       return [
         `  ${clean(displayName(name))}  ${plural(entries, 'entry', 'entries')}, ${finding === null ? state : style.paint('alarm', clean(finding))}`,
+        ...skippedText({ entries, skipped }, '    '),
         ...(finding === null ? journalText(journal, '    ') : []),
       ];
     }),
     ...memoriesText(memories),
+    ...partialText(ledgers),
     ...[...findings, ...unreached.map(({ problem }) => problem)].map((finding) => `  ${style.paint('alarm', clean(finding))}`),
     ...(ledgers.some((one) => one.sound && one.journal === undefined)
       ? ["not checked without the fleet's key: the journal and the records"]

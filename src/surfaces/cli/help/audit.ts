@@ -24,6 +24,12 @@ export const AUDIT: Commands = {
         value: 'FILE',
         help: 'Compare with a checkpoint in a file or at s3://BUCKET/KEY; also detects a truncated or rewritten ledger',
       },
+      since: {
+        type: 'string',
+        value: 'FILE',
+        excludes: { flags: ['against', 'proof'] },
+        help: 'Like --against, but trust what the checkpoint covers and read only the later entries',
+      },
       all: { type: 'boolean', help: 'Verify every ledger against the witness, and detect missing ledgers' },
       keys: {
         type: 'string',
@@ -46,6 +52,7 @@ export const AUDIT: Commands = {
       ['skein verify --all', 'Verify every ledger'],
       ['skein verify 12 --checkpoint > run-12.checkpoint', 'Save a checkpoint'],
       ['skein verify 12 --against run-12.checkpoint', 'Verify against it later'],
+      ['skein verify --all --since checkpoint.txt', 'Verify only what was added since'],
     ],
     guide: 'guides/audit.md',
     load: async () => (await import('../commands/verify.ts')).verifyCommand,
@@ -244,11 +251,21 @@ export const AUDIT: Commands = {
       'Saves the runs, flows, ledgers, memory, policies and halts of the state directory, and the `skein/*` branches of its repository. They may be active meanwhile. The file is not encrypted, and may be a new object at s3://BUCKET/KEY. Exits with 1 if something could not be included.',
     ],
     flags: {
+      incremental: { type: 'boolean', help: 'Write a complete backup that starts a chain of incremental backups' },
+      since: {
+        type: 'string',
+        value: 'FILE',
+        help: 'Write only what has changed since this backup of a chain, which must be in the same directory',
+      },
       keys: { type: 'boolean', help: 'Include the private keys, encrypted with the passphrase in SKEIN_BACKUP_KEY' },
       local: ON_CLUSTER_FLEET['local']!,
       ...HOME,
     },
-    examples: [['skein backup ../project.backup', 'Write a backup']],
+    examples: [
+      ['skein backup ../project.backup', 'Write a backup'],
+      ['skein backup ../mon.backup --incremental', 'Start a chain'],
+      ['skein backup ../tue.backup --since ../mon.backup', 'Add the changes since then'],
+    ],
     guide: 'guides/audit.md#back-up-and-restore',
     load: async () => (await import('../commands/backup.ts')).backupCommand,
   },
@@ -257,7 +274,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: 'Restore a backup',
     description: [
-      'Verifies a backup and restores it into the state directory, which may be new. A backup with runs needs a clone of their repository. Restores all of it or nothing. The file may be s3://BUCKET/KEY. Users who were erased from the state that it replaces are erased again.',
+      'Verifies a backup and restores it into the state directory, which may be new. A backup with runs needs a clone of their repository. Restores all of it or nothing. The file may be s3://BUCKET/KEY. An incremental backup needs the earlier ones of its chain beside it. Users who were erased from the state that it replaces are erased again.',
     ],
     flags: {
       replace: { type: 'boolean', help: 'Replace existing state, which is kept in `.skein.before-TIME`' },
