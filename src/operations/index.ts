@@ -52,7 +52,7 @@ export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
 export { removeTokens, openWatchSources } from './watch/sources.ts';
 export { WATCH_DEFAULTS, watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
-export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } from './object-storage.ts';
+export { isObjectUrl, withObjectStorage, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
 export { applyErasures, exportErasures, type FleetErasure } from './erasure-list.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';

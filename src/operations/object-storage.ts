@@ -1,22 +1,25 @@
 /** Reads and writes `s3://BUCKET/KEY` in any S3-compatible storage. The AWS SDK finds the endpoint, region and credentials. */
-import { createReadStream, createWriteStream, mkdirSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
-import type { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import { tmpdir } from 'node:os';
+import { once } from 'node:events';
+import { PassThrough, type Readable } from 'node:stream';
+import { buffer } from 'node:stream/consumers';
 import type * as S3 from '@aws-sdk/client-s3';
 import type * as Storage from '@aws-sdk/lib-storage';
 import { errorMessage } from '../core/kernel/index.ts';
 import { failure } from '../platform/problem.ts';
-import { temporaryName } from '../runtime/embedded/process-identity.ts';
+import type { ArchiveSink, ArchiveStorage } from './backup/index.ts';
 
-const PART_BYTES = 16 * 2 ** 20;
+const MIB = 2 ** 20;
+/** S3 takes at most 10,000 parts of at most 5 GiB. */
+const PARTS_MAX = 10_000;
+const [PART_BYTES_MIN, PART_BYTES_MAX] = [16 * MIB, 4096 * MIB];
+/** How much larger than the state directory an archive may get, through growth during the backup, headers and git history. */
+const HEADROOM = 4;
+const UPLOAD_MEMORY_BYTES = 64 * MIB;
+const [READ_AHEAD_MIN, READ_AHEAD_MAX] = [MIB / 16, 8 * MIB];
 
 interface Connection {
   readonly sdk: typeof S3 & Pick<typeof Storage, 'Upload'>;
   readonly client: S3.S3Client;
-  readonly object: { readonly Bucket: string; readonly Key: string };
 }
 
 export function isObjectUrl(name: string): boolean {
@@ -25,53 +28,112 @@ export function isObjectUrl(name: string): boolean {
 
 /** Uploads an object. Fails if it already exists. */
 export function putObject(url: string, body: string | Readable): Promise<unknown> {
-  return withClient(url, 'written', ({ sdk, client, object }) =>
-    new sdk.Upload({ client, partSize: PART_BYTES, params: { ...object, Body: body, IfNoneMatch: '*' } }).done(),
-  );
+  return withClient((connection) => upload(connection, url, body, PART_BYTES_MIN));
 }
 
 export function getObject<T>(url: string, read: (body: Readable) => Promise<T>): Promise<T> {
-  return withClient(url, 'read', async ({ sdk, client, object }) =>
-    read((await client.send(new sdk.GetObjectCommand(object))).Body as Readable),
+  return withClient(({ sdk, client }) =>
+    request(url, 'read', async (object) => read((await client.send(new sdk.GetObjectCommand(object))).Body as Readable)),
   );
 }
 
-/** Calls `write` to create a temporary file, and uploads that as the object. */
-export async function uploadViaFile<T>(url: string, write: (file: string) => Promise<T>): Promise<T> {
-  await withClient(url, 'written', async () => {}); // a wrong URL or a missing package fails before the work
-  return withTemporaryFile(async (file) => {
-    const result = await write(file);
-    await putObject(url, createReadStream(file));
-    return result;
+/** The size of an upload's parts, which has to be chosen before the size of the archive is known. */
+export function partBytes(stateBytes: number): number {
+  return Math.min(PART_BYTES_MAX, Math.max(PART_BYTES_MIN, Math.ceil((stateBytes * HEADROOM) / PARTS_MAX / MIB) * MIB));
+}
+
+/** Calls `use` with a storage that streams archives to and from objects, without a local copy. */
+export function withObjectStorage<T>(use: (storage: ArchiveStorage) => Promise<T>): Promise<T> {
+  return withClient((connection) => {
+    const { sdk, client } = connection;
+    // The range that was fetched last. All objects share it, so that a long chain of backups needs no more memory than one.
+    let cached: { readonly url: string; readonly start: number; readonly bytes: Buffer } | null = null;
+    const readRange = async (url: string, size: number, start: number, length: number): Promise<Buffer> => {
+      const end = Math.min(size, start + length);
+      if (end <= start) return Buffer.alloc(0);
+      const last = cached?.url === url && start >= cached.start && start <= cached.start + cached.bytes.length ? cached : null;
+      if (last !== null && end <= last.start + last.bytes.length)
+        return last.bytes.subarray(start - last.start, end - last.start);
+      // The longer the reading is sequential, the further it reads ahead.
+      const ahead = Math.min(READ_AHEAD_MAX, Math.max(READ_AHEAD_MIN, 2 * (last?.bytes.length ?? 0)));
+      const Range = `bytes=${start}-${Math.min(size, Math.max(end, start + ahead)) - 1}`;
+      const bytes = await request(url, 'read', async (object) =>
+        buffer((await client.send(new sdk.GetObjectCommand({ ...object, Range }))).Body as Readable),
+      );
+      cached = { url, start, bytes };
+      return bytes.subarray(0, end - start);
+    };
+    return use({
+      create: async (url, stateBytes) => streamTo(connection, url, partBytes(stateBytes())),
+      open: (url) =>
+        request(url, 'read', async (object) => {
+          const head = await client.send(new sdk.HeadObjectCommand(object)).catch((error: unknown) => {
+            if ((error as Error).name === 'NotFound') return null;
+            throw error;
+          });
+          if (head === null) return null;
+          const size = head.ContentLength ?? 0;
+          return { size, read: (start: number, length: number) => readRange(url, size, start, length), close: async () => {} };
+        }),
+    });
   });
 }
 
-/** Downloads the object to a temporary file, and calls `read` with it. */
-export function downloadViaFile<T>(url: string, read: (file: string) => Promise<T>): Promise<T> {
-  return withTemporaryFile(async (file) => {
-    await getObject(url, (body) => pipeline(body, createWriteStream(file)));
-    return read(file);
-  });
+function streamTo(connection: Connection, url: string, partSize: number): ArchiveSink {
+  parseObjectUrl(url); // a wrong URL fails before the work
+  const body = new PassThrough({ highWaterMark: MIB });
+  const uploaded = upload(connection, url, body, partSize);
+  const ended = uploaded.catch(() => {}).finally(() => body.destroy(new Error('the upload has ended')));
+  body.on('error', () => {}); // `uploaded` reports the cause
+  return {
+    async write(bytes) {
+      if (body.destroyed) await uploaded;
+      else if (!body.write(bytes)) await once(body, 'drain').catch(() => uploaded);
+    },
+    async finish() {
+      body.end();
+      await uploaded;
+    },
+    async abandon() {
+      body.destroy(new Error('the backup was abandoned')); // the SDK then deletes the parts
+      await ended;
+    },
+  };
 }
 
-async function withTemporaryFile<T>(use: (file: string) => Promise<T>): Promise<T> {
-  const directory = join(tmpdir(), temporaryName());
-  mkdirSync(directory, { mode: 0o700 });
+function upload({ sdk, client }: Connection, url: string, Body: string | Readable, partSize: number): Promise<unknown> {
+  const queueSize = Math.ceil(UPLOAD_MEMORY_BYTES / partSize);
+  return request(url, 'written', (object) =>
+    new sdk.Upload({ client, partSize, queueSize, params: { ...object, Body, IfNoneMatch: '*' } }).done(),
+  );
+}
+
+function parseObjectUrl(url: string): { readonly Bucket: string; readonly Key: string } {
+  const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
+  if (Bucket === undefined || Key === undefined) throw failure('usage', `${url} does not name an object`, 'use s3://BUCKET/KEY');
+  return { Bucket, Key };
+}
+
+/** Calls `send` with the address of the object at `url`, and turns any failure into a `ProblemError`. */
+async function request<T>(
+  url: string,
+  errorVerb: 'read' | 'written',
+  send: (object: ReturnType<typeof parseObjectUrl>) => Promise<T>,
+): Promise<T> {
+  const object = parseObjectUrl(url);
   try {
-    return await use(join(directory, 'object'));
-  } finally {
-    await rm(directory, { recursive: true, force: true });
+    return await send(object);
+  } catch (error) {
+    if ((error as Error).name === 'PreconditionFailed') throw failure('refused', `${url} already exists`, 'choose another key');
+    throw failure(
+      'missing',
+      `${url} cannot be ${errorVerb}: ${errorMessage(error)}`,
+      'check the URL and the AWS_ environment variables',
+    );
   }
 }
 
-/** Calls `use` with a client for the object at `url`, and turns any failure into a `ProblemError`. */
-async function withClient<T>(
-  url: string,
-  errorVerb: 'read' | 'written',
-  use: (connection: Connection) => Promise<T>,
-): Promise<T> {
-  const [, Bucket, Key] = /^s3:\/\/([^/]+)\/(.*[^/])$/s.exec(url) ?? [];
-  if (Bucket === undefined || Key === undefined) throw failure('usage', `${url} does not name an object`, 'use s3://BUCKET/KEY');
+async function withClient<T>(use: (connection: Connection) => Promise<T>): Promise<T> {
   const [base, { Upload }] = await Promise.all([import('@aws-sdk/client-s3'), import('@aws-sdk/lib-storage')]).catch(() => {
     throw failure('missing', 'S3 needs two optional packages', 'npm install @aws-sdk/client-s3 @aws-sdk/lib-storage');
   });
@@ -81,14 +143,7 @@ async function withClient<T>(
     (AWS_ENDPOINT_URL_S3 ?? AWS_ENDPOINT_URL) ? { forcePathStyle: true, region: AWS_REGION ?? 'us-east-1' } : {};
   const client = new base.S3Client({ ...customEndpoint, requestHandler: { connectionTimeout: 10_000, socketTimeout: 120_000 } });
   try {
-    return await use({ sdk: { ...base, Upload }, client, object: { Bucket, Key } });
-  } catch (error) {
-    if ((error as Error).name === 'PreconditionFailed') throw failure('refused', `${url} already exists`, 'choose another key');
-    throw failure(
-      'missing',
-      `${url} cannot be ${errorVerb}: ${errorMessage(error)}`,
-      'check the URL and the AWS_ environment variables',
-    );
+    return await use({ sdk: { ...base, Upload }, client });
   } finally {
     client.destroy();
   }

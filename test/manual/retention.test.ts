@@ -18,6 +18,9 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
   expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md#back-up-and-restore'), { heading: 'Outside git' }))).toMatch(
     /"name": "host\/flow\/shop"/,
   );
+  expect(
+    await succeeds(blockOf(blocksOf('docs/guides/audit.md#back-up-and-restore'), { heading: 'Incremental backups' })),
+  ).toContain('skein.restored.v1');
 
   const pruned = JSON.parse(await succeeds('cd .. && skein prune --older-than 0s --home "$OLDPWD/.skein"'));
   expect(pruned.hosts).toMatchObject([{ name: 'host/flow/shop', error: null }]);

@@ -1,7 +1,8 @@
 /** Backups and checkpoints in SeaweedFS on loopback. */
 import { spawn, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -47,7 +48,7 @@ async function startStorage() {
 
 it.skipIf(spawnSync('weed', ['version']).error !== undefined)('backups and checkpoints in a real SeaweedFS', async () => {
   await startStorage();
-  const place = embeddedPlace();
+  const [place, temporary] = [embeddedPlace(), tmpdir()];
   const work = async (who) => {
     const app = await place.open(shop());
     await visit(app, who, who);
@@ -63,10 +64,28 @@ it.skipIf(spawnSync('weed', ['version']).error !== undefined)('backups and check
   expect((await cli(place, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(0);
 
   const copy = { flags: ['--home', join(newHome(), 'restored')] };
-  expect((await cli(copy, 'restore', 's3://audit/none')).what).toContain('cannot be read');
+  expect((await cli(copy, 'restore', 's3://audit/none')).what).toContain('does not exist');
   expect((await cli(copy, 'restore', 's3://audit/day 1/é.backup')).code).toBe(0);
   await expectVerified(copy);
   expect((await cli(copy, 'verify', '--all', '--against', 's3://audit/checkpoint')).code).toBe(1);
+
+  // The large file makes the first backup a multipart upload.
+  const bulk = randomBytes(20 * 2 ** 20);
+  mkdirSync(join(place.home, 'mesh/jobs/1'), { recursive: true });
+  writeFileSync(join(place.home, 'mesh/jobs/1/bulk'), bulk);
+  const unfinished = { flags: ['--home', join(newHome(), 'restored')] };
+  const last = { flags: ['--home', join(newHome(), 'restored')] };
+  expect((await cli(place, 'backup', 's3://audit/chain/0', '--incremental')).code).toBe(0);
+  await work('cy');
+  expect((await cli(place, 'backup', 's3://audit/chain/1', '--since', 's3://audit/chain/0')).bytes).toBeLessThan(2 ** 20 * 4);
+  vi.stubEnv('TMPDIR', join(newHome(), 'absent'));
+  expect((await cli(last, 'restore', 's3://audit/chain/1')).code).toBe(0);
+  expect((await cli(place, 'backup', 's3://audit/chain/0')).what).toContain('already exists');
+  vi.stubEnv('TMPDIR', temporary);
+  expect(bulk.equals(readFileSync(join(last.flags[1], 'mesh/jobs/1/bulk')))).toBe(true);
+  expect(await cli(last, 'verify', '--all', '--since', 's3://audit/checkpoint')).toMatchObject({ code: 0, partial: true });
+  await putObject('s3://audit/alone/1', Readable.from([await getObject('s3://audit/chain/1', buffer)]));
+  expect((await cli(unfinished, 'restore', 's3://audit/alone/1')).what).toContain('s3://audit/alone/0 is missing');
 
   const large = randomBytes(20 * 2 ** 20);
   await putObject('s3://audit/parts', Readable.from([large]));

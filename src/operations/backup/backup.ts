@@ -5,11 +5,15 @@
  * Each database is copied as a consistent snapshot, and the archive's manifest records the length of each ledger. The refs are
  * packed into a git bundle after the ledgers were copied. Private keys are included only if a passphrase is given to encrypt
  * them. If concurrent changes leave two parts inconsistent with each other, the whole backup starts again.
+ *
+ * An incremental backup (see `io/chain.ts`) compares each snapshot with the earlier backups instead of copying it, and verifies
+ * only the ledger entries that are new.
  */
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { utf8 } from '../../core/kernel/index.ts';
+import type { DatabaseSync } from 'node:sqlite';
+import { hex, utf8 } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import {
   ActivityError,
@@ -19,43 +23,38 @@ import {
   deriveMasterKey,
   type Places,
   repositoryPlaces,
+  readFrom,
   readStore,
   readWitness,
   sealAtRest,
+  verifySnapshot,
+  withSnapshot,
 } from '../../runtime/embedded/index.ts';
 import { bundleRefs, workingTrees } from '../../features/run/workspace/io/index.ts';
-import { ArchiveError, ArchiveWriter, copyDatabase, type StateFile, listStateFiles } from './io/index.ts';
+import { type Base, openBase } from './base.ts';
+import {
+  ArchiveError,
+  type ArchiveStorage,
+  ArchiveWriter,
+  CHAIN_SCHEMA,
+  copyDatabase,
+  type DatabaseChanges,
+  diffDatabase,
+  FILE_STORAGE,
+  LinkWriter,
+  type StateFile,
+  listStateFiles,
+} from './io/index.ts';
+import { type BackupManifest, BUNDLE, KEYS } from './manifest.ts';
 import { refuse } from '../../platform/problem.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
-import type { FleetLedgers } from '../ledger/types.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { KEY_FILE } from '../../runtime/embedded/store/encryption.ts';
 import { type BackupSite, findBackupSite } from './site.ts';
 import { verifyNamedLedger, findLedgerStores } from '../ledger/verify-all.ts';
 
-/** The names, within the archive, of the git bundle and of the encrypted private keys. */
-export const BUNDLE = 'skein.bundle';
-export const KEYS = 'keys.sealed';
 const ENCRYPTION_KEY_FILE = /^(?:memory\/[^/]+|hosts\/\w+\/store)\.keys$/;
 const TRIES_MAX = 3; // a try can fail because a run that starts meanwhile deletes old runs
-
-/** The manifest's description of the backup as a whole. */
-export interface BackupManifest {
-  readonly schema: 'skein.backup.v1';
-  /** The version of Skein that wrote the backup. */
-  readonly skein: string;
-  readonly at: string;
-  /** The path of the repository that was backed up. */
-  readonly repository: string;
-  /** The result of verifying each copied ledger. `sound` means that it passed, and `finding` is its first problem. */
-  readonly ledgers: readonly Pick<FleetLedgers['ledgers'][number], 'name' | 'sound' | 'entries' | 'finding'>[];
-  /** Skein's git refs, at the commits that match these ledgers. */
-  readonly refs: Readonly<Record<string, string>>;
-  /** The salt for the passphrase that encrypts the keys, or null if the backup has no keys. */
-  readonly keys: string | null;
-  /** The files that were left out, and why. */
-  readonly left: readonly { readonly path: string; readonly why: string }[];
-}
 
 export interface BackupReport extends BackupManifest {
   readonly file: string;
@@ -69,27 +68,39 @@ export interface BackupOptions {
   readonly home?: string;
   /** Encrypts the private keys. Without it, they are left out. */
   readonly passphrase: string | null;
+  /** Starts a chain of incremental backups. */
+  readonly incremental?: boolean;
+  /** Writes only what has changed since this backup of a chain, which must be in the same directory as `file`. */
+  readonly since?: string | undefined;
+  /** Where `file` and `since` are. Default: the file system. */
+  readonly storage?: ArchiveStorage | undefined;
   readonly version: string;
   readonly onStep: (what: string, done: number, of: number) => void;
 }
 
 export async function backUp(repository: string, options: BackupOptions): Promise<Outcome<BackupReport>> {
-  const { file } = options;
+  const { file, since, storage = FILE_STORAGE } = options;
   const site = await findBackupSite(repository, options.home);
   const places = repositoryPlaces(site.top, process.env, site.home);
   if (!existsSync(places.home))
     return refuse('missing', 'there is nothing to back up: this repository has no .skein directory', [], 'skein run');
-  if (existsSync(file))
+  if (storage === FILE_STORAGE && existsSync(file))
     return refuse('usage', `${file} already exists, and a backup never overwrites a file`, [], 'choose another file name');
-  if (!existsSync(dirname(file)))
+  if (storage === FILE_STORAGE && !existsSync(dirname(file)))
     return refuse('missing', `directory ${dirname(file)} does not exist`, [], 'create it, or choose another path');
   const staging = join(places.home, `backup-${process.pid}`);
   clearStagings(places.home);
+  let base: Base | null = null;
   try {
+    if (options.incremental === true || since !== undefined) {
+      const opened = await openBase(storage, file, since);
+      if (!opened.ok) return opened;
+      base = opened.value;
+    }
     for (let tries = 1; ; tries++) {
       rmSync(staging, { recursive: true, force: true });
       // oxlint-disable-next-line no-await-in-loop -- again only when its parts did not fit
-      const report = await new Backup(places, site, staging, options).write();
+      const report = await new Backup(places, site, staging, options, base).write(tries === TRIES_MAX);
       if (report !== null) return { ok: true, value: report };
       if (tries === TRIES_MAX)
         return refuse('refused', 'no consistent backup could be taken: runs or keys kept changing', [], 'run skein backup again');
@@ -106,6 +117,7 @@ export async function backUp(repository: string, options: BackupOptions): Promis
     throw error;
   } finally {
     rmSync(staging, { recursive: true, force: true });
+    await base?.chain.close();
   }
 }
 
@@ -121,6 +133,9 @@ function clearStagings(home: string): void {
 /** One item to archive: a file of the state directory, a directory of blobs, the git bundle or the encrypted keys. */
 type Step = StateFile | { readonly path: string; readonly kind: 'blobs' | 'bundle' | 'keys' };
 
+/** What to archive for a part: a path, bytes, or in a chain the changes of a database. Null leaves it out. */
+type Source = string | Uint8Array | DatabaseChanges | null;
+
 class Backup {
   readonly #places: Places;
   /** A staging directory with the layout of a restored state directory. Each database is copied and verified here in turn. */
@@ -128,6 +143,8 @@ class Backup {
   readonly #repository: string;
   readonly #hasGit: boolean;
   readonly #options: BackupOptions;
+  /** What an incremental backup continues, or null for a backup that stands alone. */
+  readonly #base: Base | null;
   readonly #ledgers: BackupManifest['ledgers'][number][] = [];
   readonly #leftOut: BackupManifest['left'][number][] = [];
   /**
@@ -136,7 +153,7 @@ class Backup {
    */
   readonly #tips = new Map<string, string>();
   /** The stores that `#addBlobs` has already copied, each with the result of `#sourceFor`. */
-  readonly #copiedEarly = new Map<string, string | Uint8Array | null>();
+  readonly #copiedEarly = new Map<string, Source>();
   /**
    * The key files of encrypted stores, read before any store was copied. If such a file changes meanwhile, it may not decrypt the
    * copied store, so the backup starts again.
@@ -146,9 +163,18 @@ class Backup {
   #witnessedLedgers: readonly string[] = [];
   /** Whether two related parts were copied at inconsistent times. */
   #isInconsistent = false;
+  /** Whether a blob was pruned or erased after its store was copied. */
+  #hasLostBlobs = false;
   #refs: Map<string, string> = new Map();
 
-  constructor(places: Places, { top: repository, hasGit }: BackupSite, staging: string, options: BackupOptions) {
+  constructor(
+    places: Places,
+    { top: repository, hasGit }: BackupSite,
+    staging: string,
+    options: BackupOptions,
+    base: Base | null,
+  ) {
+    this.#base = base;
     this.#places = places;
     this.#repository = repository;
     this.#hasGit = hasGit;
@@ -157,8 +183,8 @@ class Backup {
   }
 
   /** Writes the archive. Returns null if concurrent changes made its parts inconsistent. */
-  async write(): Promise<BackupReport | null> {
-    const { file, passphrase, version, onStep } = this.#options;
+  async write(isLastTry: boolean): Promise<BackupReport | null> {
+    const { file, passphrase, version, onStep, storage = FILE_STORAGE } = this.#options;
     const { home, witness } = this.#places;
     const stateFiles = listStateFiles(home);
     // Copy the witness's database first. It records the size of each ledger, so if it were newer than the copy of a ledger, that
@@ -186,28 +212,37 @@ class Backup {
       ...(passphrase === null ? [] : [{ path: KEYS, kind: 'keys' as const }]),
     ].toSorted((a, b) => (a.path < b.path ? -1 : 1));
     const salt = passphrase === null ? null : randomBytes(16).toString('hex');
-    const archive = await ArchiveWriter.open(file);
+    const stateBytes = (): number =>
+      stateFiles.reduce((sum, { path }) => sum + (lstatSync(join(home, path), { throwIfNoEntry: false })?.size ?? 0), 0);
+    const archive = new ArchiveWriter(await storage.create(file, stateBytes));
+    const link = this.#base === null ? null : new LinkWriter(archive, this.#base.chain);
     try {
       for (const [index, { path, kind }] of parts.entries()) {
         onStep(path, index, parts.length);
         if (kind === 'blobs') {
           // oxlint-disable-next-line no-await-in-loop -- as below
-          await this.#addBlobs(archive, path, parts, names);
+          await this.#addBlobs(link ?? archive, path, parts, names);
           continue;
         }
         // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
         const from = kind === 'keys' ? encryptKeys(home, secrets, passphrase!, salt!) : await this.#sourceFor(path, kind, names);
         if (from === null) continue;
-        // oxlint-disable-next-line no-await-in-loop -- as above
-        if ((await archive.add(path, from)) === null) this.#leaveOut(path, 'its name is too long');
+        if (typeof from !== 'string' && 'rows' in from) {
+          await link!.addDatabase(path, from);
+          continue;
+        }
+        // The bundle and the keys belong to one link of a chain, and are never carried over to the next.
+        const writer = kind === 'bundle' || kind === 'keys' ? archive : (link ?? archive);
+        if ((await addUnlessGone(writer, path, from)) === null) this.#leaveOut(path, 'its name is too long');
         if (typeof from === 'string' && from.startsWith(this.#staged.home)) rmSync(from);
       }
-      if (this.#isIncomplete()) {
+      if (this.#isIncomplete() || (this.#hasLostBlobs && !isLastTry)) {
         await archive.abandon();
         return null;
       }
+      await link?.end();
       const manifest: BackupManifest = {
-        schema: 'skein.backup.v1',
+        schema: link === null ? 'skein.backup.v1' : CHAIN_SCHEMA,
         skein: version,
         at: new Date().toISOString(),
         repository: this.#repository,
@@ -215,6 +250,7 @@ class Backup {
         refs: Object.fromEntries([...this.#refs].map(([ref, to]) => [ref, this.#tips.get(ref) ?? to])),
         keys: salt,
         left: this.#leftOut,
+        ...(link && { chain: this.#base!.names, stateBytes: link.stateBytes }),
       };
       return { ...manifest, file, ...(await archive.finish(manifest)) };
     } catch (error) {
@@ -228,37 +264,40 @@ class Backup {
    * which the staged store refers already exists when the directory is listed.
    */
   async #addBlobs(
-    archive: ArchiveWriter,
+    archive: Pick<ArchiveWriter, 'add'>,
     directory: string,
     parts: readonly Step[],
     names: ReadonlyMap<string, string>,
   ): Promise<void> {
     const { home } = this.#places;
     const store = join(dirname(directory), 'store.db');
+    const listBlobs = (): string[] =>
+      lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() === true
+        ? listStateFiles(home, directory).flatMap(({ path, kind }) => (kind === 'blob' ? [path] : []))
+        : [];
+    const before = listBlobs();
     if (parts.some(({ path, kind }) => kind === 'store' && path === store))
       this.#copiedEarly.set(store, await this.#sourceFor(store, 'store', names));
-    if (lstatSync(join(home, directory), { throwIfNoEntry: false })?.isDirectory() !== true) return;
-    for (const { path, kind } of listStateFiles(home, directory))
+    let lost: string | undefined;
+    for (const path of [...new Set([...before, ...listBlobs()])].toSorted())
       // oxlint-disable-next-line no-await-in-loop -- one after the other into one file
-      if (kind === 'blob' && existsSync(join(home, path))) await archive.add(path, join(home, path));
+      if ((await addUnlessGone(archive, path, join(home, path))) === 'gone') lost = path;
+    // The copied store may still refer to that blob. A restore refuses a ledger that is called sound and is not.
+    const ledger = this.#ledgers.at(-1);
+    if (lost === undefined || ledger?.sound !== true || ledger.name !== names.get(join(home, store))) return;
+    this.#ledgers.splice(-1, 1, { ...ledger, sound: false, finding: `${lost} was deleted while the backup was written` });
+    this.#hasLostBlobs = true;
   }
 
-  /**
-   * Returns the path or the bytes to archive for a part, or null to leave it out. `names` maps the path of each store to the name
-   * of its ledger.
-   */
-  async #sourceFor(
-    path: string,
-    kind: StateFile['kind'] | 'bundle',
-    names: ReadonlyMap<string, string>,
-  ): Promise<string | Uint8Array | null> {
+  /** `names` maps the path of each store to the name of its ledger. */
+  async #sourceFor(path: string, kind: StateFile['kind'] | 'bundle', names: ReadonlyMap<string, string>): Promise<Source> {
     if (this.#copiedEarly.has(path)) return this.#copiedEarly.get(path) ?? null;
     if (kind === 'bundle') return this.#writeBundle();
     if (kind === null) return this.#leaveOut(path, 'not a file that Skein manages');
     const original = join(this.#places.home, path);
     if (!existsSync(original)) return null; // its run was deleted in the meantime
+    if (this.#base !== null && (kind === 'store' || kind === 'database')) return this.#changesOf(path, kind, names.get(original));
     if (kind === 'store') return this.#stageStore(path, names.get(original));
-    if (/^shard-payloads\/|\.pending\//.test(path)) return readUnlessGone(original);
     const keys = this.#encryptionKeys.get(path);
     this.#isInconsistent ||= keys?.equals(readFileSync(original)) === false;
     return kind === 'database' ? this.#stageOrLeaveOut(path) : (keys ?? original);
@@ -326,7 +365,56 @@ class Backup {
     return staged;
   }
 
-  /** Writes Skein's refs to a git bundle and returns its path, or null if there are no refs. */
+  /** Compares a database with the earlier backups. `name` is that of a store's ledger. Returns null to leave it out. */
+  async #changesOf(path: string, kind: 'store' | 'database', name: string | undefined): Promise<DatabaseChanges | null> {
+    const indexes = await this.#base!.chain.indexes(path);
+    const [original, staged] = [join(this.#places.home, path), join(this.#staged.home, path)];
+    const diff = (database: DatabaseSync): DatabaseChanges => diffDatabase(database, indexes, staged);
+    try {
+      if (kind === 'database') return readFrom(existsSync(staged) ? staged : original, diff);
+      const changes = name === undefined ? null : this.#verifyInPlace(original, name, diff);
+      if (changes !== null || this.#stageStore(path, name) === null) return changes;
+      const ledger = this.#ledgers.pop()!;
+      return readFrom(staged, (database) => {
+        const stagedChanges = diff(database);
+        const root = ledger.sound ? database.prepare('SELECT * FROM host').get()?.['ledger_root'] : null;
+        this.#ledgers.push(root instanceof Uint8Array ? { ...ledger, root: hex(root) } : ledger);
+        return stagedChanges;
+      });
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return this.#leaveOut(path, error.message);
+    } finally {
+      rmSync(staged, { force: true });
+    }
+  }
+
+  /**
+   * Verifies a store from where the previous backup ended, and calls `diff` on the same snapshot, without a copy. Returns null if
+   * the store needs `#stageStore`: it fails verification, or it belongs to a run that has changed or is in progress.
+   */
+  #verifyInPlace(store: string, name: string, diff: (database: DatabaseSync) => DatabaseChanges): DatabaseChanges | null {
+    const before = this.#base!.ledgers.find((one) => one.name === name && one.sound);
+    const since = typeof before?.root === 'string' ? { size: before.entries, root: Buffer.from(before.root, 'hex') } : null;
+    const { witness } = this.#staged;
+    const options = { witness, name, seen: readWitness(witness), ...(since && { since }) };
+    const isOfRun = name.startsWith('run/');
+    try {
+      if (isOfRun && (since === null || readStoreStatus(store)?.opened?.alive === true)) return null;
+      return withSnapshot(store, (database) => {
+        const { sound, entries, root, skipped } = verifySnapshot(database, store, options);
+        if (!sound || (isOfRun && (skipped === undefined || entries !== since?.size))) return null;
+        const changes = diff(database);
+        this.#ledgers.push({ name, sound, entries, finding: null, root, ...(skipped !== undefined && { skipped }) });
+        return changes;
+      });
+    } catch (error) {
+      if (!(error instanceof StoreError)) throw error;
+      return null;
+    }
+  }
+
+  /** Writes Skein's refs to a git bundle and returns its path, or null if there is nothing to write. */
   async #writeBundle(): Promise<string | null> {
     if (!this.#hasGit) {
       const hasRuns = this.#ledgers.some(({ name }) => name.startsWith('run/'));
@@ -335,7 +423,7 @@ class Backup {
     const to = join(this.#staged.home, BUNDLE);
     mkdirSync(this.#staged.home, { recursive: true, mode: 0o700 });
     const io = { exec: direct };
-    this.#refs = await bundleRefs(io, this.#repository, to);
+    this.#refs = await bundleRefs(io, this.#repository, to, Object.values(this.#base?.refs ?? {}));
     // All working trees of a repository share its refs, so leave out the refs of runs that belong to other working trees.
     const otherTrees = (await workingTrees(io, this.#repository))
       .filter((top) => top !== this.#repository)
@@ -344,7 +432,7 @@ class Backup {
       const run = /^refs\/(?:heads\/skein|skein\/base|skein)\/(\d+)/.exec(ref)?.[1];
       if (run !== undefined && otherTrees.some((places) => existsSync(places.runDirectory(run)))) this.#refs.delete(ref);
     }
-    return this.#refs.size === 0 ? null : to;
+    return this.#refs.size === 0 || !existsSync(to) ? null : to;
   }
 }
 
@@ -352,13 +440,19 @@ class Backup {
 const blobDirectory = (path: string): string => `${path.split('/', path.startsWith('mesh/') ? 1 : 2).join('/')}/blobs`;
 const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
-/** Reads a file that may disappear at any time, such as the payload of a shard's request. Returns null if it has been deleted. */
-function readUnlessGone(file: string): Uint8Array | null {
+/** Adds a file that may disappear at any time, such as a blob or the payload of a shard's request. */
+async function addUnlessGone(
+  archive: Pick<ArchiveWriter, 'add'>,
+  path: string,
+  from: string | Uint8Array,
+): Promise<object | 'gone' | null> {
   try {
-    return readFileSync(file);
+    return await archive.add(path, from);
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
-    return null;
+    // The file is opened before anything of it is written.
+    const { code, path: missing } = error as NodeJS.ErrnoException;
+    if (code !== 'ENOENT' || missing !== from) throw error;
+    return 'gone';
   }
 }
 

@@ -13,6 +13,7 @@ import {
   lstatSync,
   mkdirSync,
   readFileSync,
+  realpathSync,
   renameSync,
   rmSync,
   statfsSync,
@@ -50,16 +51,22 @@ import {
 import {
   Archive,
   ArchiveError,
+  type ArchiveStorage,
+  Chain,
+  CHAIN_SCHEMA,
+  databasePart,
+  FILE_CHANGES,
+  FILE_STORAGE,
   prepareRestoredDatabase,
   flushTree,
   type StateFile,
   partKind,
   listStateFiles,
 } from './io/index.ts';
-import { BUNDLE, type BackupManifest, KEYS } from './backup.ts';
+import { BUNDLE, type BackupManifest, isValidManifest, KEYS } from './manifest.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
-import { refuse } from '../../platform/problem.ts';
+import { ProblemError, refuse } from '../../platform/problem.ts';
 import { restoreStagingPath, isRestoring, RESTORE_MARKER } from './restoring.ts';
 import { type BackupSite, findBackupSite } from './site.ts';
 import type { HaltRow } from '../../platform/halt/types.ts';
@@ -76,6 +83,8 @@ export interface RestoreOptions {
   readonly file: string;
   /** The state directory. Default: `.skein` in the repository. */
   readonly home?: string;
+  /** Where `file` and the earlier backups of its chain are. Default: the file system. */
+  readonly storage?: ArchiveStorage | undefined;
   /** Replaces the existing state, which is moved aside and kept. */
   readonly replace: boolean;
   /** Decrypts and restores the backup's keys, so that this copy takes over the original's identity. */
@@ -92,6 +101,8 @@ export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' 
    * starts.
    */
   readonly unerased?: readonly string[];
+  /** Problems in old history that an incremental backup did not verify again, and so copied without noticing. */
+  readonly damaged?: readonly string[];
 }
 
 /** The steps that remain after the commit point. */
@@ -132,18 +143,22 @@ export async function restore(directory: string, options: RestoreOptions): Promi
   const { top, home } = site;
   const staging = restoreStagingPath(home);
   let archive: Archive | null = null;
+  let chain: Chain | null = null;
   let lock: Lock | null = null;
   let isCommitted = false;
   try {
     await finishRestore(top, home);
-    if (statSync(options.file, { throwIfNoEntry: false })?.isFile() !== true)
-      throw new Refused('missing', `file ${options.file} does not exist`, [], 'pass a file that skein backup wrote');
-    archive = await Archive.open(options.file);
+    const { file, storage = FILE_STORAGE } = options;
+    const source = await storage.open(file);
+    if (source === null) throw new Refused('missing', `file ${file} does not exist`, [], 'pass a file that skein backup wrote');
+    archive = await Archive.open(source);
     const manifest = readManifest(archive);
+    chain = await Chain.open(storage, storage === FILE_STORAGE ? realpathSync(file) : file, archive);
+    for (const link of chain.links.slice(0, -1)) readManifest(link);
     const refs = await planRefs(site, manifest, options.replace);
     checkTarget(site, options.replace);
-    lock = lockStaging(staging, archive);
-    const id = await new Restore(site, staging, archive, manifest, options).prepare().catch(rethrowAsArchiveError);
+    lock = lockStaging(staging, manifest.stateBytes ?? archive.parts.reduce((sum, { bytes }) => sum + bytes, 0));
+    const { id, damaged } = await new Restore(site, staging, chain, manifest, options).prepare().catch(rethrowAsArchiveError);
     checkTarget(site, options.replace); // checked again, because preparing may have taken minutes
     const before = previousStatePath(site);
     await commitPlan(site, { top, id, refs, before });
@@ -151,7 +166,7 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     await finishLocked(site);
     const { at, repository, ledgers, left } = manifest;
     const keys = options.passphrase === null ? 'new' : 'taken over';
-    return { ok: true, value: { at, repository, ledgers, left, keys, before } };
+    return { ok: true, value: { at, repository, ledgers, left, keys, before, ...(damaged.length > 0 && { damaged }) } };
   } catch (error) {
     if (error instanceof Refused) return error.outcome;
     if (error instanceof ArchiveError)
@@ -163,7 +178,7 @@ export async function restore(directory: string, options: RestoreOptions): Promi
       ? incompleteRestore(error)
       : refuse('missing', `nothing was restored: ${error.message}`, [], 'fix the error, then run skein restore again');
   } finally {
-    await archive?.close();
+    await (chain ?? archive)?.close();
     if (lock !== null && !isCommitted) rmSync(staging, { recursive: true, force: true });
     lock?.close();
   }
@@ -171,7 +186,7 @@ export async function restore(directory: string, options: RestoreOptions): Promi
 
 /** Reports an unexpected error as a damaged archive, because a crafted file can make any reader fail. */
 function rethrowAsArchiveError(error: Error): never {
-  const isKnown: boolean = error instanceof Refused || error instanceof ArchiveError || isExpected(error);
+  const isKnown: boolean = [Refused, ArchiveError, ProblemError].some((kind) => error instanceof kind) || isExpected(error);
   throw isKnown ? error : new ArchiveError(`its contents cannot be read: ${error.message}`, { cause: error });
 }
 
@@ -244,31 +259,18 @@ async function finishLocked(site: BackupSite): Promise<void> {
 function readManifest({ says: manifest, parts }: Archive): BackupManifest {
   const read = manifest as unknown as BackupManifest;
   const format = Number(/^skein\.backup\.v(\d+)$/.exec(String(manifest['schema']))?.[1]);
-  if (format > 1) throw new Refused('refused', `the backup has format ${format}, this version reads 1`, [], UPGRADE_HINT);
-  if (read.schema !== 'skein.backup.v1') throw new ArchiveError(`unsupported backup format: ${String(manifest['schema'])}`);
+  if (format > 2) throw new Refused('refused', `the backup has format ${format}, this version reads 1 and 2`, [], UPGRADE_HINT);
+  const isLink = read.schema === CHAIN_SCHEMA;
+  if (!isLink && read.schema !== 'skein.backup.v1')
+    throw new ArchiveError(`unsupported backup format: ${String(manifest['schema'])}`);
   if (!isValidManifest(read)) throw new ArchiveError('its manifest is invalid');
-  const unexpected = parts.find(
-    ({ path }) => path !== BUNDLE && path !== KEYS && [null, 'soft', 'secret'].includes(partKind(path)),
-  );
+  const isOwnPart = (path: string): boolean =>
+    path === BUNDLE || path === KEYS || (isLink && (path === FILE_CHANGES || databasePart(path) !== null));
+  const unexpected = parts.find(({ path }) => !isOwnPart(path) && [null, 'soft', 'secret'].includes(partKind(path)));
   if (unexpected !== undefined) throw new ArchiveError(`it contains ${unexpected.path}, which is not allowed in a backup`);
   const invalid = Object.entries(read.refs).find(([ref, to]) => !isOwnRef(ref) || !/^(?:[0-9a-f]{40}|[0-9a-f]{64})$/.test(to));
   if (invalid !== undefined) throw new ArchiveError(`it would set ${invalid[0]}, which is not a valid Skein ref`);
   return read;
-}
-
-function isValidManifest({ at, repository, ledgers, refs, keys, left }: BackupManifest): boolean {
-  const isText = (value: unknown): boolean => typeof value === 'string';
-  return (
-    [at, repository].every(isText) &&
-    (keys === null || isText(keys)) &&
-    typeof refs === 'object' &&
-    refs !== null &&
-    Object.values(refs).every(isText) &&
-    Array.isArray(ledgers) &&
-    ledgers.every((one) => isText(one?.name) && Number.isSafeInteger(one.entries)) &&
-    Array.isArray(left) &&
-    left.every((one) => isText(one?.path) && isText(one.why))
-  );
 }
 
 /** The refs to set: those of the backup, and copies under `refs/skein/before` of the existing refs that they overwrite. */
@@ -371,14 +373,13 @@ function isOpen(store: string): boolean {
 }
 
 /** Creates and locks the staging directory, which allows one restore at a time. Removes what a killed restore left behind. */
-function lockStaging(staging: string, { parts }: Archive): Lock {
+function lockStaging(staging: string, needed: number): Lock {
   if (existsSync(staging)) {
     const staleLock = lockFile(join(staging, LOCK), 0);
     if (staleLock === null) throw new Refused('refused', 'another restore is in progress', [], 'wait until it has ended');
     staleLock.close();
     rmSync(staging, { recursive: true });
   }
-  const needed = parts.reduce((sum, { bytes }) => sum + bytes, 0);
   const { bavail, bsize } = statfsSync(dirname(staging));
   const what = `the restore needs ${Math.ceil(needed / 1e6)} MB, which is more than the free space at ${dirname(staging)}`;
   if (needed > bavail * bsize) throw new Refused('missing', what, [], 'free some space');
@@ -393,50 +394,45 @@ class Restore {
   readonly #top: string;
   /** The state directory that the restore replaces. */
   readonly #targetDirectory: string;
-  readonly #archive: Archive;
+  readonly #chain: Chain;
   readonly #manifest: BackupManifest;
   readonly #options: RestoreOptions;
 
-  constructor(
-    { top, home: target }: BackupSite,
-    home: string,
-    archive: Archive,
-    manifest: BackupManifest,
-    options: RestoreOptions,
-  ) {
+  constructor({ top, home: target }: BackupSite, home: string, chain: Chain, manifest: BackupManifest, options: RestoreOptions) {
     this.#top = top;
     this.#targetDirectory = target;
     this.#stagingDirectory = home;
-    this.#archive = archive;
+    this.#chain = chain;
     this.#manifest = manifest;
     this.#options = options;
   }
 
-  /** Extracts, verifies and adjusts the backup in the staging directory, and flushes it. Returns the id of the restore. */
-  async prepare(): Promise<string> {
-    const { parts, sha256 } = this.#archive;
-    for (const [index, { path }] of parts.entries()) {
-      this.#options.onStep(path, index, parts.length);
+  /** Extracts, verifies and adjusts the backup in the staging directory, and flushes it. `id` identifies the restore. */
+  async prepare(): Promise<{ readonly id: string; readonly damaged: readonly string[] }> {
+    const { files, links } = this.#chain;
+    for (const [index, path] of [...files.keys()].entries()) {
+      this.#options.onStep(path, index, files.size);
       // oxlint-disable-next-line no-await-in-loop -- one after the other
-      if (path !== KEYS) await this.#archive.extract(path, this.#stagingDirectory);
+      await this.#chain.extract(path, this.#stagingDirectory);
     }
-    this.#options.onStep('ledgers', parts.length, parts.length);
-    this.#verify();
+    this.#options.onStep('ledgers', files.size, files.size);
+    const damaged = this.#verify();
     await this.#restoreGitObjects();
+    for (const link of links) await link.verifyRest();
     await this.#restoreKeys();
     const restoredAtSeconds = Math.floor(Date.now() / 1000);
     for (const { path, kind } of listStateFiles(this.#stagingDirectory))
       if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
     this.#keepHalts();
     this.#keepErasures();
-    const id = `${sha256}/${restoredAtSeconds}/${process.pid}`;
+    const id = `${links.at(-1)!.sha256}/${restoredAtSeconds}/${process.pid}`;
     await flushTree(this.#stagingDirectory);
     writeFileSync(join(this.#stagingDirectory, RESTORE_MARKER), id, { flush: true });
-    return id;
+    return { id, damaged };
   }
 
-  /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. */
-  #verify(): void {
+  /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. Returns the problems that the backup could not have seen. */
+  #verify(): readonly string[] {
     const places = repositoryPlaces(this.#top, process.env, this.#stagingDirectory);
     const { ledgers: before } = this.#manifest;
     const runs = before.flatMap(({ name }) => /^run\/(\d+)$/.exec(name)?.[1] ?? []);
@@ -447,9 +443,11 @@ class Restore {
     if (newer !== undefined)
       throw new Refused('refused', `a later version of Skein wrote ${newer.name} in this backup`, [], UPGRADE_HINT);
     const ledgersByName = new Map(ledgers.map((one) => [one.name, one]));
-    for (const { name, sound, entries } of before) {
+    const damaged: string[] = [];
+    for (const { name, sound, entries, skipped } of before) {
       const one = ledgersByName.get(name);
-      if (one?.entries !== entries || (sound && !one.sound))
+      if (skipped !== undefined && one?.sound === false) damaged.push(`${name}: ${one.finding}`);
+      else if (one?.entries !== entries || (sound && !one.sound))
         throw new ArchiveError(`the ledger of ${name} does not match the manifest: ${one?.finding ?? 'entries are missing'}`);
     }
     const known = new Set(before.map(({ name }) => name));
@@ -459,13 +457,21 @@ class Restore {
     // A ledger that was already missing at backup time is not an error.
     const fatalFinding = findings.find((finding) => !finding.endsWith(MISSING_LEDGER_TEXT));
     if (fatalFinding !== undefined) throw new ArchiveError(fatalFinding);
+    return damaged;
   }
 
   async #restoreGitObjects(): Promise<void> {
+    const wanted = Object.values(this.#manifest.refs);
+    if (wanted.length === 0) return;
     const file = join(this.#stagingDirectory, BUNDLE);
-    if (existsSync(file)) await unbundle(io, this.#top, file, Object.values(this.#manifest.refs));
-    else if (Object.keys(this.#manifest.refs).length > 0) throw new ArchiveError('its branches are missing');
-    rmSync(file, { force: true });
+    // Each bundle of a chain builds on the earlier ones.
+    const links = this.#chain.links.filter(({ parts }) => parts.some(({ path }) => path === BUNDLE));
+    if (links.length === 0) throw new ArchiveError('its branches are missing');
+    for (const link of links) {
+      await link.extract(BUNDLE, this.#stagingDirectory);
+      await unbundle(io, this.#top, file, link === links.at(-1) ? wanted : []);
+      rmSync(file);
+    }
   }
 
   /**
@@ -484,7 +490,7 @@ class Restore {
     }
     const { keys } = this.#manifest;
     if (keys === null) throw new Refused('missing', 'there are no keys in this backup', [], 'skein restore FILE, without --keys');
-    const sealed = await this.#archive.read(KEYS);
+    const sealed = await this.#chain.links.at(-1)!.read(KEYS);
     const opened = openAtRest(
       deriveMasterKey(passphrase, `backup ${keys}`),
       sealed.subarray(0, 12),

@@ -226,7 +226,7 @@ describe('a backup', () => {
       [/would set refs\/skein\/\.\.\/heads/, 'policy/x', { ...says, refs: { 'refs/skein/../heads/main': head } }],
       [/its branches are missing/, 'policy/x', { ...says, refs: { 'refs/heads/skein/1': head } }],
       [/manifest is invalid/, 'policy/x', { schema: 'skein.backup.v1' }],
-      [/the backup has format 2, this version reads 1/, 'policy/x', { ...says, schema: 'skein.backup.v2' }],
+      [/the backup has format 3, this version reads 1 and 2/, 'policy/x', { ...says, schema: 'skein.backup.v3' }],
       [
         /the ledger of run\/1 does not match the manifest/,
         'policy/x',

@@ -8,11 +8,11 @@
  */
 import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
-import { type FileHandle, link, mkdir, open, readdir, rename } from 'node:fs/promises';
+import { mkdir, open, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
-import { type Draft, draftBeside } from '../../../runtime/embedded/temporary-files.ts';
+import { type ArchiveSink, type ArchiveSource, createFile, openFile } from './storage.ts';
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;
@@ -66,27 +66,17 @@ function buildHeader(path: string, bytes: number): Buffer | null {
 const paddingBytes = (bytes: number): number => (BLOCK - (bytes % BLOCK)) % BLOCK;
 
 export class ArchiveWriter {
-  readonly #path: string;
-  readonly #draft: Draft;
-  readonly #file: FileHandle;
+  readonly #sink: ArchiveSink;
   readonly #parts: Part[] = [];
   #bytes = 0;
 
-  private constructor(path: string, draft: Draft, file: FileHandle) {
-    this.#path = path;
-    this.#draft = draft;
-    this.#file = file;
+  constructor(sink: ArchiveSink) {
+    this.#sink = sink;
   }
 
-  /** Starts a temporary file beside `path` that only its owner can read. `finish` moves it into place. */
+  /** Starts an archive in a file, which appears at `finish`. */
   static async open(path: string): Promise<ArchiveWriter> {
-    const draft = draftBeside(path);
-    try {
-      return new ArchiveWriter(path, draft, await open(draft.path, 'wx', 0o600));
-    } catch (error) {
-      draft.remove();
-      throw error;
-    }
+    return new ArchiveWriter(await createFile(path));
   }
 
   /**
@@ -111,34 +101,19 @@ export class ArchiveWriter {
     const sha256 = createHash('sha256').update(text).digest('hex');
     await this.#write(`manifest-${sha256}.json`, text);
     await this.#append(Buffer.alloc(2 * BLOCK));
-    await this.#file.sync();
-    await this.#file.close();
-    await this.#moveIntoPlace();
+    await this.#sink.finish();
     return { bytes: this.#bytes, sha256 };
   }
 
-  /** Uses a hard link, which never overwrites a file. Falls back to a rename on file systems without links, such as FAT. */
-  async #moveIntoPlace(): Promise<void> {
-    try {
-      await link(this.#draft.path, this.#path);
-    } catch (error) {
-      if (!['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-      await rename(this.#draft.path, this.#path);
-    }
-    this.#draft.remove();
-    await syncPath(dirname(this.#path));
-  }
-
   /** Deletes the unfinished archive. */
-  async abandon(): Promise<void> {
-    await this.#file.close().catch(() => {});
-    this.#draft.remove();
+  abandon(): Promise<void> {
+    return this.#sink.abandon();
   }
 
   async #write(path: string, from: string | Uint8Array): Promise<Part | null> {
-    const file = typeof from === 'string' ? await open(from, constants.O_RDONLY | constants.O_NOFOLLOW) : null;
+    const file = typeof from === 'string' ? await openFile(from, constants.O_RDONLY | constants.O_NOFOLLOW) : null;
     try {
-      const bytes = typeof from === 'string' ? (await file!.stat()).size : from.length;
+      const bytes = typeof from === 'string' ? file!.size : from.length;
       const header = buildHeader(path, bytes);
       if (header === null) return null;
       await this.#append(header);
@@ -156,7 +131,7 @@ export class ArchiveWriter {
   }
 
   async #append(bytes: Uint8Array): Promise<void> {
-    for (let at = 0; at < bytes.length;) at += (await this.#file.write(bytes, at)).bytesWritten;
+    await this.#sink.write(bytes);
     this.#bytes += bytes.length;
   }
 }
@@ -167,73 +142,62 @@ export class Archive {
   /** The `metadata` that was passed to `ArchiveWriter.finish`. Its hash is verified, but the caller must validate its shape. */
   readonly says: Readonly<Record<string, unknown>>;
   readonly sha256: string;
-  readonly #file: FileHandle;
-  /** The parts by name, with the offset of their content. */
-  readonly #partsByPath: ReadonlyMap<string, Part & { readonly start: number }>;
+  readonly #source: ArchiveSource;
+  readonly #errorPrefix: string;
+  /** The parts by name, with the offset of their header. */
+  readonly #partsByPath = new Map<string, Part & { readonly start: number }>();
+  readonly #verified = new Set<string>();
 
   private constructor(
-    file: FileHandle,
-    { parts, says: metadata, sha256 }: Pick<Archive, 'parts' | 'says' | 'sha256'>,
-    starts: Map<string, number>,
+    source: ArchiveSource,
+    { parts, says, sha256 }: Pick<Archive, 'parts' | 'says' | 'sha256'>,
+    errorPrefix: string,
+    start = 0,
   ) {
-    this.#file = file;
-    this.#partsByPath = new Map(parts.map((part) => [part.path, { ...part, start: starts.get(part.path)! }]));
+    let at = start;
+    for (const part of parts) {
+      this.#partsByPath.set(part.path, { ...part, start: at });
+      at += storedBytes(part);
+    }
+    this.#source = source;
+    this.#errorPrefix = errorPrefix;
     this.parts = parts;
-    this.says = metadata;
+    this.says = says;
     this.sha256 = sha256;
   }
 
-  /** Reads the headers and the manifest. Throws `ArchiveError`. */
-  static async open(path: string): Promise<Archive> {
-    const file = await open(path, 'r');
+  /**
+   * Reads only the manifest, which says where every part is. Throws `ArchiveError`. The message of that and any later one starts
+   * with `errorPrefix`.
+   */
+  static async open(from: string | ArchiveSource, errorPrefix = ''): Promise<Archive> {
+    const source = typeof from === 'string' ? await openFile(from, 'r') : from;
     try {
-      const { size } = await file.stat();
-      const found: Pick<Part, 'path' | 'bytes'>[] = [];
-      const starts = new Map<string, number>();
-      let at = 0;
-      for (
-        let header = await blockAt(file, at, size);
-        header.some((byte) => byte !== 0);
-        header = await blockAt(file, at, size)
-      ) {
-        const { path: name, bytes } = readHeader(header, at);
-        if (found.length > PARTS_MAX) throw new ArchiveError(`it contains more than ${PARTS_MAX} files`);
-        if (at + BLOCK + bytes > size) throw new ArchiveError(`it is truncated inside ${name}`);
-        found.push({ path: name, bytes });
-        starts.set(name, at + BLOCK);
-        at += BLOCK + bytes + paddingBytes(bytes);
-      }
-      const last = found.pop();
-      const sha256 = /^manifest-([0-9a-f]{64})\.json$/.exec(last?.path ?? '')?.[1];
-      if (last === undefined || sha256 === undefined || last.bytes > MANIFEST_BYTES_MAX)
-        throw new ArchiveError('it has no manifest: the file is truncated or is not a backup');
-      if (at + 2 * BLOCK !== size || (await blockAt(file, at + BLOCK, size)).some((byte) => byte !== 0))
-        throw new ArchiveError('it has extra data after the end marker');
+      const { start, ...last } = await findManifest(source);
+      const { sha256 } = last;
       // A temporary `Archive` whose only part is the manifest, to read the manifest with its hash checked.
-      const archive = new Archive(file, { parts: [{ ...last, sha256 }], says: {}, sha256 }, starts);
+      const archive = new Archive(source, { parts: [last], says: {}, sha256 }, '', start);
       const { parts, ...metadata } = parseManifest(await archive.read(last.path));
-      if (
-        parts.length !== found.length ||
-        parts.some(({ path: name, bytes }, i) => found[i]!.path !== name || found[i]!.bytes !== bytes)
-      )
+      if (parts.length > PARTS_MAX) throw new ArchiveError(`it contains more than ${PARTS_MAX} files`);
+      if (parts.reduce((sum, part) => sum + storedBytes(part), 0) !== start)
         throw new ArchiveError('its manifest does not match the files that it contains');
       if (parts.some(({ path: name }, i) => i > 0 && parts[i - 1]!.path >= name))
         throw new ArchiveError('its files are not sorted by name');
-      return new Archive(file, { parts, says: metadata, sha256 }, starts);
+      return new Archive(source, { parts, says: metadata, sha256 }, errorPrefix);
     } catch (error) {
-      await file.close();
-      throw error;
+      await source.close();
+      throw error instanceof ArchiveError ? new ArchiveError(errorPrefix + error.message) : error;
     }
   }
 
   close(): Promise<void> {
-    return this.#file.close();
+    return this.#source.close();
   }
 
   /** Reads a small part into memory. Throws `ArchiveError` if it does not match its hash. */
   async read(path: string): Promise<Buffer> {
-    const chunks: Uint8Array[] = [];
-    await this.#readVerified(path, async (chunk) => void chunks.push(Uint8Array.from(chunk)));
+    const chunks: Buffer[] = [];
+    for await (const chunk of this.chunks(path)) chunks.push(chunk);
     return Buffer.concat(chunks);
   }
 
@@ -242,49 +206,78 @@ export class Archive {
    * caller must discard it.
    */
   async extract(path: string, directory: string): Promise<void> {
+    const chunks = this.chunks(path);
+    let next = await chunks.next(); // checks the header before anything is created
     const target = join(directory, path);
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
     const file = await open(target, 'wx', 0o600);
     try {
-      await this.#readVerified(path, async (chunk) => {
-        for (let at = 0; at < chunk.length;) at += (await file.write(chunk, at)).bytesWritten;
-      });
+      for (; next.done !== true; next = await chunks.next()) await file.writeFile(next.value);
     } finally {
       await file.close();
     }
   }
 
-  async #readVerified(path: string, onChunk: (chunk: Uint8Array) => Promise<void>): Promise<void> {
-    const { start, bytes, sha256 } = this.#partsByPath.get(path)!;
-    const hash = createHash('sha256');
-    for await (const chunk of readChunks(this.#file, path, start, bytes)) {
-      hash.update(chunk);
-      await onChunk(chunk);
+  /** Checks the parts that have not been read yet. */
+  async verifyRest(): Promise<void> {
+    for (const { path } of this.parts.filter((part) => !this.#verified.has(part.path))) {
+      const chunks = this.chunks(path);
+      while ((await chunks.next()).done !== true);
     }
-    const padding = Buffer.alloc(paddingBytes(bytes));
-    await this.#file.read(padding, 0, padding.length, start + bytes);
+  }
+
+  /** Yields the content of a part. Throws `ArchiveError` after the last chunk if it does not match its hash. */
+  async *chunks(path: string): AsyncGenerator<Buffer> {
+    const part = this.#partsByPath.get(path);
+    if (part === undefined) throw new ArchiveError(`${this.#errorPrefix}it lacks ${path}`);
+    const { start, bytes, sha256 } = part;
+    if (buildHeader(path, bytes)?.equals(await this.#source.read(start, BLOCK)) !== true)
+      throw new ArchiveError(`${this.#errorPrefix}invalid archive header at byte ${start}`);
+    const hash = createHash('sha256');
+    for await (const chunk of readChunks(this.#source, this.#errorPrefix + path, start + BLOCK, bytes)) {
+      hash.update(chunk);
+      yield chunk;
+    }
+    const padding = await this.#source.read(start + BLOCK + bytes, paddingBytes(bytes));
     if (hash.digest('hex') !== sha256 || padding.some((byte) => byte !== 0))
-      throw new ArchiveError(`${path} does not match its checksum: the backup was changed`);
+      throw new ArchiveError(`${this.#errorPrefix}${path} does not match its checksum: the backup was changed`);
+    this.#verified.add(path);
   }
 }
 
-/** Yields `bytes` bytes from the offset `start`. The buffer is reused, so each chunk is valid only until the next. */
-async function* readChunks(file: FileHandle, path: string, start: number, bytes: number): AsyncGenerator<Uint8Array> {
-  const chunk = Buffer.allocUnsafe(Math.min(CHUNK, bytes));
+function storedBytes({ bytes }: Pick<Part, 'bytes'>): number {
+  return BLOCK + bytes + paddingBytes(bytes);
+}
+
+/** Yields `bytes` bytes from the offset `start`. */
+async function* readChunks(source: ArchiveSource, path: string, start: number, bytes: number): AsyncGenerator<Buffer> {
   for (let done = 0; done < bytes;) {
     // oxlint-disable-next-line no-await-in-loop -- one portion after the other
-    const { bytesRead } = await file.read(chunk, 0, Math.min(chunk.length, bytes - done), start + done);
-    if (bytesRead === 0) throw new ArchiveError(`${path} became shorter while it was read`);
-    done += bytesRead;
-    yield chunk.subarray(0, bytesRead);
+    const chunk = await source.read(start + done, Math.min(CHUNK, bytes - done));
+    if (chunk.length === 0) throw new ArchiveError(`${path} became shorter while it was read`);
+    done += chunk.length;
+    yield chunk;
   }
 }
 
-async function blockAt(file: FileHandle, at: number, size: number): Promise<Buffer> {
-  if (at + BLOCK > size) throw new ArchiveError('it has no end marker: the file is truncated or is not a backup');
-  const block = Buffer.alloc(BLOCK);
-  await file.read(block, 0, BLOCK, at);
-  return block;
+/** Finds the manifest from the end of the archive. JSON has no zero bytes, so the last one before its last block is its header's. */
+async function findManifest(source: ArchiveSource): Promise<Part & { readonly start: number }> {
+  const end = source.size - 2 * BLOCK;
+  const hasEnd = end >= 2 * BLOCK && end % BLOCK === 0 && (await source.read(end, 2 * BLOCK)).every((byte) => byte === 0);
+  for (let to = end - BLOCK; hasEnd && to > 0 && end - to <= MANIFEST_BYTES_MAX; to -= CHUNK / 16) {
+    const from = Math.max(0, to - CHUNK / 16);
+    const window = await source.read(from, to - from);
+    const zero = window.lastIndexOf(0);
+    if (zero < 0) continue;
+    const at = zero - (zero % BLOCK);
+    const [header, start] = [window.subarray(at, at + BLOCK), from + at];
+    const sha256 = /^manifest-([0-9a-f]{64})\.json\0/.exec(header.toString('latin1'))?.[1];
+    const part = sha256 === undefined ? null : { ...readHeader(header, start), sha256, start };
+    if (part !== null && start + storedBytes(part) === end) return part;
+    break;
+  }
+  if (source.size >= BLOCK) readHeader(await source.read(0, BLOCK), 0); // a tar file of another origin gets a more specific error
+  throw new ArchiveError('it has no manifest at its end: the file is truncated, has extra data or is not a backup');
 }
 
 /** Parses a header, and accepts only what the writer would produce: no links, directories, owners or dates. */
@@ -301,7 +294,10 @@ function readHeader(header: Buffer, at: number): Pick<Part, 'path' | 'bytes'> {
 function parseManifest(text: Buffer): { readonly parts: readonly Part[] } & Record<string, unknown> {
   const read = parseJsonOrNull(text);
   const isPart = (one: Partial<Part> | null): boolean =>
-    typeof one?.path === 'string' && Number.isSafeInteger(one.bytes) && /^[0-9a-f]{64}$/.test(String(one.sha256));
+    typeof one?.path === 'string' &&
+    Number.isSafeInteger(one.bytes) &&
+    one.bytes! >= 0 &&
+    /^[0-9a-f]{64}$/.test(String(one.sha256));
   if (!Array.isArray(read?.parts) || !read.parts.every(isPart)) throw new ArchiveError('its manifest cannot be read');
   return read as ReturnType<typeof parseManifest>;
 }

@@ -34,12 +34,13 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^(?:(?:reputation|skills)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/],
   ['file', /^skills\/(?:proposed|accepted|rejected)\/[a-z0-9-]{1,64}\/SKILL\.md$/],
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
+  ['file', /^(?:watch\/merged-[0-9a-f]{12}|drafts\/\d{1,9}\.[a-z]+)$/],
   ['soft', /^policy\/decisions\.(?:lock|jsonl\.new)$/],
   ['file', /^(?:policy|mesh\/jobs\/\d{1,15})\/./],
   ['soft', /-(?:wal|shm|journal)$|\.[0-9a-f-]{36}$|\.(?:new|now|\d+)$/], // database side files and temporary files
   ['soft', /^(?:api\.token$|passkeys\/)|\/user-tokens\.key$/], // a restore must not bring back a revoked credential
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
-  ['soft', /^usage-limits\//], // valid for minutes
+  ['soft', /^usage-limits\/|^mesh-conversation-[0-9a-f]{8}\.json$/], // valid for minutes
   ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host
   [
     'soft',

@@ -1,7 +1,7 @@
 /** `skein backup`: writes the state directory and Skein's git branches to one file or S3 object. */
 import { resolve } from 'node:path';
-import type { BackupReport } from '../../../operations/backup/backup.ts';
-import { isObjectUrl, uploadViaFile } from '../../../operations/object-storage.ts';
+import type { ArchiveStorage, BackupReport } from '../../../operations/backup/index.ts';
+import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
@@ -20,21 +20,35 @@ export async function backupCommand(flags: Parsed, surface: Surface): Promise<Re
       'set SKEIN_BACKUP_KEY to a long passphrase',
     );
   const steps = stepProgress(surface, 'backup');
-  const options = { passphrase, version: surface.versions.skein, onStep: steps.onStep };
+  const locate = (one: string): string => (isObjectUrl(one) ? one : resolve(surface.cwd, one));
+  const earlier = flags.text('since');
+  if (earlier !== null && isObjectUrl(earlier) !== isObjectUrl(name))
+    throw failure('usage', `${name} is not in the same place as ${earlier}`, 'keep the backups of a chain together');
+  const options = {
+    file: locate(name),
+    incremental: flags.on('incremental'),
+    since: earlier === null ? undefined : locate(earlier),
+    passphrase,
+    version: surface.versions.skein,
+    onStep: steps.onStep,
+  };
   const target = { reach: 'database', subject: null } as const;
-  const write = (file: string): Promise<BackupReport> =>
-    operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, file })).finally(() => steps.end());
-  const written = isObjectUrl(name)
-    ? { ...(await uploadViaFile(name, write)), file: name }
-    : await write(resolve(surface.cwd, name));
+  const write = (storage?: ArchiveStorage): Promise<BackupReport> =>
+    operate(flags, surface, target, (deployment) => deployment.backUp({ ...options, storage })).finally(() => steps.end());
+  const written = await (isObjectUrl(name) ? withObjectStorage(write) : write());
   // `left` lists what could not be included. A ledger is `sound` if it passes verification.
-  const { file, bytes: size, sha256, ledgers, refs, keys, left } = written;
+  const { file, bytes: size, sha256, ledgers, refs, keys, left, chain = [] } = written;
   const unverified = ledgers.filter(({ sound }) => !sound);
   return {
     document: { ...written, schema: 'skein.backed-up.v1', refs: Object.keys(refs).length, keys: keys !== null },
     text: (style) => [
       `${style.paint('strong', clean(file))}  ${bytes(size)}`,
       `  ${plural(ledgers.length, 'ledger')}, ${plural(Object.keys(refs).length, 'ref')}, ${keys === null ? 'no private keys' : 'private keys encrypted with SKEIN_BACKUP_KEY'}`,
+      ...(chain.length === 0
+        ? []
+        : [
+            `  has the changes since ${clean(chain.at(-1)!.name)}; a restore needs ${plural(chain.length, 'earlier backup')}, from ${clean(chain[0]!.name)} on`,
+          ]),
       ...left.map(({ path, why }) => style.paint('alarm', `  not included: ${clean(path)}: ${clean(why)}`)),
       ...unverified.map(({ name: ledger, finding }) =>
         style.paint('alarm', `  included, but fails verification: ${ledger}: ${clean(finding ?? '')}`),

@@ -1,7 +1,7 @@
 /** `skein restore`: restores a backup from a file or an S3 object, either completely or not at all. */
 import { resolve } from 'node:path';
-import type { RestoreReport } from '../../../operations/backup/restore.ts';
-import { downloadViaFile, isObjectUrl } from '../../../operations/object-storage.ts';
+import type { ArchiveStorage, RestoreReport } from '../../../operations/backup/index.ts';
+import { isObjectUrl, withObjectStorage } from '../../../operations/object-storage.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { operate } from '../deployment.ts';
@@ -22,15 +22,18 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
   const steps = stepProgress(surface, 'restore');
   const options = { replace: flags.on('replace'), passphrase, onStep: steps.onStep };
   const target = { reach: 'database', subject: null, withoutRuns: true, create: true } as const;
-  const read = (file: string): Promise<RestoreReport> =>
-    operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file })).finally(() => steps.end());
-  const restored = await (isObjectUrl(name) ? downloadViaFile(name, read) : read(resolve(surface.cwd, name)));
+  const read = (file: string, storage?: ArchiveStorage): Promise<RestoreReport> =>
+    operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file, storage })).finally(() => steps.end());
+  const restored = await (isObjectUrl(name)
+    ? withObjectStorage((storage) => read(name, storage))
+    : read(resolve(surface.cwd, name)));
   // `left` lists what the backup lacks, and `before` is where the replaced state was moved. A restore erases again the end users
   // who had been erased, and `unerased` lists the erasures that it could not repeat.
-  const { at, repository, ledgers, left, keys, before, unerased = [] } = restored;
+  const { at, repository, ledgers, left, keys, before, unerased = [], damaged = [] } = restored;
   const text: Reply['text'] = (style) => [
     `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,
     ...left.map(({ path, why }) => style.paint('alarm', `  not in the backup: ${clean(path)}: ${clean(why)}`)),
+    ...damaged.map((detail) => style.paint('alarm', `  restored, but fails verification: ${clean(detail)}`)),
     ...unerased.map((detail) => style.paint('alarm', `  an erased user is not fully erased again: ${clean(detail)}`)),
     ...(before === null ? [] : [`  the previous state was moved to ${clean(before)}`]),
     keys === 'new'
@@ -38,5 +41,5 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
       : '  this copy uses the keys of the original, which must never run again',
     style.paint('dim', '  next: skein verify --all; skein status'),
   ];
-  return { document: { schema: 'skein.restored.v1', ...restored }, text, exit: unerased.length === 0 ? 0 : 1 };
+  return { document: { schema: 'skein.restored.v1', ...restored }, text, exit: unerased.length + damaged.length === 0 ? 0 : 1 };
 }

@@ -47,12 +47,31 @@ function parseRefs(text: string): Refs {
   return new Map(lines.flatMap((line) => (line !== null && isOwnRef(line[2]!) ? [[line[2]!, line[1]!]] : [])));
 }
 
-/** Writes all of Skein's refs to the bundle `file` and returns the refs that it contains. Writes nothing if there are none. */
-export async function bundleRefs(io: GitIo, top: string, file: string): Promise<Refs> {
-  if ((await ownRefs(io, top)).size === 0) return new Map();
+/**
+ * Writes all of Skein's refs to the bundle `file` and returns them. It leaves out the objects that the ids in `known` reach, and
+ * writes no file if that leaves none.
+ */
+export async function bundleRefs(io: GitIo, top: string, file: string, known: readonly string[] = []): Promise<Refs> {
+  const options = await commonDirOptions(io, top);
+  const excluding = (ids: readonly string[]): string => ids.map((id) => `^${id}\n`).join('');
+  // History may have been deleted since `known` was listed.
+  const types =
+    known.length === 0 ? '' : await gitOk(io, ['cat-file', '--batch-check'], { ...options, stdin: `${known.join('\n')}\n` });
+  const bases = types.split('\n').flatMap((line) => /^([0-9a-f]+) commit /.exec(line)?.[1] ?? []);
+  const hasObjectsBeyond = async (refs: Refs, ids: readonly string[]): Promise<boolean> => {
+    const stdin = [...refs.values()].map((id) => `${id}\n`).join('') + excluding(ids);
+    return (await gitOk(io, ['rev-list', '--objects', '--count', '--stdin'], { ...options, stdin })).trim() !== '0';
+  };
+  const refs = await ownRefs(io, top);
+  if (refs.size === 0 || (bases.length > 0 && !(await hasObjectsBeyond(refs, bases)))) return refs;
   const globs = [`--exclude=${RESTORING_REF}`, ...OWN_REF_PREFIXES.map((name) => `--glob=${name}*`)];
-  await gitOk(io, ['bundle', 'create', '--quiet', file, ...globs], await commonDirOptions(io, top));
-  return parseRefs(await gitOk(io, ['bundle', 'list-heads', file], await commonDirOptions(io, top)));
+  const except = bases.length === 0 ? [] : ['--stdin'];
+  await gitOk(io, ['bundle', 'create', '--quiet', file, ...globs, ...except], { ...options, stdin: excluding(bases) });
+  const heads = parseRefs(await gitOk(io, ['bundle', 'list-heads', file], options));
+  if (bases.length === 0) return heads;
+  // A bundle does not list the refs that have nothing new. One of them may have been reset or deleted since it was read.
+  const all = new Map([...refs, ...heads]);
+  return (await hasObjectsBeyond(all, [...bases, ...heads.values()])) ? bundleRefs(io, top, file) : all;
 }
 
 /**

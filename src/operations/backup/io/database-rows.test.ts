@@ -1,0 +1,64 @@
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { Readable } from 'node:stream';
+import { expect, it, onTestFinished } from 'vitest';
+import { seededRandom } from '../../../core/kernel/index.ts';
+import { diffDatabase, rebuildDatabase } from './database-rows.ts';
+
+const VALUES = `NULL|0|-9223372036854775808|9223372036854775807|0.1|1e300|2.0|''|'1'|'é😀:3'|CAST(x'61ff0062' AS TEXT)|x''|x'003a'|zeroblob(70000)`;
+
+function directory() {
+  const path = mkdtempSync(join(tmpdir(), 'skein-rows-'));
+  onTestFinished(() => rmSync(path, { recursive: true }));
+  return path;
+}
+
+function dump(database) {
+  return [
+    'SELECT n, typeof(v), hex(v) FROM counted',
+    'SELECT rowid, typeof(v), hex(v) FROM "a ""heap"""',
+    'SELECT k, typeof(v), hex(v) FROM keyed',
+    'SELECT name, seq FROM sqlite_sequence',
+    'SELECT sql FROM sqlite_schema ORDER BY name',
+    'PRAGMA user_version',
+    'PRAGMA auto_vacuum',
+    'PRAGMA integrity_check',
+  ].map((query) => database.prepare(query).all());
+}
+
+it('rebuilds every state of a database exactly from its changes, across VACUUM', async () => {
+  const [top, random, values] = [directory(), seededRandom(1), VALUES.split('|')];
+  const database = new DatabaseSync(':memory:');
+  database.exec(`PRAGMA auto_vacuum = 2; CREATE TABLE counted (n INTEGER PRIMARY KEY AUTOINCREMENT, v); CREATE TABLE "a ""heap""" (v);
+    CREATE TABLE keyed (k TEXT PRIMARY KEY, v) WITHOUT ROWID; CREATE INDEX by_value ON keyed (v)`);
+  const [indexes, rows] = [[], []];
+  const inPieces = (bytes) =>
+    Readable.from(Array.from({ length: Math.ceil(bytes.length / 999) }, (_, i) => bytes.subarray(i * 999, (i + 1) * 999)));
+  for (let round = 0; round < 12; round++) {
+    for (const value of values.filter(() => random.below(2) === 0))
+      database.exec(`INSERT INTO counted (v) VALUES (${value}); INSERT INTO "a ""heap""" VALUES (${value});
+        INSERT OR REPLACE INTO keyed VALUES (${random.below(4)}, ${value})`);
+    database.exec(`DELETE FROM counted WHERE n % 3 = ${random.below(3)}; DELETE FROM "a ""heap""" WHERE rowid % 4 = ${random.below(4)};
+      PRAGMA user_version = ${round}; ${round % 3 === 0 ? 'VACUUM' : ''}`);
+    const changes = diffDatabase(database, indexes, join(top, 'changes'));
+    indexes.push(readFileSync(changes.index));
+    rows.push(readFileSync(changes.rows));
+    await rebuildDatabase(join(top, `${round}.db`), Buffer.from(changes.schema), indexes, rows.map(inPieces));
+    const rebuilt = new DatabaseSync(join(top, `${round}.db`));
+    expect(dump(rebuilt)).toEqual(dump(database));
+    expect(readFileSync(diffDatabase(rebuilt, indexes, join(top, 'none')).index)).toHaveLength(0);
+    rebuilt.close();
+  }
+  const { schema } = diffDatabase(database, indexes, join(top, 'changes'));
+  await expect(rebuildDatabase(join(top, 'short.db'), Buffer.from(schema), indexes, [])).rejects.toThrow(
+    'rows of a database are missing',
+  );
+});
+
+it('refuses a schema that does anything but create tables, indexes and triggers', async () => {
+  const top = directory();
+  const schema = Buffer.from(JSON.stringify({ pragmas: {}, statements: [`ATTACH '${top}/other' AS other`] }));
+  await expect(rebuildDatabase(join(top, 'db'), schema, [], [])).rejects.toThrow('not allowed');
+});
