@@ -12,6 +12,7 @@ it('verifies, explains, replays, proves and forks the run of the guide', async (
   };
   expect(await succeeds('Audit, backup and retention')).toContain('attempt 1 landed as');
   expect(JSON.parse(await succeeds('Keep a checkpoint elsewhere'))).toMatchObject({ sound: true });
+  expect(JSON.parse(await succeeds('Verify only what is new'))).toMatchObject({ sound: true, partial: true });
 
   await succeeds('Prove one entry');
   project.write(blocksOf('docs/reference/ledger.md'));

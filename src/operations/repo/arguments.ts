@@ -128,7 +128,7 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
   metrics: { run },
   read: { run },
   verify: { run, options },
-  verifyAll: { against: maybeText },
+  verifyAll: { against: maybeText, options },
   prove: { run, entry: count },
   replay: { run },
   fork: { run, entry: count },

@@ -75,7 +75,9 @@ async function work({ home }, count, chars = 10) {
 
 it('restores to every backup of a chain, also after VACUUM, pruning, a restore and encryption', async () => {
   const [place, chain] = [newPlace(), newChain()];
-  const next = [(await work(place, 100, 10_000)) + 1];
+  await work(place, 100, 10_000);
+  // The second start compresses the history of the first, which rewrites its rows.
+  const next = [(await work(place, 1)) + 1];
   const first = await chain.add(place);
   next.push((await work(place, 1)) + 1);
   const second = await chain.add(place);
@@ -219,8 +221,8 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     await edge.mesh.act(Switch, { version: 1 });
     await shard.need('quote', 'x'.repeat(500_000));
     await (await place.connect({ name: 'later', queueWhenDown: true, timeoutMs: 0 })).send(Add, { text: '' });
-    expect((await cli(place, 'messages', '--fleet', 'shop', '--search', 'Quixobar')).out).toContain('of ann');
-    await cli(place, 'halt', '--scope', 'venue/x', '--reason', 'a test');
+    expect((await cli(place, 'messages', 'Quixobar', '--fleet', 'shop')).out).toContain('cannot do Quixobar');
+    expect((await cli(place, 'halt', '--scope', 'venue/x', '--reason', 'a test')).out).toContain('halt/1');
     const chain = newChain();
     expect(await cli(place, 'backup', join(chain.directory, 'plain'))).toMatchObject({ code: 0, left: [] });
     await chain.add(place);

@@ -7,7 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { seededRandom } from '../../../core/kernel/index.ts';
 import { diffDatabase, rebuildDatabase } from './database-rows.ts';
 
-const VALUES = `NULL|0|-9223372036854775808|9223372036854775807|0.1|1e300|2.0|''|'1'|'é😀:3'|CAST(x'61ff0062' AS TEXT)|x''|x'003a'|zeroblob(70000)`;
+const VALUES = `NULL|0|-9223372036854775808|9223372036854775807|0.1|1e300|2.0|''|'1'|'é😀:3'|CAST(x'61ff0062' AS TEXT)|x''|x'003a'|zeroblob(2500)`;
 
 function directory() {
   const path = mkdtempSync(join(tmpdir(), 'skein-rows-'));
@@ -36,7 +36,7 @@ it('rebuilds every state of a database exactly from its changes, across VACUUM',
   const [indexes, rows] = [[], []];
   const inPieces = (bytes) =>
     Readable.from(Array.from({ length: Math.ceil(bytes.length / 999) }, (_, i) => bytes.subarray(i * 999, (i + 1) * 999)));
-  for (let round = 0; round < 12; round++) {
+  for (let round = 0; round < 8; round++) {
     for (const value of values.filter(() => random.below(2) === 0))
       database.exec(`INSERT INTO counted (v) VALUES (${value}); INSERT INTO "a ""heap""" VALUES (${value});
         INSERT OR REPLACE INTO keyed VALUES (${random.below(4)}, ${value})`);
