@@ -264,7 +264,7 @@ class Backup {
    * which the staged store refers already exists when the directory is listed.
    */
   async #addBlobs(
-    archive: Pick<ArchiveWriter, 'add'>,
+    archive: ArchiveWriter | LinkWriter,
     directory: string,
     parts: readonly Step[],
     names: ReadonlyMap<string, string>,
@@ -442,7 +442,7 @@ const isRun = (name: string): boolean => /^[1-9]\d{0,8}$/.test(name);
 
 /** Adds a file that may disappear at any time, such as a blob or the payload of a shard's request. */
 async function addUnlessGone(
-  archive: Pick<ArchiveWriter, 'add'>,
+  archive: ArchiveWriter | LinkWriter,
   path: string,
   from: string | Uint8Array,
 ): Promise<object | 'gone' | null> {

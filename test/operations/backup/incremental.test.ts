@@ -1,9 +1,9 @@
 /** Chains of incremental backups, through the CLI. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { openShard } from '../../../src/features/shards/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
@@ -170,6 +170,27 @@ it('never brings back an erased user', async () => {
   await chain.add(place);
 }, 120_000);
 
+it('follows files that grow, change at the same size, disappear and return', async () => {
+  const [place, chain] = [newPlace(), newChain()];
+  await work(place, 1);
+  const [path, large] = ['mesh/jobs/1/output', randomBytes(100_000).toString('hex')];
+  mkdirSync(join(place.home, path, '..'), { recursive: true });
+  // To these backups, every file is old enough to be recognized by its times.
+  const now = Date.now;
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() + 10_000);
+  onTestFinished(() => clock.mockRestore());
+  const versions = [large, large, `${large}a`, `${large}ab`, `${large}ac`, null, large];
+  for (const [i, text] of versions.entries()) {
+    if (text === null) rmSync(join(place.home, path));
+    else if (text !== versions[i - 1]) writeFileSync(join(place.home, path), text);
+    expect((await chain.add(place)).bytes > large.length).toBe([0, 4, 6].includes(i));
+  }
+  for (const [i, text] of versions.entries()) {
+    const file = join((await restored(chain.files[i])).home, path);
+    expect(existsSync(file) ? readFileSync(file, 'utf8') : null).toBe(text);
+  }
+}, 120_000);
+
 it('bundles only the git history that is new', async () => {
   const [top, directory] = [repository('chain', { ...CALCULATOR, large: randomBytes(200_000).toString('hex') }), newHome()];
   await work({ home: join(top, '.skein') }, 1);
@@ -222,7 +243,7 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     await shard.need('quote', 'x'.repeat(500_000));
     await (await place.connect({ name: 'later', queueWhenDown: true, timeoutMs: 0 })).send(Add, { text: '' });
     expect((await cli(place, 'messages', 'Quixobar', '--fleet', 'shop')).out).toContain('cannot do Quixobar');
-    expect((await cli(place, 'halt', '--scope', 'venue/x', '--reason', 'a test')).out).toContain('halt/1');
+    expect((await cli(place, 'halt', 'venue/x', '--reason', 'a test')).out).toContain('halt/1');
     const chain = newChain();
     expect(await cli(place, 'backup', join(chain.directory, 'plain'))).toMatchObject({ code: 0, left: [] });
     await chain.add(place);

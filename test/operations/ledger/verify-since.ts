@@ -32,6 +32,7 @@ export function verifySinceTests(newPlace) {
   it('reads only what follows the checkpoint, and never calls that a full verification', async () => {
     const place = await newPlace();
     await work(place, 'Quixobar', 60, 10_000);
+    await work(place, 'last');
     const [saved, before] = [await checkpoint(place), await verify(place)];
     await work(place, 'Zanzubar', 2, 100_000);
     const [full, partial] = [await verify(place), await verify(place, '--since', saved)];

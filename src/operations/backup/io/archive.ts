@@ -7,12 +7,11 @@
  *   header 512 B · content · zeros up to 512 │ ... │ manifest-<sha256>.json │ 1024 zeros
  */
 import { createHash } from 'node:crypto';
-import { constants } from 'node:fs';
 import { mkdir, open, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
-import { type ArchiveSink, type ArchiveSource, createFile, openFile } from './storage.ts';
+import { type ArchiveSink, type ArchiveSource, createFile, openContent, openFile } from './storage.ts';
 
 const BLOCK = 512;
 const CHUNK = 1024 * 1024;
@@ -80,14 +79,14 @@ export class ArchiveWriter {
   }
 
   /**
-   * Adds a file from a path or from bytes. Files must be added in order of name, compared by UTF-16 code units. Returns null if
+   * Adds a file from a path, bytes or a source, from the offset `start`. Files must be added in order of name, compared by UTF-16 code units. Returns null if
    * the name is too long. A file that grows meanwhile is archived at its initial size.
    */
-  async add(path: string, from: string | Uint8Array): Promise<Part | null> {
+  async add(path: string, from: string | Uint8Array | ArchiveSource, start = 0): Promise<Part | null> {
     const previousPart = this.#parts.at(-1);
     if (previousPart !== undefined && previousPart.path >= path) throw new Error(`${path} comes after ${previousPart.path}`);
     if (this.#parts.length >= PARTS_MAX) throw new ArchiveError(`there are more than ${PARTS_MAX} files to back up`);
-    const part = await this.#write(path, from);
+    const part = await this.#write(path, from, start);
     if (part !== null) this.#parts.push(part);
     return part;
   }
@@ -110,23 +109,22 @@ export class ArchiveWriter {
     return this.#sink.abandon();
   }
 
-  async #write(path: string, from: string | Uint8Array): Promise<Part | null> {
-    const file = typeof from === 'string' ? await openFile(from, constants.O_RDONLY | constants.O_NOFOLLOW) : null;
+  async #write(path: string, from: string | Uint8Array | ArchiveSource, start = 0): Promise<Part | null> {
+    const source = typeof from === 'string' || from instanceof Uint8Array ? await openContent(from) : from;
     try {
-      const bytes = typeof from === 'string' ? file!.size : from.length;
+      const bytes = source.size - start;
       const header = buildHeader(path, bytes);
       if (header === null) return null;
       await this.#append(header);
       const hash = createHash('sha256');
-      const content = file === null ? [from as Uint8Array] : readChunks(file, path, 0, bytes);
-      for await (const chunk of content) {
+      for await (const chunk of readChunks(source, path, start, bytes)) {
         hash.update(chunk);
         await this.#append(chunk);
       }
       await this.#append(Buffer.alloc(paddingBytes(bytes)));
       return { path, bytes, sha256: hash.digest('hex') };
     } finally {
-      await file?.close();
+      if (source !== from) await source.close();
     }
   }
 
@@ -202,15 +200,15 @@ export class Archive {
   }
 
   /**
-   * Extracts a part to a new file below `directory`. The file is durable only after `flushTree`. After an `ArchiveError`, the
+   * Extracts a part to a new file below `directory`, or appends it. The file is durable only after `flushTree`. After an `ArchiveError`, the
    * caller must discard it.
    */
-  async extract(path: string, directory: string): Promise<void> {
+  async extract(path: string, directory: string, flags: 'wx' | 'a' = 'wx'): Promise<void> {
     const chunks = this.chunks(path);
     let next = await chunks.next(); // checks the header before anything is created
     const target = join(directory, path);
     await mkdir(dirname(target), { recursive: true, mode: 0o700 });
-    const file = await open(target, 'wx', 0o600);
+    const file = await open(target, flags, 0o600);
     try {
       for (; next.done !== true; next = await chunks.next()) await file.writeFile(next.value);
     } finally {
@@ -250,7 +248,7 @@ function storedBytes({ bytes }: Pick<Part, 'bytes'>): number {
 }
 
 /** Yields `bytes` bytes from the offset `start`. */
-async function* readChunks(source: ArchiveSource, path: string, start: number, bytes: number): AsyncGenerator<Buffer> {
+export async function* readChunks(source: ArchiveSource, path: string, start: number, bytes: number): AsyncGenerator<Buffer> {
   for (let done = 0; done < bytes;) {
     // oxlint-disable-next-line no-await-in-loop -- one portion after the other
     const chunk = await source.read(start + done, Math.min(CHUNK, bytes - done));

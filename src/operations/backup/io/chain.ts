@@ -2,17 +2,17 @@
  * A chain of incremental backups. Each link is an archive with what changed since the link before it, and its manifest names all
  * earlier links with the hashes of their manifests. A link has these parts:
  *
- * - Each file that is new or changed, whole.
+ * - Each file that is new or changed. Of a file that has only grown, such as a log, it has just the new end.
  * - For a changed database, `PATH.index` and `PATH.rows` (see `database-rows.ts`). `PATH.schema` is kept like a file.
- * - `FILE_CHANGES`, which lists the files that were removed.
+ * - `FILE_CHANGES`, which lists the files that were removed or have grown.
  */
 import { createHash } from 'node:crypto';
-import { createReadStream, lstatSync, rmSync } from 'node:fs';
+import { lstatSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Archive, ArchiveError, type ArchiveWriter, type Part } from './archive.ts';
+import { Archive, ArchiveError, type ArchiveWriter, type Part, readChunks } from './archive.ts';
 import { type DatabaseChanges, rebuildDatabase } from './database-rows.ts';
 import { partKind } from './parts.ts';
-import type { ArchiveStorage } from './storage.ts';
+import { type ArchiveSource, type ArchiveStorage, openContent } from './storage.ts';
 
 export const CHAIN_SCHEMA = 'skein.backup.v2';
 /** The name sorts after every other part's. */
@@ -22,9 +22,13 @@ const STAMP_AGE_MS = 3000;
 
 interface FileChanges {
   readonly removed: readonly string[];
+  /** The parts that continue a file instead of replacing it. */
+  readonly appended: readonly string[];
   /** The inode, size and times of files, by path. While these stay the same, a file is not read again. */
   readonly stamps: Readonly<Record<string, string>>;
 }
+
+const NO_CHANGES: FileChanges = { removed: [], appended: [], stamps: {} };
 
 export interface LinkName {
   /** The file's name, without a directory. */
@@ -50,8 +54,8 @@ export function splitName(file: string): readonly [directory: string, name: stri
 export class Chain {
   /** Oldest first. */
   readonly links: Archive[] = [];
-  /** The newest version of each file. */
-  readonly files: Map<string, Part & { readonly link: Archive }> = new Map();
+  /** The pieces of the newest version of each file. */
+  readonly files: Map<string, (Part & { readonly link: Archive })[]> = new Map();
   readonly stamps: Map<string, string> = new Map();
   /** The links that changed each database. */
   readonly #databases = new Map<string, Archive[]>();
@@ -94,27 +98,34 @@ export class Chain {
 
   /** Writes one of `files` below `directory`. A database's schema stands for the database. */
   async extract(path: string, directory: string): Promise<void> {
-    const { link } = this.files.get(path)!;
+    const pieces = this.files.get(path)!;
     const database = databasePart(path)?.database;
-    if (database === undefined) return link.extract(path, directory);
+    if (database === undefined) {
+      for (const [i, { link }] of pieces.entries()) await link.extract(path, directory, i === 0 ? 'wx' : 'a');
+      return;
+    }
+    const schema = Buffer.concat(await Promise.all(pieces.map(({ link }) => link.read(path))));
     const rowFiles = (this.#databases.get(database) ?? []).map((one) => one.chunks(`${database}.rows`));
-    return rebuildDatabase(join(directory, database), await link.read(path), await this.indexes(database), rowFiles);
+    await rebuildDatabase(join(directory, database), schema, await this.indexes(database), rowFiles);
   }
 
   async #apply(link: Archive): Promise<void> {
-    if (link.says['schema'] === CHAIN_SCHEMA) {
-      const { removed, stamps } = parseFileChanges(await link.read(FILE_CHANGES));
-      for (const path of removed) {
-        this.files.delete(path);
-        this.stamps.delete(path);
-        this.#databases.delete(databasePart(path)?.database ?? '');
-      }
-      for (const [path, stamp] of Object.entries(stamps)) this.stamps.set(path, stamp);
+    const { removed, appended, stamps } =
+      link.says['schema'] === CHAIN_SCHEMA ? parseFileChanges(await link.read(FILE_CHANGES)) : NO_CHANGES;
+    for (const path of removed) {
+      this.files.delete(path);
+      this.stamps.delete(path);
+      this.#databases.delete(databasePart(path)?.database ?? '');
     }
+    for (const [path, stamp] of Object.entries(stamps)) this.stamps.set(path, stamp);
+    const grown = new Set(appended);
     for (const part of link.parts) {
       const { database = '', suffix } = databasePart(part.path) ?? {};
       if (suffix === 'index') this.#databases.set(database, [...(this.#databases.get(database) ?? []), link]);
-      else if (suffix === 'schema' || partKind(part.path) !== null) this.files.set(part.path, { ...part, link });
+      else if (suffix === 'schema' || partKind(part.path) !== null) {
+        const earlier = grown.has(part.path) ? (this.files.get(part.path) ?? []) : [];
+        this.files.set(part.path, [...earlier, { ...part, link }]);
+      }
     }
   }
 }
@@ -129,8 +140,8 @@ export function earlierLinks({ says }: Archive): readonly LinkName[] {
 
 function parseFileChanges(text: Buffer): FileChanges {
   try {
-    const { removed, stamps } = JSON.parse(text.toString()) as FileChanges;
-    return { removed: removed.map(String), stamps: { ...stamps } };
+    const { removed, appended, stamps } = JSON.parse(text.toString()) as FileChanges;
+    return { removed: removed.map(String), appended: appended.map(String), stamps: { ...stamps } };
   } catch (cause) {
     throw new ArchiveError(`${FILE_CHANGES} cannot be read`, { cause });
   }
@@ -141,6 +152,7 @@ export class LinkWriter {
   readonly #archive: ArchiveWriter;
   readonly #base: Chain;
   readonly #paths = new Set<string>();
+  readonly #appended: string[] = [];
   readonly #stamps: Record<string, string> = {};
   /** The size of everything that this link restores. */
   stateBytes = 0;
@@ -151,18 +163,29 @@ export class LinkWriter {
     this.#base = base;
   }
 
-  /** Like `ArchiveWriter.add`. */
-  async add(path: string, from: string | Uint8Array): Promise<Part | null> {
-    const known = this.#base.files.get(path);
-    const { bytes, stamp } = typeof from === 'string' ? stampFile(from) : { bytes: from.length, stamp: null };
-    const hasSameStamp = stamp === this.#base.stamps.get(path);
-    const isUnchanged = known?.bytes === bytes && (hasSameStamp || (await hashContent(from)) === known.sha256);
-    const part = isUnchanged ? known : await this.#archive.add(path, from);
-    if (part === null) return null;
-    if (stamp !== null && !hasSameStamp) this.#stamps[path] = stamp;
+  /** Like `ArchiveWriter.add`, it resolves with null if the name is too long. */
+  async add(path: string, from: string | Uint8Array): Promise<Pick<Part, 'bytes'> | null> {
+    const pieces = this.#base.files.get(path) ?? [];
+    const knownBytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0);
+    const stamp = typeof from === 'string' ? stampFile(from) : null;
+    let bytes = knownBytes;
+    if (pieces.length === 0 || stamp !== this.#base.stamps.get(path)) {
+      const source = await openContent(from);
+      try {
+        bytes = source.size;
+        const isContinued = pieces.length > 0 && bytes >= knownBytes && (await startsWith(source, pieces));
+        if (!isContinued || bytes > knownBytes) {
+          if ((await this.#archive.add(path, source, isContinued ? knownBytes : 0)) === null) return null;
+          if (isContinued) this.#appended.push(path);
+        }
+      } finally {
+        await source.close();
+      }
+      if (stamp !== null) this.#stamps[path] = stamp;
+    }
     this.#paths.add(path);
-    this.stateBytes += part.bytes;
-    return part;
+    this.stateBytes += bytes;
+    return { bytes };
   }
 
   /** Adds a database's changes, and deletes their files. */
@@ -180,22 +203,25 @@ export class LinkWriter {
   async end(): Promise<void> {
     const changes: FileChanges = {
       removed: [...this.#base.files.keys()].filter((path) => !this.#paths.has(path)),
+      appended: this.#appended,
       stamps: this.#stamps,
     };
     await this.#archive.add(FILE_CHANGES, Buffer.from(JSON.stringify(changes)));
   }
 }
 
-function stampFile(path: string): { readonly bytes: number; readonly stamp: string | null } {
+function stampFile(path: string): string | null {
   const { ino, size, mtimeNs, ctimeNs, ctimeMs } = lstatSync(path, { bigint: true });
-  return {
-    bytes: Number(size),
-    stamp: Date.now() - Number(ctimeMs) < STAMP_AGE_MS ? null : [ino, size, mtimeNs, ctimeNs].join(),
-  };
+  return Date.now() - Number(ctimeMs) < STAMP_AGE_MS ? null : [ino, size, mtimeNs, ctimeNs].join();
 }
 
-async function hashContent(from: string | Uint8Array): Promise<string> {
-  const hash = createHash('sha256');
-  for await (const chunk of typeof from === 'string' ? createReadStream(from) : [from]) hash.update(chunk as Uint8Array);
-  return hash.digest('hex');
+async function startsWith(source: ArchiveSource, pieces: readonly Part[]): Promise<boolean> {
+  let start = 0;
+  for (const { path, bytes, sha256 } of pieces) {
+    const hash = createHash('sha256');
+    for await (const chunk of readChunks(source, path, start, bytes)) hash.update(chunk);
+    if (hash.digest('hex') !== sha256) return false;
+    start += bytes;
+  }
+  return true;
 }

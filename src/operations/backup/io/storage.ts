@@ -1,4 +1,5 @@
 /** Where archives are kept: in files, or in any storage that can write a stream and read ranges. */
+import { constants } from 'node:fs';
 import { type FileHandle, link, open, rename, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { syncPath } from '../../../runtime/embedded/atomic-file.ts';
@@ -31,6 +32,16 @@ export const FILE_STORAGE: ArchiveStorage = {
   open: async (path) => ((await stat(path).catch(() => null))?.isFile() === true ? openFile(path, 'r') : null),
   create: createFile,
 };
+
+/** Opens bytes, or a file of the state directory, which must not be a link. */
+export async function openContent(from: string | Uint8Array): Promise<ArchiveSource> {
+  if (typeof from === 'string') return openFile(from, constants.O_RDONLY | constants.O_NOFOLLOW);
+  return {
+    size: from.length,
+    read: async (start, bytes) => Buffer.from(from.subarray(start, start + bytes)),
+    close: async () => {},
+  };
+}
 
 export async function openFile(path: string, flags: string | number): Promise<ArchiveSource> {
   const file = await open(path, flags);
