@@ -73,6 +73,8 @@ interface Storage {
   deadLetters(query: LetterQuery): Promise<LetterStores>;
   ledgers(): Promise<LedgerSource[]>;
   verify(request: VerifyRequest): Promise<Verification>;
+  /** Records that the signed checkpoints in this text are being saved, so that no retention deletes what verifies them. */
+  keepCheckpoints(text: string): Promise<void>;
   /** Returns a Merkle inclusion proof for one ledger entry. */
   prove(ledger: string | null, index: number): Promise<EntryProofReport>;
   explain(subject: string, run: string | null): Promise<Explained>;

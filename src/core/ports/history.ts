@@ -42,6 +42,11 @@ export interface PruneRecord {
    * ascending ranges that exclude their end.
    */
   readonly pruned: readonly (readonly [from: number, to: number])[];
+  /**
+   * Set if the hashes in these ranges are collapsed into the roots of subtrees. The ranges then repeat those of earlier prunings,
+   * whose own entries can so be pruned too.
+   */
+  readonly collapse?: true;
 }
 
 export interface PrunePlan {

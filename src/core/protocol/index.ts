@@ -46,6 +46,7 @@ export {
   ledgerLeaf,
   ledgerLeafFromHash,
   decodeLedgerHeader,
+  collapsedLevel,
   erasedIndexes,
   LEDGER_HASH_BYTES,
   readLedgerKind,

@@ -238,10 +238,20 @@ export function erasedIndexes(body: Uint8Array, own: number): readonly number[] 
 /**
  * What a Merkle proof needs from one entry. `nodes` holds the roots of the complete subtrees that end at this entry, from level 1
  * up, 32 bytes each.
+ *
+ * A complete subtree of pruned entries can be *collapsed* into its last entry. `leaf` is then the subtree's root, and `nodes` has
+ * only the nodes above it. The number of missing nodes gives the subtree's level.
  */
 export interface LedgerProofData {
   readonly leaf: Uint8Array;
   readonly nodes: Uint8Array;
+}
+
+/** The level of the hash in an entry's `leaf`: 0, or above for a collapsed subtree of 2^level entries that ends at `index`. */
+export function collapsedLevel(index: number, nodes: Uint8Array): number {
+  let completed = 0;
+  for (let rest = index; rest % 2 === 1; rest = (rest - 1) / 2) completed += 1;
+  return Math.max(0, completed - Math.floor(nodes.length / LEDGER_HASH_BYTES));
 }
 
 /**
@@ -254,9 +264,9 @@ export function ledgerNodes(readProofData: (index: number) => LedgerProofData): 
     for (let i = 0; i < level; i++) width *= 2;
     const last = (index + 1) * width - 1;
     const { leaf, nodes } = readProofData(last);
-    if (level === 0) return leaf;
-    const node = nodes.subarray((level - 1) * LEDGER_HASH_BYTES, level * LEDGER_HASH_BYTES);
-    assert(node.length === LEDGER_HASH_BYTES, `entry ${last} does not hold its node of level ${level}`);
+    const above = level - collapsedLevel(last, nodes);
+    const node = above > 0 ? nodes.subarray((above - 1) * LEDGER_HASH_BYTES, above * LEDGER_HASH_BYTES) : leaf;
+    assert(above >= 0 && node.length === LEDGER_HASH_BYTES, `entry ${last} does not hold its node of level ${level}`);
     return node;
   };
 }

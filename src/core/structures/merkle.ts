@@ -59,16 +59,19 @@ export class MerkleRange {
 
   /**
    * Appends a leaf hash. Returns the inner nodes that it completes, from level 1 upwards: n(level, floor(leaf index / 2^level)).
+   *
+   * With `leaves`, the hash is the root of a complete subtree of that many leaves, and only the nodes above it are returned.
    */
-  append(leaf: Uint8Array): readonly Uint8Array[] {
+  append(leaf: Uint8Array, leaves = 1): readonly Uint8Array[] {
+    assert(this.#size % leaves === 0, 'a subtree starts at a multiple of its size');
     const completed: Uint8Array[] = [];
     let node = leaf;
-    for (let rest = this.#size; rest % 2 === 1; rest = Math.floor(rest / 2)) {
+    for (let rest = this.#size / leaves; rest % 2 === 1; rest = Math.floor(rest / 2)) {
       node = merkleNode(this.#peaks.pop()!, node, this.#hash);
       completed.push(node);
     }
     this.#peaks.push(node);
-    this.#size += 1;
+    this.#size += leaves;
     return completed;
   }
 

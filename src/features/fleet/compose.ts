@@ -19,6 +19,7 @@ import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget'> {
   readonly shared: SharedFlowOptions;
+  readonly idleStateMs: number | undefined;
 }
 
 /**
@@ -97,6 +98,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
     internals: {
       fleet: name,
+      idleStateMs: parts.idleStateMs,
       // Every agent may emit `Learn`, the message behind `ctx.learn`, without declaring it.
       systemOutputs: [Learn],
       // The fleet's own policy applies in addition to the active one.

@@ -1,7 +1,7 @@
 /** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
-import { retentionRule } from '../../runtime/embedded/store/retention.ts';
+import { RETENTION_RULES } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import type { Agent } from '../flow/open.ts';
 import { findPlanProblems } from '../flow/core/index.ts';
@@ -50,7 +50,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     keepOutputs: DEFINITION_RULES.keepOutputs,
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
     strictReplay: DEFINITION_RULES.strictReplay,
-    retention: retentionRule,
+    retention: is.shape({ ...RETENTION_RULES, idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER) }),
     embeddings: anEmbeddings,
     memory: aFleetMemory,
     rules: is.listOf(is.object),
@@ -70,8 +70,12 @@ export function fleet(options: FleetOptions): FleetDefinition {
     policy,
     embeddings,
     memory,
-    ...shared
+    retention: wanted,
+    ...others
   } = options;
+  // The fleet's hosts take only the part of the retention that is about history.
+  const retention = wanted && { maxAgeMs: wanted.maxAgeMs, keepHashes: wanted.keepHashes === true };
+  const shared = { ...others, ...(retention && { retention }) };
   const owner = `fleet ${name}`;
   const shards = findShardSupport(given);
   // Agents defined with `shard()` may need helper agents (`companions`), which are added to the fleet.
@@ -106,7 +110,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
     // A shard's `goals` are the feature flags that its `bid` function reads.
     flags: [...new Set([...flags, ...shards.flatMap(({ goals }) => goals)])],
     policy,
-    retention: shared.retention,
+    retention,
+    idleStateMs: wanted?.idleStateMs,
   };
   const definition: FleetDefinition = {
     ...parts,

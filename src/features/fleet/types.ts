@@ -28,6 +28,15 @@ export type SharedFlowOptions = Pick<
   'budget' | 'keepOutputs' | 'keepResultsMs' | 'strictReplay' | 'slo' | 'rules' | 'onOutput' | 'onApproval' | 'onAlert'
 >;
 
+/** How long a fleet keeps its history, and optionally its agents' state. */
+export interface FleetRetention extends Retention {
+  /**
+   * Deletes the state of an ordering key that has had no message for this long, in milliseconds. A key with an unfinished message
+   * or a dead letter keeps its state. Default: state is never deleted.
+   */
+  readonly idleStateMs?: number;
+}
+
 /** The options of `fleet`. */
 export interface FleetOptions<
   S extends readonly unknown[] = readonly unknown[],
@@ -48,7 +57,7 @@ export interface FleetOptions<
   /** Cedar `forbid` rules, or the path or URL of a `.cedar` file. A rule annotated `@approval("why")` asks a person instead. */
   readonly policy?: string | URL;
   /** Deletes the history that is older than `maxAgeMs`. Default: all history is kept. */
-  readonly retention?: Retention;
+  readonly retention?: FleetRetention;
   /** Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
   /** The reranker, conflict rules and consensus group of the fleet's memory. */
@@ -87,6 +96,7 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly flags: readonly FeatureFlag[];
   /** @internal How long history is kept. */
   readonly retention: Retention | undefined;
+  readonly idleStateMs: number | undefined;
   /** @internal The fleet's own Cedar rules. */
   readonly policy: FleetOptions['policy'];
   /** @internal Whether the fleet as a whole has a budget. */

@@ -52,6 +52,8 @@ export interface FlowInternals {
   readonly extendContext?: FlowServices['extendContext'];
   /** Contracts that every agent may emit without listing them. */
   readonly systemOutputs?: readonly Contract[] | undefined;
+  /** The `idleStateMs` of the fleet's retention. */
+  readonly idleStateMs?: number | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
@@ -174,6 +176,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     budget: budget === undefined ? undefined : (acceptPayload(budget, 'the budget') as Budget),
     keepOutputs,
     keepResultsMs,
+    idleStateMs: options.idleStateMs,
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
     partition: options.partition,

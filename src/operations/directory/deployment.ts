@@ -34,6 +34,7 @@ export function directoryDeployment(
     deadLetters: async (query) => (await import('./dead-letters.ts')).openLetters(directory, query),
     ledgers: async () => (await import('../ledger/sources.ts')).localLedgers(home),
     verify: async (request) => (await history()).verify(directory, request),
+    keepCheckpoints: async (text) => (await import('../ledger/saved-checkpoints.ts')).keepLocalCheckpoints(home, text),
     prove: async (ledger, index) => (await history()).prove(directory, ledger, index),
     explain: async (subject, run) => (await history()).explain(await openRuns(), subject, run),
     postmortem: async (subject, period) =>

@@ -1,6 +1,7 @@
 /** Explains messages and prunes history across the partitions of a fleet in PostgreSQL. */
 import { SkeinError } from '../../core/kernel/index.ts';
 import { storedName } from '../../platform/host-address.ts';
+import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, Outcome } from '../../platform/types.ts';
 import type { History, PruneRecord } from '../../core/ports/history.ts';
@@ -9,6 +10,8 @@ import { type FleetStores, type LocatedHead, locatedHeads, unreachedLedgers } fr
 import { PostgresHistory } from '../../runtime/postgres/history.ts';
 import { type CipherSource, inSnapshot, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../runtime/postgres/history-tables.ts';
+import { hostLedgerOrigin } from '../../runtime/postgres/ledger-proofs.ts';
+import { keepCheckpoint } from '../../runtime/postgres/prune-collapse.ts';
 import type { Database } from '../../runtime/postgres/index.ts';
 import { applyPrunings, planPrune } from '../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../runtime/postgres/prune-blobs.ts';
@@ -52,6 +55,13 @@ export async function findPartitions(
   const unreachedRegion = unreached.find((one) => one.partitions.includes(name) || unreachedLedgers([one]).has(storedName(name)));
   if (unreachedRegion !== undefined) return refuse('missing', unreachedRegion.problem, [], 'skein doctor');
   return refuse('missing', `the fleet ${fleet.name} has no partition ${name}`, [], 'skein verify --all');
+}
+
+/** Records that the signed checkpoints in this text are being saved. */
+export async function keepClusterCheckpoints(cluster: Cluster, text: string): Promise<void> {
+  const saved = splitNotes(text).flatMap((note) => parseNote(note)?.checkpoint ?? []);
+  for (const head of await locatedHeads((await cluster.stores()).databases, cluster.fleet.name, null))
+    for (const { origin, size } of saved) if (origin === hostLedgerOrigin(head)) await keepCheckpoint(head.database, head, size);
 }
 
 /** The fleet's cipher, or null if the fleet has none or this process cannot get its key. */

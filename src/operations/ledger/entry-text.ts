@@ -29,6 +29,8 @@ export function formatEntry(kind: string, body: Body | null): string {
     return `reply by ${String(body.by)}${body.edit === null ? '' : ', with edits'}: ${formatValue(body.reply)}`;
   if (kind === 'decision' && typeof body.pausedUntil === 'number')
     return `${String(body.agent)} paused until ${new Date(body.pausedUntil).toJSON()}: ${String(body.detail)}`;
+  if (kind === 'decision' && Array.isArray(body.expired) && typeof body.idle_ms === 'number')
+    return `idle states of ${String(body.agent)} deleted: ${body.expired.length}`;
   const isAttempt = typeof body.fence === 'number';
   const attemptText = isAttempt ? formatAttempt(kind, body) : null;
   if (attemptText !== null) return `attempt ${String(body.fence)} ${attemptText}`;

@@ -166,7 +166,7 @@ function hostsDirectory(places: Places): string {
   return join(places.home, 'hosts');
 }
 
-function storePathForOrigin(places: Places, origin: string): string {
+export function storePathForOrigin(places: Places, origin: string): string {
   return join(hostsDirectory(places), origin.slice(origin.lastIndexOf('/') + 1), 'store.db');
 }
 

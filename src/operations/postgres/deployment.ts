@@ -49,6 +49,7 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
       const report = unwrap(await verifyCluster(client, { partition: all ? null : ledger, against, keys, home }));
       return { of: 'cluster', fleet: client.fleet.name, report };
     },
+    keepCheckpoints: async (text) => (await history()).keepClusterCheckpoints(await link(), text),
     prove: async (ledger, index) => unwrap(await (await proofs()).proveInCluster(await link(), ledger, index)),
     explain: async (subject) => ({ ...unwrap(await (await history()).explainInCluster(await link(), subject)), run: null }),
     async postmortem(subject, period) {

@@ -112,10 +112,14 @@ export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
 export { CheckpointCheck, type DueCheckpoint } from './store/checkpoint-check.ts';
+export { keepCheckpoint, readSavedSizes } from './store/saved-checkpoints.ts';
+export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/subtree-roots.ts';
 export { LedgerPruning } from './store/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';
 export {
+  RETENTION_RULES,
   retentionRule,
+  pruneIntervalMs,
   type Retention,
   awaitPruning,
   readLedgerLength,

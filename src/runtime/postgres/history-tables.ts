@@ -57,8 +57,21 @@ const SEARCH_STEPS = [
   )`,
 ];
 
+/**
+ * The sizes of the checkpoints whose hashes a retention must keep. `saved_by` is `user`, a node's witness, or `upgrade`, which
+ * stands for all sizes up to its own. It is versioned separately too.
+ */
+const SAVED_STEPS = [
+  `CREATE TABLE skein.ledger_saved (
+    host integer NOT NULL, saved_by text NOT NULL, size bigint NOT NULL, at timestamptz NOT NULL DEFAULT now(),
+    PRIMARY KEY (host, saved_by, size)
+  );
+  INSERT INTO skein.ledger_saved SELECT id, 'upgrade', ledger_length FROM skein.host WHERE ledger_length > 0`,
+];
+
 export async function migrateHistory(database: Database): Promise<void> {
   await migrateStore(database);
   await migrate(database, 'history', STEPS);
   await migrate(database, 'search', SEARCH_STEPS);
+  await migrate(database, 'saved-checkpoints', SAVED_STEPS);
 }

@@ -10,6 +10,7 @@ import { isEncrypted } from '../embedded/store/encryption.ts';
 import { prunedBefore } from '../embedded/store/history-blocks.ts';
 import { readPublicKeyFile } from '../embedded/store/host-key.ts';
 import { journalRows } from '../embedded/store/journal-rows.ts';
+import { readSavedSizes } from '../embedded/store/saved-checkpoints.ts';
 import { storedEntries } from '../embedded/store/segment.ts';
 import { byteaArray } from './array-parameter.ts';
 import type { Database, Queryable } from './database.ts';
@@ -114,6 +115,12 @@ function* sourceTables(source: DatabaseSync, path: string): Generator<Table> {
     name: 'ledger_checkpoint',
     columns: { size: 'bigint', note: 'text' },
     rows: select('SELECT size, note FROM checkpoint'),
+  };
+  const { upTo, sizes } = readSavedSizes(source);
+  yield {
+    name: 'ledger_saved',
+    columns: { saved_by: 'text', size: 'bigint' },
+    rows: [['upgrade', upTo], ...Array.from(sizes, (size) => ['user', size])],
   };
   const keys = new Set(readPublicKeyFile(path).split('\n'));
   yield { name: 'ledger_key', columns: { key: 'text' }, rows: [...keys].filter((key) => key !== '').map((key) => [key]) };

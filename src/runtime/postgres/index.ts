@@ -25,6 +25,8 @@ export {
 } from './history-rows.ts';
 export { migrateHistory } from './history-tables.ts';
 export { applyPrunings, planPrune } from './prune.ts';
+export { postgresErasable } from './erasable.ts';
+export { keepAllHashes, keepCheckpoint } from './prune-collapse.ts';
 export { sweepBlobs } from './prune-blobs.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { nodeWitnessPath, witnessLedgers } from './witness.ts';

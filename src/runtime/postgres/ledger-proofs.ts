@@ -16,6 +16,7 @@ import { findEntryDefect } from '../embedded/store/ledger-check.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
+import { subtreeSize } from '../embedded/store/subtree-roots.ts';
 import type { Queryable } from './database.ts';
 import { ENTRIES, isEncryptedLater, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
 
@@ -122,9 +123,11 @@ export async function proveEntry(from: Queryable, head: LedgerHead, index: numbe
   };
 }
 
+/** Returns the entry, or the collapsed subtree that contains it. */
 async function entryAt(from: Queryable, host: StoredHost, index: number): Promise<StoredEntry | null> {
-  const [row] = await from.query<EntryRow>(`${ENTRIES} AND e.index = $2`, [host.id, index]);
-  return row === undefined ? null : storedEntry(host, row);
+  const [row] = await from.query<EntryRow>(`${ENTRIES} AND e.index >= $2 ORDER BY e.index LIMIT 1`, [host.id, index]);
+  const entry = row === undefined ? null : storedEntry(host, row);
+  return entry !== null && entry.index - (entry.pruned ? subtreeSize(entry) : 1) < index ? entry : null;
 }
 
 /**

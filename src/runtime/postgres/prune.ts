@@ -34,10 +34,11 @@ import {
   WHOLE_LOG,
 } from './history-rows.ts';
 import { IS_ERASURE } from './history-tables.ts';
+import { collapseLedger } from './prune-collapse.ts';
 import { postgresSearch } from './search-tables.ts';
 
 const STATEMENT_ROWS = 2000;
-/** The kinds of ledger entries that are never pruned. */
+/** The kinds of ledger entries that do not hold back `settled`. The index of `IS_ERASURE` finds the entries of old prunings. */
 const KEPT_KINDS = [LEDGER_KINDS.erasure, LEDGER_KINDS.membership].join(', ');
 
 interface PruningState {
@@ -55,9 +56,9 @@ export async function readPruningState(from: Queryable, { id }: StoredHost): Pro
 }
 
 /** Computes what pruning the history before the time `before` would remove, without changing anything. */
-export async function planPrune(snapshot: Queryable, host: StoredHost, before: number): Promise<PrunePlan> {
+export async function planPrune(snapshot: Queryable, host: StoredHost, before: number, collapse = false): Promise<PrunePlan> {
   const open = await openKeys(snapshot, host);
-  const { settled } = await readPruningState(snapshot, host);
+  const { entry: newest, settled } = await readPruningState(snapshot, host);
   // Identifies what keeps its ledger entries: unfinished work, and the old commits whose journal rows are kept.
   const kept = new Set(open);
   const onKept = (row: JournalRow): void => addKeptCommits([row], host.host, before, kept);
@@ -69,7 +70,14 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
   const pruning = new LedgerPruning(before, kept, {
     freedBytes: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
     decrypt: (entry) => readableEntry(host, entry),
-  });
+  }, collapse);
+  const erasures = `${ENTRIES} AND ${IS_ERASURE} AND (e.index < $2 OR e.index = $3) ORDER BY e.index`;
+  for await (const row of collapse ? streamRows<EntryRow>(snapshot, erasures, [host.id, settled, newest]) : []) {
+    const entry = storedEntry(host, row);
+    const isDamaged = findEntryDefect(entry) !== null;
+    if (entry.index < settled) pruning.next(entry, isDamaged);
+    if (entry.index === newest && !isDamaged) pruning.inherit(entry);
+  }
   // The scan starts at the ledger index `settled`.
   for await (const entry of entriesIn(snapshot, host, { ...WHOLE_LOG, after: [0, settled - 1] }))
     if (!entry.pruned && !pruning.next(entry, findEntryDefect(entry) !== null)) break;
@@ -91,6 +99,7 @@ export async function applyPrunings(database: Database, host: StoredHost, signal
     await postgresSearch(database, host).prune(record.before);
     await pruneLedger(database, host, record, signal);
     await pruneJournal(database, host, record, signal);
+    if (record.collapse) await collapseLedger(database, host, record, signal);
     await recordPruningDone(database, host, (lastApplied = row.index), record);
   }
   return lastApplied;
@@ -139,14 +148,27 @@ export async function* expiredRows(
   }
 }
 
-async function pruneLedger(database: Database, { id }: StoredHost, { pruned }: PruneRecord, signal?: AbortSignal): Promise<void> {
-  const reduce = `UPDATE skein.ledger_entry SET header = '', body_hash = '', body = NULL
-    WHERE host = $1 AND index >= $2 AND index < $3 AND header <> ''`;
-  for (const [from, to] of pruned)
-    for (let index = from; index < to; index += STATEMENT_ROWS) {
+/** The ranges may repeat those of earlier prunings, so the work follows the rows that exist and not the length of the ranges. */
+async function pruneLedger(database: Database, host: StoredHost, { pruned }: PruneRecord, signal?: AbortSignal): Promise<void> {
+  const { settled } = await readPruningState(database, host);
+  const reduce = (condition: string): string => `
+    WITH page AS (
+      SELECT index FROM skein.ledger_entry WHERE host = $1 AND index >= $2 AND index < $3 AND ${condition}
+      ORDER BY index LIMIT ${STATEMENT_ROWS}
+    ), reduced AS (
+      UPDATE skein.ledger_entry SET header = '', body_hash = '', body = NULL
+      WHERE host = $1 AND index = ANY (ARRAY(SELECT index FROM page))
+    ) SELECT CASE WHEN count(*) < ${STATEMENT_ROWS} THEN $3 ELSE max(index) + 1 END::float8 AS next FROM page`;
+  const reduceRange = async (from: number, to: number, condition: string): Promise<void> => {
+    for (let next = from; next < to;) {
       signal?.throwIfAborted();
-      await database.query(reduce, [id, index, Math.min(to, index + STATEMENT_ROWS)]);
+      next = (await database.query<{ next: number }>(reduce(condition), [host.id, next, to]))[0]!.next;
     }
+  };
+  for (const [from, to] of pruned) {
+    await reduceRange(from, Math.min(to, settled), IS_ERASURE);
+    await reduceRange(Math.max(from, settled), to, "header <> ''");
+  }
 }
 
 function pruneJournal(database: Database, host: StoredHost, { before }: PruneRecord, signal?: AbortSignal): Promise<void> {
@@ -171,28 +193,30 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
 /**
  * Records that the pruning at ledger index `entry` is done. The statement has three parts:
  * - `next` finds the new value of `settled`: the first entry that could still be pruned. A header's second byte is the entry's
- * kind.
+ * kind. An entry whose body was erased can be pruned only when hashes are collapsed.
  * - `emptied` cleans up `history_block`, an index over ranges of ledger or journal rows. It deletes the blocks whose rows are
  * gone, except the last block of each log, which marks how far the index reaches.
  * - The INSERT stores the new `PruningState`.
  */
-async function recordPruningDone(database: Database, host: StoredHost, entry: number, { before }: PruneRecord): Promise<void> {
+async function recordPruningDone(database: Database, host: StoredHost, entry: number, { before, collapse }: PruneRecord): Promise<void> {
   const { settled } = await readPruningState(database, host);
   await database.query(
     `WITH next AS (
        SELECT coalesce((
          SELECT index FROM skein.ledger_entry WHERE host = $1 AND index >= $4 AND index < $2
-           AND CASE WHEN body IS NULL OR length(header) < 2 THEN false ELSE get_byte(header, 1) NOT IN (${KEPT_KINDS}) END
+           AND CASE WHEN (body IS NULL AND NOT $5) OR length(header) < 2 THEN false ELSE get_byte(header, 1) NOT IN (${KEPT_KINDS}) END
          ORDER BY index LIMIT 1), $2) AS settled
      ), emptied AS (
        DELETE FROM skein.history_block b USING next WHERE host = $1
          AND EXISTS (SELECT 1 FROM skein.history_block later WHERE later.host = $1 AND later.log = b.log AND later.last > b.last)
-         AND (log = ${LEDGER} AND last[2] < next.settled OR log = ${JOURNAL} AND coalesce(first_at, 0) < $3 AND NOT EXISTS (
+         AND (log = ${LEDGER} AND (last[2] < next.settled OR last[2] < $2 AND NOT EXISTS (
+           SELECT 1 FROM skein.ledger_entry e WHERE e.host = $1 AND index > after[2] AND index <= last[2] AND header <> ''))
+         OR log = ${JOURNAL} AND coalesce(first_at, 0) < $3 AND NOT EXISTS (
            SELECT 1 FROM skein.journal j WHERE j.host = $1
              AND (incarnation, sequence) > (after[1], after[2]) AND (incarnation, sequence) <= (last[1], last[2])))
      )
      INSERT INTO skein.history_pruning AS old SELECT $1, $2, $3, settled FROM next ON CONFLICT (host) DO UPDATE
      SET entry = greatest(old.entry, excluded.entry), cutoff = greatest(old.cutoff, excluded.cutoff), settled = excluded.settled`,
-    [host.id, entry, before, settled],
+    [host.id, entry, before, settled, collapse === true],
   );
 }

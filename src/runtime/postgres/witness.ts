@@ -6,13 +6,15 @@
 import { mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Checkpoint, NoteSigner } from '../../core/protocol/index.ts';
-import { parseNote } from '../../core/protocol/checkpoint.ts';
+import { noteKey, parseNote } from '../../core/protocol/checkpoint.ts';
+import { sha256 } from '../embedded/crypto/sha256.ts';
 import { signerBeside } from '../embedded/store/host-key.ts';
-import { readWitness, WitnessFile } from '../embedded/store/witness.ts';
+import { readWitness, WITNESS_NAME, WitnessFile } from '../embedded/store/witness.ts';
 import type { Database } from './database.ts';
 import { type FleetStores, locatedHeads, unreachedLedgers } from './fleet-stores.ts';
 import { type LedgerHead, ledgerName } from './history-rows.ts';
 import { consistencyProof, openCheckpoint, hostLedgerOrigin, recordedKeys, signHead } from './ledger-proofs.ts';
+import { isCollapsed, keepWitnessed, WITNESS_AWAY_DAYS_MAX } from './prune-collapse.ts';
 
 /** Returns the path of a node's witness file. The key that signs checkpoints is in `signer/` beside it. */
 export function nodeWitnessPath(stateDirectory: string, fleet: string): string {
@@ -73,7 +75,10 @@ async function witnessLedger(
   const ledgerExtends = async (earlier: Checkpoint): Promise<boolean> =>
     (await consistencyProof(database, head, earlier, current)) !== null;
   if (known !== null && !(await ledgerExtends(known)))
-    return `does not continue the ${known.size} entries that this node has seen`;
+    return (await isCollapsed(database, head, known.size))
+      ? `was pruned past the ${known.size} entries that this node has seen, and cannot be compared with them. If the node was ` +
+          `away for over ${WITNESS_AWAY_DAYS_MAX} days, delete ${path}; otherwise it may have been rewritten`
+      : `does not continue the ${known.size} entries that this node has seen`;
   let newest: { readonly note: string; readonly checkpoint: Checkpoint } | null = null;
   // Verifies the newest stored checkpoint, unless it has the size that this node has already countersigned.
   if (head.note !== null && parseNote(head.note)?.checkpoint.size !== known?.size) {
@@ -86,6 +91,8 @@ async function witnessLedger(
     newest = { note: await signHead(database, head, nodeSigner(path, current.origin)), checkpoint: current };
   }
   if (newest === null || newest.checkpoint.size <= (known?.size ?? 0)) return null;
+  const witness = noteKey(signerBeside(path, WITNESS_NAME), sha256);
+  await keepWitnessed(database, head, witness, known?.size ?? 0, newest.checkpoint.size);
   const proof = known === null ? [] : await consistencyProof(database, head, known, newest.checkpoint);
   // The witness file uses `prove` to check that the new checkpoint extends its previous one, which had `before` entries.
   const seen = file.countersignOffer(

@@ -8,7 +8,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
-import type { Retention } from '../../../runtime/embedded/store/retention.ts';
+import { pruneIntervalMs, type Retention } from '../../../runtime/embedded/store/retention.ts';
 import { readWitness } from '../../../runtime/embedded/store/witness.ts';
 import { type FleetStores, type LocatedHead, locatedHeads } from '../../../runtime/postgres/fleet-stores.ts';
 import { indexHistory } from '../../../runtime/postgres/history-index.ts';
@@ -16,16 +16,17 @@ import { inSnapshot, type LedgerHead } from '../../../runtime/postgres/history-r
 import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
 import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
+import { keepAllHashes } from '../../../runtime/postgres/prune-collapse.ts';
 import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
 import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
 import { clusterPartition } from '../inspect/source.ts';
 import { indexInBackground } from '../search/indexer.ts';
+import { expireClaims } from './memory-claims.ts';
+import { everyNodeSupports } from './roster.ts';
 import { encryptStoredRows } from './security/encrypt-stored.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
 const CLOSING_MS = 5000;
-/** Pruning runs every tenth of the retention period, clamped to this range. */
-const RETENTION_MS = { min: 1000, max: 3_600_000 } as const;
 
 /**
  * Starts the background work. Call it before starting the partitions, so that it closes after them and signs their last entries.
@@ -50,7 +51,11 @@ export async function startHistory(
     for (const problem of problems) if (!reported.includes(problem)) node.report('error', `${problem}: run skein verify`);
     reported = problems;
   };
+  const mayCollapse = async (): Promise<boolean> => everyNodeSupports({ nodes: await node.nodes() }, 'subtree-roots');
   const indexLedgers = async (): Promise<void> => {
+    const hasOlderNodes = !(await mayCollapse());
+    // An older node does not record which checkpoints its witness has.
+    for (const head of hasOlderNodes ? await heads() : []) await keepAllHashes(head.database, head, head.length);
     for (const head of (await heads()).filter(isHeld)) {
       await indexHistory(head.database, head, { signal });
       await applyPrunings(head.database, head, signal); // completes a pruning that was interrupted
@@ -64,19 +69,23 @@ export async function startHistory(
       indexedLengths.set(head.name, head.length);
     }
   };
-  // Prunes the history older than `maxAgeMs`. In each database, the owner of the first partition also deletes the blobs that are
+  // Prunes the history older than `maxAgeMs`. In each database, the owner of the first partition also deletes the blobs and claims that are
   // no longer needed.
-  const applyRetention = async (maxAgeMs: number): Promise<void> => {
+  const applyRetention = async ({ maxAgeMs, keepHashes = false }: Retention): Promise<void> => {
+    const isUpgraded = await mayCollapse();
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
     for (const head of all.filter(isHeld)) {
       const { database } = head;
-      const { record, entries, commits } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before));
+      const { record, entries, commits } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before, isUpgraded && !keepHashes));
       if (entries + commits > 0)
         await pruneThroughOwner(database, head, record, (request) => node.ask({ host: head.name }, request, { signal }), signal);
     }
     for (const [database, [first]] of Map.groupBy(all, (head) => head.database))
-      if (isHeld(first!)) await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
+      if (isHeld(first!)) {
+        await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
+        if (isUpgraded) await expireClaims(database, fleet.name, maxAgeMs);
+      }
   };
   // In each database, the owner of the first partition encrypts the rows from before the fleet's key.
   const cipher = await node.cipher();
@@ -113,10 +122,8 @@ export async function startHistory(
     repeat('indexing the messages', fleet.leaseMs, indexMessages),
   ];
   if (cipher !== null) others.push(repeat('encrypting the stored rows', fleet.leaseMs, encryptRows));
-  if (retention !== undefined) {
-    const intervalMs = Math.min(Math.max(retention.maxAgeMs / 10, RETENTION_MS.min), RETENTION_MS.max);
-    others.push(repeat('applying the retention', intervalMs, () => applyRetention(retention.maxAgeMs)));
-  }
+  if (retention !== undefined)
+    others.push(repeat('applying the retention', pruneIntervalMs(retention.maxAgeMs), () => applyRetention(retention)));
   const stopServing = node.serve({ witness: async () => ({ ok: true, reading: readWitness(path) }) });
   return {
     async close() {

@@ -122,6 +122,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
+      if (definition.retention !== undefined)
+        addPlugin((await import('./expiry.ts')).startExpiry(node, definition, partitions, regions.stores, stopping.signal));
       // `expose` serves these functions to `skein status` and `skein metrics`, and returns them.
       const health = control.expose({
         metrics: async () =>

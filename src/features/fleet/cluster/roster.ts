@@ -13,8 +13,10 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `user-addresses`: idempotency keys and chosen ids per end user.
  * - `encrypted-history`: ledger entries that were encrypted after they were written.
  * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
+ * - `subtree-roots`: pruned ledger entries whose hashes are collapsed.
+ * - `expiry`: the requests that delete idle states and old entries of the user index.
  */
-export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata'] as const;
+export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata', 'subtree-roots', 'expiry'] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;

@@ -62,6 +62,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
   const shard = new FleetShard(home, definition, host.client, stopping.signal);
   let opened: Flow | null = null;
   let stopIndexing: (() => Promise<void>) | null = null;
+  let stopExpiring: (() => Promise<void>) | null = null;
   return {
     mesh: { calls: host.client, clock: openOptions.clock },
     async start(mesh) {
@@ -115,6 +116,14 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       // In the background, delete the stored `ctx.learn` requests that will never be learned.
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
       await finishErasures(directory, holders, warn);
+      if (definition.retention !== undefined)
+        stopExpiring = (await import('../retention/keep-expiring.ts')).keepRecordsExpiring(definition, {
+          partitions: async () => [
+            { store: await flow.host.erasable!(), expire: (request) => askOpenPartition(flow.host, { ...request, do: 'expire' }) },
+          ],
+          warn,
+          stopping: stopping.signal,
+        });
       await shard.serveOffers();
       for (const timetable of definition.timetables) void runTimetable(flow, timetable, stopping.signal);
       await (await backlog).start();
@@ -136,7 +145,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       };
     },
     async close() {
-      await Promise.all([opened?.close(), stopIndexing?.()]);
+      await Promise.all([opened?.close(), stopIndexing?.(), stopExpiring?.()]);
       host.log.wake();
       await Promise.all([shard.close(), memory.close()]);
     },

@@ -56,6 +56,8 @@ export interface FleetSource {
  */
 export interface StoredOutline {
   readonly name: string;
+  /** With `idleStateMs`: since when the partition has recorded the uses of its states. */
+  readonly idleSince?: number;
   readonly agents: readonly ({
     readonly name: string;
     readonly shard?: FlowAgent['profile'] & Pick<FlowAgent, 'placement'>;

@@ -177,9 +177,8 @@ export class FleetMemory implements RecallStore, UserMemory {
     const request = await given;
     const opened = await this.open();
     // The memory deduplicates by idempotency key, but after a long outage it may have forgotten the key of an entry that an
-    // earlier attempt stored. In that case, first look for an entry with the same author, text and owner. A memory with a
-    // `shared` store does not need this.
-    const mayKeyHaveExpired = this.#options.shared === undefined && Date.now() - since > KEY_TRUSTED_MS;
+    // earlier attempt stored. In that case, first look for an entry with the same author, text and owner.
+    const mayKeyHaveExpired = Date.now() - since > KEY_TRUSTED_MS;
     const own = userScopeFor(request.scope, caller);
     const hasSameOwner = ({ scope }: memory.EngramRecord): boolean => (own === null ? !isUserScope(scope) : scope === own);
     const stored = mayKeyHaveExpired

@@ -154,6 +154,7 @@ export async function askOpenPartition(host: OpenHost, task: PartitionTask): Pro
   // The actor's requests normally come from a handler's run. This one does not, so `key` and `run` are placeholders.
   const apply = (request: object): Promise<unknown> =>
     host.submit!(FLOW_ACTOR, [{ ...request, key: '', run: 0 } as LocalRequest]);
+  if (task.do === 'expire') return apply(task);
   return performTask(await host.erasable!(), { stops: ['item', 'retained', 'signal', 'breaker'], apply, dropLetter }, task);
 }
 

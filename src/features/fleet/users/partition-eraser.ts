@@ -13,7 +13,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
-import type { Json } from '../../../core/kernel/index.ts';
+import { InvariantError, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
@@ -79,6 +79,7 @@ export interface Erased {
 
 export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
   if (task.do === 'signal-contract') return writer.apply({ do: 'erase', user: '', mark: signalFieldKey(task.type, task.field) });
+  if (task.do === 'expire') throw new InvariantError('only a running flow can expire its records');
   if (task.do === 'erasures')
     return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }): ErasureNote => ({
       at: Number.parseInt(key.slice(MARK.length), 10),

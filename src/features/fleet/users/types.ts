@@ -2,6 +2,7 @@
  * The types for erasing and exporting an end user's data: the public results, and the internal tasks that are sent to a fleet's
  * partitions and nodes.
  */
+import type { ExpiryRequest } from '../../flow/core/index.ts';
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
@@ -113,6 +114,7 @@ export type PartitionTask =
   /** Returns `Links` with `traces`. With `subject`, it also searches the history for them. */
   | { readonly do: 'links'; readonly user: string; readonly subject?: Subject }
   | SignalContractTask
+  | ExpiryRequest
   /** Lists the erasures that the partition has completed. */
   | { readonly do: 'erasures' }
   | { readonly do: 'stop' | 'erase'; readonly subject: Subject }

@@ -9,6 +9,7 @@
 import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite, TableName } from '../../../core/ports/index.ts';
 import {
+  type ExpiryRequest,
   FLOW_ACTOR,
   hashStateOwner,
   isKeyedByUser,
@@ -156,6 +157,7 @@ export class UserData {
       this.#states.size > 0 &&
       asBuffer(row.writes).includes(STATE_WRITE) &&
       unpackWrites(row.writes).some((write) => this.#isLinkedState(write));
+    const hasExpiry = ({ inputs }: JournalRow): boolean => this.#states.size > 0 && asBuffer(inputs).includes('"idleStates"');
     const types = Object.keys(this.#fields);
     // Whether a commit may have received an unindexed message: it mentions a contract that has a user field, but wrote nothing to
     // the user index.
@@ -164,7 +166,7 @@ export class UserData {
     for await (const page of this.#store.journal())
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
-        const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row);
+        const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row) || hasExpiry(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const idCountBefore = this.ids.size;
         const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);
@@ -201,6 +203,9 @@ export class UserData {
     if ('write' in content && this.#isLinkedState(content.write)) return 'own';
     // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
+    // So does a request to delete idle states.
+    const { idleStates = [] } = ('element' in content ? content.element : {}) as Partial<ExpiryRequest>;
+    if (idleStates.some(([owner]) => this.#states.has(hashStateOwner(owner)))) return 'own';
     const envelope = findEnvelope(content);
     if (envelope !== null && !this.ids.has(envelope.id) && this.#namesUser(envelope))
       for (const set of [this.ids, this.#relevantIds]) set.add(envelope.id);
@@ -245,6 +250,6 @@ function isMessageItself(content: JournalPartContent): boolean {
   return 'element' in content && (content.element['table'] === PAYLOAD_TABLE || content.element['is'] === 'message');
 }
 
-function stateRecordOwner({ key }: RecordWrite): string {
+export function stateRecordOwner({ key }: RecordWrite): string {
   return key.slice(0, key.lastIndexOf('\n'));
 }

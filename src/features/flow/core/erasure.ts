@@ -12,7 +12,7 @@ import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { ErasureRequest } from './erasure-request.ts';
 import { ITEM_TABLE } from './items.ts';
 import { RETAINED_TABLE } from './retained.ts';
-import { PARTS_MAX, STATE_TABLE, stateKey, stateOwner } from './state.ts';
+import { PARTS_MAX, STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner } from './state.ts';
 import { hashStateOwner, USER_TABLE, writersPrefix } from './user-index.ts';
 import { SIGNAL_TABLE } from './waits.ts';
 import type { Workload } from './workload.ts';
@@ -64,6 +64,7 @@ export class Erasure {
     const isOwn = isKeyedByUser(owner, user) || records.every((writer) => writer.key.endsWith(user));
     if (!isOwn || this.#isInUse(owner)) return;
     for (let index = 0; index < PARTS_MAX; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
+    if (this.#work.options.idleStateMs !== undefined) out.put(STATE_USE_TABLE, hashStateOwner(owner), null);
   }
 
   /**

@@ -36,6 +36,7 @@ import { COMPENSATING_TABLE } from './cancellation.ts';
 import { type Advance, AdvanceIntent, RELEASE_TABLE } from './canary-releases.ts';
 import { Erasure, ERASURE_READ } from './erasure.ts';
 import { EVENT_TABLE } from './events.ts';
+import { EXPIRE_READ, Expiry } from './expiry.ts';
 import { decodeInputOptions } from './input-options.ts';
 import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './items.ts';
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
@@ -49,7 +50,7 @@ import { Runs } from './runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
 import type { FlowMessage } from './run-payload.ts';
-import { STATE_TABLE, STATEFUL_TABLE } from './state.ts';
+import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
 import { type FlowStatus, type Outline, buildOutline, inputCapacity, buildFlowStatus } from './status.ts';
 import { type Report, type SignalState, STEP_TABLE } from './steps.ts';
 import { OUTBOUND_TABLE, STREAM_TABLE, type StreamTotals, type Transfer, type TransferBatch } from './streams.ts';
@@ -66,6 +67,7 @@ const COLD_TABLES = [
   PAYLOAD_TABLE,
   STEP_TABLE,
   STATE_TABLE,
+  STATE_USE_TABLE,
   OUTPUT_TABLE,
   RESULT_TABLE,
   RESULT_AGE_TABLE,
@@ -130,6 +132,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   readonly #work: Workload;
   readonly #runs: Runs;
   readonly #erasure: Erasure;
+  readonly #expiry: Expiry;
 
   constructor(options: FlowActorOptions) {
     const problems = findPlanProblems(options);
@@ -139,6 +142,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     this.#work = new Workload(options);
     this.#runs = new Runs(this.#work);
     this.#erasure = new Erasure(this.#work, this.#runs.breakers);
+    this.#expiry = new Expiry(this.#work, this.#runs.states);
     const publicContracts = [flow.TakeIntent, flow.TakeAnyIntent, flow.LookIntent, flow.ApproveIntent];
     const commands = options.partition === undefined ? COMMANDS : [...COMMANDS, ...PARTITION_COMMANDS];
     this.contracts = [...publicContracts, ...commands, ...this.#work.contracts.values()];
@@ -150,12 +154,14 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const releases = new Map<string, Release>();
     const rates = new Map<string, Json>();
     let wasClosed = false;
+    let outline: Json | undefined;
     work.waits.followClock(now, out);
     for (const { table, key, value } of records)
       if (table === ITEM_TABLE) items.push(work.items.load(key, value, (agent, type) => work.contractFor(agent, type), out));
       else if (table === WAIT_TABLE) work.waits.loadWait(key, value, out);
       else if (table === SIGNAL_TABLE) work.waits.loadSignal(value, now, out);
       else if (table === 'count') work.counters.load(key, value);
+      else if (table === 'outline') outline = value;
       else if (table === SERIES_TABLE) work.series.load(key, value);
       else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
       else if (table === RATE_TABLE) rates.set(key, value);
@@ -175,7 +181,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       // `memory` and `said` are an earlier storage format's tables of states and outputs.
       else if (table === 'memory') runs.states.migrate(key, value, out);
       else if (table === 'said') work.archive.migrate(key, value, out);
-    out.put('outline', FLOW_ACTOR, this.#outline as unknown as Json);
+    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) } as unknown as Json);
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines)
       if (queue.agent.rateLimit !== undefined && work.partition === undefined)
@@ -250,6 +256,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
 
   #report(report: Report, context: Context, out: ColdEffects): void {
     if (report.do === 'erase') this.#erasure.handle(report, context, out);
+    else if (report.do === 'expire') this.#expiry.handle(report, context.now, out);
     else this.#runs.report(report, context, out);
   }
 
@@ -303,6 +310,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   #read(input: RecordsInput, context: Context, out: ColdEffects): void {
     const [work, { key, records }] = [this.#work, input];
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
+    if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
     const mayContinue = (one: string): boolean => (work.items.get(one) ?? work.recovery.retained.get(one)) !== undefined;

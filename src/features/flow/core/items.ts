@@ -246,6 +246,10 @@ export class Items {
     return this.#byKey.get(key);
   }
 
+  all(): Iterable<Item> {
+    return this.#byKey.values();
+  }
+
   /** The items of one message: one for each agent that has not finished it. */
   forMessage(id: string): Item[] {
     return this.#agents.flatMap((agent) => this.#byKey.get(`${agent}/${id}`) ?? []);

@@ -243,6 +243,7 @@ export class Runs {
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
       case 'erase':
+      case 'expire':
       case 'trace':
         return;
       case 'note':

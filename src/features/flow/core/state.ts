@@ -11,6 +11,8 @@ import type { Effects } from '../../../core/ports/index.ts';
 export const STATE_TABLE = 'state';
 /** The table of the agents that have ever stored state. Other agents skip the read for each message. */
 export const STATEFUL_TABLE = 'stateful';
+/** With `idleStateMs`: by a hash of a state's owner, the time at which its last message ended. */
+export const STATE_USE_TABLE = 'state-use';
 
 /** The maximum number of parts of one state. All of them are read for each message. */
 export const PARTS_MAX = 64;

@@ -11,6 +11,7 @@
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
 import type { Spend } from './budgets.ts';
 import type { ErasureRequest } from './erasure-request.ts';
+import type { ExpiryRequest } from './expiry-request.ts';
 import type { Attributes, InputOptions } from './input-options.ts';
 import type { StateChange } from './state.ts';
 
@@ -208,6 +209,8 @@ export type StepRequest =
   | StreamWrite
   /** Sent by the code that erases an end user's data, not by a run. */
   | ErasureRequest
+  /** Sent by a fleet's retention, not by a run. */
+  | ExpiryRequest
   /** `start` sends a new, independent input to the flow (`ctx.start`). The operation's result is the id of that input. */
   | (Operation & { readonly do: 'start'; readonly type: string; readonly data: Json; readonly options: InputOptions })
   | (Operation & { readonly do: 'address'; readonly request: MessageRequest })

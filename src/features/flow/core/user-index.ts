@@ -13,6 +13,7 @@
  *   common-erasure/<time>-<hash> that erasure included the user's common memories
  *   signal/<type>/<field>        the field that names the user in a signal's contract; empty if it has none
  *   trace/<hash>/<kind>/<name>   where their data went outside their own messages; see `TraceKind`
+ *   swept                        when a retention last searched for entries that lead to no data; those have the value false
  */
 import { canonicalJson, type Json, sha256Hex, splitScopedKey } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';

@@ -69,6 +69,8 @@ export interface FlowActorOptions extends FlowPlan {
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
   readonly keepResultsMs?: number | undefined;
+  /** How long a state is kept after its last message. Default: without a limit. */
+  readonly idleStateMs?: number | undefined;
   /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly namesSenders?: boolean;
   /** Whether to write events to `EVENT_TABLE`. */
@@ -113,6 +115,8 @@ export class Workload implements Lifecycle {
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
   onWithdrawn: (item: Item, out: Effects) => void = () => {};
+  /** Called when an item ends in any way. */
+  onRemoved: (item: Item, now: Millis, out: ColdEffects) => void = () => {};
   /** Called when an item no longer waits for a call for which it has reserved budget. */
   onReservedCallEnded: (caller: Item, at: number, out: Effects) => void = () => {};
 
@@ -611,6 +615,7 @@ export class Workload implements Lifecycle {
     if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out);
     this.partition?.spans.touch(item.record.correlation);
     if (!isRetained) this.recovery.release(item);
+    this.onRemoved(item, now, out);
     this.items.remove(item, isRetained, out);
     this.suspects.remove(item);
     this.cancellation.removed(item);

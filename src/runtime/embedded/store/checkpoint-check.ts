@@ -13,7 +13,12 @@ export interface DueCheckpoint {
   readonly key?: string;
 }
 
-type Report = (index: number, problem: 'checkpoint' | 'truncated', detail: string) => void;
+type Report = (index: number, problem: 'checkpoint' | 'truncated' | 'pruned', detail: string) => void;
+
+/** The ending of a finding about a checkpoint whose size is inside a collapsed subtree. */
+const UNCOMPARABLE_TEXT =
+  'cannot be compared, because the retention has deleted the hashes at that size. That is no sign of tampering, unless ' +
+  'skein verify --checkpoint printed it from this store';
 
 export class CheckpointCheck {
   readonly #due: readonly DueCheckpoint[];
@@ -35,8 +40,12 @@ export class CheckpointCheck {
    * so far, and `namedKey` is the signing key that they declare, or null if they declare none.
    */
   reached(range: MerkleRange, namedKey: string | null): void {
-    while (this.#due[this.#next]?.size === range.size) {
+    while ((this.#due[this.#next]?.size ?? Infinity) <= range.size) {
       const { size, root, note, what, key } = this.#due[this.#next++]!;
+      if (size < range.size) {
+        this.#report(size - 1, 'pruned', `${what} ${UNCOMPARABLE_TEXT}`);
+        continue;
+      }
       const report = (detail: string): void => this.#report(size - 1, 'checkpoint', `${what} ${detail}`);
       this.#firstKey ??= key;
       if (key !== undefined && key !== (namedKey ?? this.#firstKey)) report('is signed with a key that no entry names');

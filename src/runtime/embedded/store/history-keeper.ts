@@ -19,9 +19,15 @@ export const WINDOW_BYTES_MAX: number = 256 * 1024 * 1024;
 const ARCHIVE_EVERY_BYTES = 1024 * 1024; // committed bytes between steps, so a step delays commits by a few milliseconds
 const BLOCK_BYTES_MIN = 512 * 1024; // smaller blocks compress worse
 
+interface KeeperOwner extends Owner {
+  readonly instance: string;
+  /** Returns the ledger sizes that the witness may know, or null if it cannot be read. Default: there is no witness. */
+  readonly witnessedSizes?: () => readonly number[] | null;
+}
+
 export class HistoryKeeper {
   readonly #database: DatabaseSync;
-  readonly #owner: Owner & { readonly instance: string };
+  readonly #owner: KeeperOwner;
   readonly #windowBytesMax: number;
   /**
    * Bytes committed since rows were last archived. It starts at the threshold, because an earlier incarnation may have left rows
@@ -44,7 +50,7 @@ export class HistoryKeeper {
   /** Set after a failed step, until enough new data has been committed. */
   #isPaused = false;
 
-  constructor(database: DatabaseSync, owner: Owner & { readonly instance: string }, windowBytesMax: number = WINDOW_BYTES_MAX) {
+  constructor(database: DatabaseSync, owner: KeeperOwner, windowBytesMax: number = WINDOW_BYTES_MAX) {
     this.#database = database;
     this.#owner = owner;
     this.#windowBytesMax = windowBytesMax;
@@ -116,7 +122,7 @@ export class HistoryKeeper {
   /** Does the most urgent piece of work, and returns roughly how many bytes it wrote. */
   #doNextJob(): number {
     if (this.#unarchivedBytes >= ARCHIVE_EVERY_BYTES || this.#mustArchiveAll) return this.#archive();
-    if (!this.#isWindowFull) return this.#pruning?.step() ?? 0;
+    if (!this.#isWindowFull) return this.#pruning?.step(this.#owner.witnessedSizes ?? (() => [])) ?? 0;
     const dropped = dropOldestWindow(this.#database);
     this.#windowBytes = dropped === 0 ? null : this.#windowBytes! - dropped;
     return 0;

@@ -15,6 +15,7 @@
 import { dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
 import { concat, equalBytes, hex, errorMessage, type Millis } from '../../../core/kernel/index.ts';
+import type { PruneRecord } from '../../../core/ports/history.ts';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import type { KeyRow, NoteKey, OpenedNote } from '../../../core/protocol/index.ts';
 import { noteKey, openNote, parseNote, splitNotes } from '../../../core/protocol/checkpoint.ts';
@@ -37,6 +38,7 @@ import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
 import { parsePruneRecord, Ranges } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { type StoredEntry, storedEntries } from './segment.ts';
+import { subtreeSize } from './subtree-roots.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { DamagedBlockError } from './history-blocks.ts';
 import { JournalCheck, type JournalVerdict } from './journal-check.ts';
@@ -54,6 +56,7 @@ export interface LedgerFinding {
    * - `checkpoint`: a checkpoint was altered or belongs to another ledger.
    * - `membership`: a key was never admitted.
    * - `unnamed`: the saved checkpoint does not cover this ledger, which is no evidence of damage.
+   * - `pruned`: the hashes that a saved checkpoint needs were collapsed, which is no evidence of damage either.
    * - `record`, `blob`: a fleet's stored data does not match the ledger.
    */
   readonly problem:
@@ -65,6 +68,7 @@ export interface LedgerFinding {
     | 'checkpoint'
     | 'membership'
     | 'unnamed'
+    | 'pruned'
     | 'record'
     | 'blob';
   readonly detail: string;
@@ -78,7 +82,7 @@ export interface LedgerVerdict {
   readonly erased: number;
   /** Descriptions of the first erased entries, each with the entry that erased it. */
   readonly erasures: readonly string[];
-  /** Entries of which only the hash is kept, because another entry records that they were pruned. */
+  /** Entries of which only hashes are kept, because another entry records that they were pruned. */
   readonly pruned: number;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
@@ -145,13 +149,19 @@ export class EntryCheck {
     return this.#members.checkpoints;
   }
 
+  /** The ledger sizes that are inside a collapsed subtree, so that no checkpoint can be kept for them. */
+  get collapsedSizes(): Ranges {
+    return new Ranges(this.#prunings.collapsed.map(([from, to]) => [from + 1, to]));
+  }
+
   next(row: StoredEntry): void {
-    this.#order.next(row);
-    this.#prunings.next(row);
+    const count = row.pruned ? subtreeSize(row) : 1;
+    this.#order.next(row, count);
+    this.#prunings.next(row, count);
     if (!row.pruned) this.#erasures.next(row);
     const defect = row.pruned ? null : findEntryDefect(row);
     if (defect !== null) this.find(row.index, 'changed', defect);
-    this.#tree.next(row, defect === null);
+    this.#tree.next(row, count, defect === null);
     // Byte 1 of a header is the entry's kind, and its time starts at byte 16.
     if (row.header[1] === LEDGER_KINDS.membership && row.body !== null) {
       const refused = this.#members.next(row.body, Number(asDataView(row.header).getBigUint64(16)));
@@ -210,7 +220,7 @@ export function verifyLedger(path: string, options: VerifyOptions = {}): LedgerV
         : { length: owner.ledger_length, root: owner.ledger_root ?? null, chain: owner.ledger_chain ?? null },
     );
     checkpoints.finish(check.range.size);
-    notes.finish(check.range.size, owner);
+    notes.finish(check.range.size, owner, check.collapsedSizes);
     const verdict = {
       ...check.finish(),
       checkpoint: checkpoints.checkpoint,
@@ -303,8 +313,9 @@ class TreeCheck {
     this.#report = report;
   }
 
-  next({ index, leaf, nodes, chain }: StoredEntry, isEntryIntact: boolean): void {
-    const completed = this.range.append(leaf);
+  next({ index, leaf, nodes, chain }: StoredEntry, count: number, isEntryIntact: boolean): void {
+    // A subtree is out of place only after missing entries, which `OrderCheck` reports.
+    const completed = this.range.append(leaf, this.range.size % count === 0 ? count : 1);
     if (chain === null && this.#nodesMatch && !equalBytes(concat(...completed), nodes)) {
       this.#nodesMatch = false;
       if (isEntryIntact)
@@ -423,10 +434,10 @@ class CheckpointNotesCheck {
    * Reports missing checkpoints. One is due at every `CHECKPOINT_EVERY` entries, and at the end if the host closed the store
    * (which clears `instance`).
    */
-  finish(length: number, owner: HostRow | undefined): void {
+  finish(length: number, owner: HostRow | undefined, collapsedSizes: Ranges): void {
     if (this.#layout < 2 || owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)
-      if (!this.#sizes.has(size)) this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
+      if (!this.#sizes.has(size) && !collapsedSizes.has(size)) this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
     if (owner.instance === null && length > 0 && !this.#sizes.has(length))
       this.#report(length, 'dropped', `the checkpoint at ${length}, signed when the host closed, is missing`);
   }
@@ -453,25 +464,32 @@ class ErasureCheck {
   }
 }
 
-/** Checks that every entry reduced to its leaf hash is in a range that a later entry records as pruned. */
+/** Checks that a later entry records the pruning of every entry that is reduced to its hash, and the collapse of every subtree. */
 class PruningCheck {
   readonly #missing: [from: number, to: number][] = [];
-  readonly #recorded: (readonly [from: number, to: number])[] = [];
+  readonly collapsed: (readonly [from: number, to: number])[] = [];
+  readonly #records: PruneRecord[] = [];
 
-  next({ index, header, body, pruned }: StoredEntry): void {
-    const last = this.#missing.at(-1);
-    if (pruned && last?.[1] === index) last[1] += 1;
-    else if (pruned) this.#missing.push([index, index + 1]);
-    else if (header[1] === LEDGER_KINDS.erasure && body !== null)
-      this.#recorded.push(...(parsePruneRecord(body, index)?.pruned ?? []));
+  next({ index, header, body, pruned }: StoredEntry, count: number): void {
+    const [last, first] = [this.#missing.at(-1), index + 1 - count];
+    if (count > 1) this.collapsed.push([first, index + 1]);
+    if (pruned && last?.[1] === first) last[1] += count;
+    else if (pruned) this.#missing.push([first, index + 1]);
+    const record = header[1] === LEDGER_KINDS.erasure && body !== null ? parsePruneRecord(body, index) : null;
+    if (record !== null) this.#records.push(record);
   }
 
   finish(report: ReportFinding): number {
-    const recorded = new Ranges(this.#recorded);
-    for (const [from, to] of this.#missing) {
-      const index = recorded.firstOutside(from);
-      if (index < to) report(index, 'dropped', 'only its hash is left, and no entry records that it was pruned');
-    }
+    const check = (gone: PruneRecord['pruned'], records: readonly PruneRecord[], detail: string): void => {
+      const recorded = new Ranges(records.flatMap(({ pruned }) => pruned));
+      for (const [from, to] of gone) {
+        const index = recorded.firstOutside(from);
+        if (index < to) report(index, 'dropped', detail);
+      }
+    };
+    check(this.#missing, this.#records, 'only its hash is left, and no entry records that it was pruned');
+    const collapsing = this.#records.filter(({ collapse }) => collapse);
+    check(this.collapsed, collapsing, 'its hash is gone, and no entry records that it was collapsed');
     return this.#missing.reduce((sum, [from, to]) => sum + to - from, 0);
   }
 }
@@ -487,9 +505,11 @@ class OrderCheck {
     this.#report = report;
   }
 
-  next({ index, header }: StoredEntry): void {
-    if (index !== this.length) {
-      this.#report(this.length, 'dropped', index === this.length + 1 ? 'is missing' : `is missing, up to entry ${index - 1}`);
+  /** `count` is the number of entries that end with this one: more than 1 for a collapsed subtree. */
+  next({ index, header }: StoredEntry, count: number): void {
+    const first = index + 1 - count;
+    if (first !== this.length) {
+      this.#report(this.length, 'dropped', first <= this.length + 1 ? 'is missing' : `is missing, up to entry ${first - 1}`);
     }
     this.length = index + 1;
     if (header.length !== LEDGER_HEADER_BYTES) return;

@@ -26,10 +26,11 @@ import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
 import { ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
+import { prepareSavedCheckpoints } from './saved-checkpoints.ts';
 import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { decryptReads, encryptForStore, encryptTextForStore } from './encryption.ts';
-import { refuseNewerWitness, WitnessFile } from './witness.ts';
+import { readWitness, refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
 /** Ledger entries between signed checkpoints. Without a witness, truncation is detectable only to this granularity. */
@@ -61,9 +62,11 @@ export class Partition {
   #witness: WitnessFile | null = null;
   /**
    * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored for that size is temporary:
-   * it is deleted once a newer one is countersigned. Only checkpoints at multiples of `CHECKPOINT_EVERY` are permanent.
+   * it is deleted once a newer one is countersigned. Those at multiples of `CHECKPOINT_EVERY` stay until they are pruned.
    */
   #witnessed: { readonly size: number; readonly passing: boolean } = { size: 0, passing: false };
+  /** The size before that, which a verification or a backup that is under way may have read from the witness. */
+  #witnessedBefore = 0;
 
   /** Opens the store and durably increments the incarnation. Throws `StoreError`, with code `busy` if a live process owns it. */
   constructor(data: CommitThreadData) {
@@ -87,6 +90,7 @@ export class Partition {
       this.#segments = new Segments(database, data);
       const row = this.#takeOwnership(database);
       this.incarnation = row.incarnation + 1;
+      prepareSavedCheckpoints(database, row.ledger_length);
       this.#signer = signerBeside(data.path, ledgerOrigin(data.realm, data.host));
       this.#range = this.#restoreMerkleRange(row);
       this.#segmentWriter = new SegmentWriter(database, data, {
@@ -102,7 +106,7 @@ export class Partition {
       for (const { size, root } of unsigned) this.#sign(size, root);
       if (data.journal !== null) noteOpening(database, row);
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
-      this.#history = new HistoryKeeper(database, data);
+      this.#history = new HistoryKeeper(database, { ...data, witnessedSizes: () => this.#witnessedSizes() });
       database.exec('COMMIT');
       this.#writeAheadLog = new WriteAheadLog(database, data.path);
     } catch (error) {
@@ -341,9 +345,20 @@ export class Partition {
       if (this.#witnessed.passing) forget.run(realm, host, this.#witnessed.size);
       checkpoint.run(realm, host, size, response.note);
       this.#database.exec('COMMIT');
+      this.#witnessedBefore = this.#witnessed.size;
       this.#witnessed = { size, passing: size % CHECKPOINT_EVERY !== 0 };
     } catch {
       this.#rollBack(); // an unavailable witness must not block work; the next call retries
+    }
+  }
+
+  #witnessedSizes(): readonly number[] | null {
+    const { witness } = this.#data;
+    try {
+      const known = witness === null ? undefined : readWitness(witness.path)?.logs.find((log) => log.origin === this.#signer.name);
+      return [this.#witnessedBefore, parseNote(known?.note ?? '')?.checkpoint.size ?? 0];
+    } catch {
+      return null;
     }
   }
 

@@ -35,7 +35,7 @@ export interface EntryProof {
 
 export class PrunedEntryError extends StoreError {
   constructor(index: number) {
-    super('failed', `entry ${index} was pruned, and only its hash is kept: prove it from an earlier backup`);
+    super('failed', `entry ${index} was pruned: prove it from an earlier backup`);
   }
 }
 

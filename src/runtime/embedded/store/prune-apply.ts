@@ -1,10 +1,11 @@
 /**
  * Applies a pruning that the ledger has recorded. Old history is stored in compressed blocks in the `archive` table, of `kind` 0
- * for the ledger and above 0 for the journal. A pruning has three phases, each in short transactions:
+ * for the ledger and above 0 for the journal. A pruning has four phases, each in short transactions:
  *
  * 1. Rewrite the old blocks, one at a time. Journal rows are deleted, and ledger entries are reduced to their hashes.
- * 2. Remove the pruned blocks from the index of history.
- * 3. Return the free pages to the file system.
+ * 2. If the record asks for it, collapse those hashes into subtree roots.
+ * 3. Remove the pruned blocks from the index of history.
+ * 4. Return the free pages to the file system.
  *
  * Progress is stored in the `pruning` table, so the next opening of the store finishes an interrupted pruning.
  */
@@ -15,7 +16,9 @@ import type { Owner } from './history-archive.ts';
 import { DamagedBlockError, LEDGER_BLOCK, type PackedBlock } from './history-blocks.ts';
 import { dropDeadPairs } from './history-index.ts';
 import { packJournalBlock, readJournalBlock } from './journal-rows.ts';
+import { collapseBlock } from './prune-collapse.ts';
 import { keptRows, openKeys, parsePruneRecord, Ranges } from './prune-record.ts';
+import { readSavedSizes } from './saved-checkpoints.ts';
 import { packSegments, prunedRow, readSegments, type SegmentRow } from './segment-blocks.ts';
 import { segmentEntries, toSegmentRow } from './segment.ts';
 
@@ -39,8 +42,10 @@ export class Pruning {
   readonly #ranges: Ranges;
   /** The ids of unfinished messages and dead letters, whose journal rows are kept. Null until they are needed. */
   #openKeys: ReadonlySet<string> | null = null;
-  /** The last row of the history index from which pruned blocks were removed (phase 2), or null once all rows are done. */
+  /** The last row of the history index from which pruned blocks were removed (phase 3), or null once all rows are done. */
   #indexRow: number | null = 0;
+  /** The entry from which hashes are still to be collapsed (phase 2), or null if none are. */
+  #collapseFrom: number | null;
 
   static unfinished(database: DatabaseSync, owner: Owner): Pruning | null {
     const row = database.prepare('SELECT entry, body FROM pruning WHERE done = 0').get();
@@ -48,19 +53,23 @@ export class Pruning {
     return record === null ? null : new Pruning(database, owner, record);
   }
 
-  private constructor(database: DatabaseSync, owner: Owner, { before, pruned }: PruneRecord) {
+  private constructor(database: DatabaseSync, owner: Owner, { before, pruned, collapse }: PruneRecord) {
     this.#database = database;
     this.#owner = owner;
     this.#cutoff = before;
     this.#ranges = new Ranges(pruned);
+    this.#collapseFrom = collapse ? 0 : null;
   }
 
   get isDone(): boolean {
     return this.#database.prepare('SELECT 1 FROM pruning WHERE done = 0').get() === undefined;
   }
 
-  /** Does one unit of work, inside a transaction. Returns roughly how many bytes it wrote. */
-  step(): number {
+  /**
+   * Does one unit of work, inside a transaction. Returns roughly how many bytes it wrote. `witnessedSizes` returns the sizes from
+   * which the witness needs a consistency proof, or null if they are unknown.
+   */
+  step(witnessedSizes: () => readonly number[] | null): number {
     const database = this.#database;
     const block = database
       .prepare(
@@ -79,9 +88,18 @@ export class Pruning {
     }
     // All blocks are done. Set the progress to `Number.MAX_SAFE_INTEGER`, so that blocks added later are not visited.
     database.exec('UPDATE pruning SET block = 9007199254740991');
-    if (this.#indexRow !== null) this.#indexRow = dropDeadPairs(database, this.#indexRow);
+    if (this.#collapseFrom !== null) this.#collapseFrom = this.#collapse(this.#collapseFrom, witnessedSizes());
+    else if (this.#indexRow !== null) this.#indexRow = dropDeadPairs(database, this.#indexRow);
     else if (!this.#shrink()) database.exec('UPDATE pruning SET done = 1');
     return STEP_BYTES;
+  }
+
+  #collapse(from: number, witnessed: readonly number[] | null): number | null {
+    if (witnessed === null) return null; // left to the next pruning
+    const { upTo, sizes } = readSavedSizes(this.#database);
+    const newest = Number(this.#database.prepare('SELECT max(size) AS size FROM checkpoint').get()!['size']);
+    const kept = { upTo, sizes: new Set([...sizes, ...witnessed, newest]) };
+    return collapseBlock(this.#database, from, { owner: this.#owner, ranges: this.#ranges, cutoff: this.#cutoff, kept });
   }
 
   /**
@@ -114,7 +132,7 @@ export class Pruning {
       prunedRun = [];
     };
     for (const row of readSegments(this.#database, id).flatMap((unsplitRow) => this.#split(unsplitRow))) {
-      const isPruned = row.pruned === true || this.#ranges.has(row.first);
+      const isPruned = row.collapsed !== true && (row.pruned === true || this.#ranges.has(row.first));
       const last = prunedRun.at(-1);
       if (!isPruned || (last !== undefined && last.first + last.count !== row.first)) endRun();
       (isPruned ? prunedRun : rows).push(row);

@@ -1,8 +1,9 @@
 /** Selects the ledger entries that a pruning removes, independent of where they are stored. */
-import type { PrunePlan } from '../../../core/ports/history.ts';
-import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
+import type { PrunePlan, PruneRecord } from '../../../core/ports/history.ts';
+import { erasedIndexes, LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
 import { asBuffer } from './history-blocks.ts';
 import { addEntryKeys } from './history-index.ts';
+import { parsePruneRecord, Ranges } from './prune-record.ts';
 import type { StoredEntry } from './segment.ts';
 
 /**
@@ -27,12 +28,19 @@ export class LedgerPruning {
    * The old entries that are kept because their work is unfinished or because they are damaged, and the bytes that pruning frees.
    */
   readonly #counts = { keptOpen: 0, keptDamaged: 0, bytes: 0 };
+  readonly #collapse: boolean;
+  /** When collapsing: the ranges of earlier prunings, and the indexes of the old entries that record them. */
+  readonly #recorded: PruneRecord['pruned'][] = [];
+  readonly #oldRecords: number[] = [];
+  /** When collapsing: the old entries whose bodies are gone, until the erasure that explains it is seen. */
+  readonly #bodiless = new Set<number>();
 
   /**
    * Entries older than the time `before` are pruned, unless they mention a key in `open`: the ids of unfinished messages and dead
-   * letters.
+   * letters. `collapse` plans a pruning that collapses hashes, and that also removes erased entries and earlier prunings.
    */
-  constructor(before: number, open: ReadonlySet<string>, storage: LedgerStorage) {
+  constructor(before: number, open: ReadonlySet<string>, storage: LedgerStorage, collapse: boolean) {
+    this.#collapse = collapse;
     this.#before = before;
     this.#unfinishedKeys = open;
     this.#storage = storage;
@@ -46,7 +54,7 @@ export class LedgerPruning {
     // at byte 16 of its header.
     if (isDamaged) this.#counts.keptDamaged += 1;
     else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
-    else if (isNeededToVerify(entry)) return true;
+    else if (isNeededToVerify(entry)) this.#considerNeeded(entry);
     else if (this.#mentionsUnfinishedWork(entry)) this.#counts.keptOpen += 1;
     else {
       const last = this.#ranges.at(-1);
@@ -57,19 +65,44 @@ export class LedgerPruning {
     return true;
   }
 
+  /**
+   * Takes over the ranges of an earlier pruning from its intact entry, and returns whether it is one. The ranges come only from
+   * such entries, never from what is missing in the store, or a pruning would cover up a deletion.
+   */
+  inherit({ index, header, body }: StoredEntry): boolean {
+    const record = this.#collapse && header[1] === LEDGER_KINDS.erasure && body !== null ? parsePruneRecord(body, index) : null;
+    if (record !== null) this.#recorded.push(record.pruned);
+    return record !== null;
+  }
+
   /** Returns the complete plan. `journal` is what the caller has planned to remove from the journal. */
   finish(journal: Pick<PrunePlan, 'commits' | 'bytes'>): PrunePlan {
-    const pruned = this.#ranges
-      .toSorted((a, b) => b.to - b.from - (a.to - a.from))
-      .slice(0, RANGES_MAX)
-      .toSorted((a, b) => a.from - b.from);
+    const own = new Ranges(this.#ranges.map(({ from, to }) => [from, to])).all;
+    const merged = new Ranges([...own, ...this.#recorded.flat(), ...this.#oldRecords.map((at) => [at, at + 1] as const)]).all;
+    // The entry of an earlier pruning can go only if this one repeats all of its ranges.
+    const isWhole = merged.length <= RANGES_MAX;
+    const added = isWhole
+      ? own
+      : own
+          .toSorted((a, b) => b[1] - b[0] - (a[1] - a[0]))
+          .slice(0, RANGES_MAX)
+          .toSorted((a, b) => a[0] - b[0]);
     return {
-      record: { before: this.#before, pruned: pruned.map(({ from, to }) => [from, to]) },
-      entries: pruned.reduce((sum, { from, to }) => sum + to - from, 0),
+      record: { before: this.#before, pruned: isWhole ? merged : added, ...(this.#collapse && { collapse: true as const }) },
+      entries: added.reduce((sum, [from, to]) => sum + to - from, isWhole ? this.#oldRecords.length : 0),
       commits: journal.commits,
       ...this.#counts,
       bytes: Math.round(this.#counts.bytes + journal.bytes),
     };
+  }
+
+  #considerNeeded(entry: StoredEntry): void {
+    const { index, header, body } = entry;
+    if (!this.#collapse || header[1] === LEDGER_KINDS.membership) return;
+    if (body === null) this.#bodiless.add(index);
+    else if (this.inherit(entry)) this.#oldRecords.push(index);
+    // The erasure's own entry stays, as the proof that it happened.
+    else for (const at of erasedIndexes(body, index)) if (this.#bodiless.delete(at)) this.#ranges.push({ from: at, to: at + 1 });
   }
 
   #mentionsUnfinishedWork(entry: StoredEntry): boolean {

@@ -18,8 +18,8 @@ import { addKeptCommits, keptRows, openKeys, journalRowTime } from './prune-reco
 import { withSnapshot } from './reading.ts';
 import { segmentEntries, Segments } from './segment.ts';
 
-/** Plans the removal of history older than `before`. Throws `StoreError`. */
-export function planPrune(path: string, before: number): PrunePlan {
+/** Plans the removal of history older than `before`. `collapse` is as in `PruneRecord`. Throws `StoreError`. */
+export function planPrune(path: string, before: number, collapse = false): PrunePlan {
   return withSnapshot(path, (database) => {
     const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow | undefined;
     if (owner === undefined || readStoreLayout(database, path) < 2)
@@ -29,7 +29,7 @@ export function planPrune(path: string, before: number): PrunePlan {
     const unfinishedKeys = openKeys(database, owner);
     const keptKeys = new Set(unfinishedKeys);
     const journal = planJournal(database, before, unfinishedKeys, (rows) => addKeptCommits(rows, owner.host, before, keptKeys));
-    return planLedger(database, owner, before, keptKeys).finish(journal);
+    return planLedger(database, owner, before, keptKeys, collapse).finish(journal);
   });
 }
 
@@ -37,15 +37,21 @@ export function planPrune(path: string, before: number): PrunePlan {
  * Selects the ledger entries to prune, and estimates the space that each frees. For an archived entry, that is the average
  * compressed size.
  */
-function planLedger(database: DatabaseSync, owner: HostRow, before: number, unfinishedKeys: ReadonlySet<string>): LedgerPruning {
+function planLedger(database: DatabaseSync, owner: HostRow, before: number, unfinishedKeys: ReadonlySet<string>, collapse: boolean): LedgerPruning {
   const stored = hasArchive(database) ? database.prepare(LEDGER_SIZE).get()! : null;
   const archivedEntries = Number(stored?.['entries'] ?? 0);
   const blockBytesEach = Number(stored?.['bytes'] ?? 0) / Math.max(1, Number(stored?.['live']) || 0);
   const pruning = new LedgerPruning(before, unfinishedKeys, {
     freedBytes: ({ index, header, body }) =>
       index < archivedEntries ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
-  });
-  for (const row of new Segments(database, owner).rows(0)) {
+  }, collapse);
+  const segments = new Segments(database, owner);
+  const newest = collapse && stored !== null ? database.prepare('SELECT entry FROM pruning').get() : undefined;
+  for (const found of newest === undefined ? [] : segments.entries(Number(newest['entry']), 1)) {
+    const entry = { ...found, realm: owner.realm, host: owner.host, misfit: null, chain: null };
+    if (findEntryDefect(entry) === null) pruning.inherit(entry);
+  }
+  for (const row of segments.rows(0)) {
     if (row.pruned) continue;
     const entries = [...segmentEntries(row, owner)];
     const isDamaged = entries.some((entry) => findEntryDefect(entry) !== null);

@@ -29,10 +29,10 @@ export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = 
 const ID_FIELD = /"(?:id|correlation|causation)\\?":\\?"([0-9a-f]{32})/g;
 
 export function isPruneRecord(value: unknown): value is PruneRecord {
-  const { before, pruned } = (value ?? {}) as { readonly before?: unknown; readonly pruned?: unknown };
+  const { before, pruned, collapse = true } = (value ?? {}) as Partial<Record<keyof PruneRecord, unknown>>;
   const isCount = (one: unknown): one is number => Number.isSafeInteger(one) && (one as number) >= 0;
   const isRange = (one: unknown): boolean => Array.isArray(one) && one.length === 2 && one.every(isCount) && one[0]! < one[1]!;
-  return isCount(before) && Array.isArray(pruned) && pruned.every(isRange);
+  return isCount(before) && Array.isArray(pruned) && pruned.every(isRange) && collapse === true;
 }
 
 /**
@@ -57,6 +57,11 @@ export class Ranges {
       if (last !== undefined && from <= last[1]) last[1] = Math.max(last[1], to);
       else this.#ranges.push([from, to]);
     }
+  }
+
+  /** The disjoint ranges, in ascending order. */
+  get all(): readonly Range[] {
+    return this.#ranges;
   }
 
   /** Returns the lowest index at or after `index` that is not in the set. */

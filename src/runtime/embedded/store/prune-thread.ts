@@ -7,7 +7,7 @@ import { planPrune } from './prune-plan.ts';
 import { scrubSearchFile } from './search-scrub.ts';
 
 export type PruneRequest =
-  | { readonly kind: 'plan'; readonly path: string; readonly before: number }
+  | { readonly kind: 'plan'; readonly path: string; readonly before: number; readonly collapse?: boolean }
   | { readonly kind: 'search'; readonly path: string }
   | ({ readonly kind: 'blobs' } & BlobSweep);
 
@@ -21,7 +21,7 @@ try {
   if (request.kind === 'search') {
     scrubSearchFile(request.path);
     answer = { ok: true, value: null };
-  } else answer = { ok: true, value: request.kind === 'plan' ? planPrune(request.path, request.before) : sweepBlobs(request) };
+  } else answer = { ok: true, value: request.kind === 'plan' ? planPrune(request.path, request.before, request.collapse) : sweepBlobs(request) };
 } catch (error) {
   const { code, message } = storeError(request.path, error);
   answer = { ok: false, code, message };

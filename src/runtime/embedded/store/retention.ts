@@ -3,7 +3,7 @@
  * pruning is started by appending its plan to the ledger as an `erasure` entry. The store then applies it in the background.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { is, type Json, type OptionRule } from '../../../core/kernel/index.ts';
+import { is, type Json, type OptionRule, type OptionRules } from '../../../core/kernel/index.ts';
 import type { PrunePlan } from '../../../core/ports/history.ts';
 import type { AuditEntry } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -24,10 +24,19 @@ const STALL_MS_MAX = 60_000;
 export interface Retention {
   /** Journaled inputs, ledger entries and unreferenced blobs older than this are deleted, except those of unfinished messages. */
   readonly maxAgeMs: number;
+  /**
+   * Keeps the 32-byte hash of every pruned ledger entry, so that any checkpoint can be verified later, however it was obtained.
+   * Default: only those that `skein verify --checkpoint` has printed can, and the ledger stays bounded.
+   */
+  readonly keepHashes?: boolean;
 }
 
+export const RETENTION_RULES: OptionRules<Retention> = {
+  maxAgeMs: is.required(is.number(1000, Number.MAX_SAFE_INTEGER)),
+  keepHashes: is.boolean,
+};
 /** The validation rule for a `retention` option. */
-export const retentionRule: OptionRule = is.shape({ maxAgeMs: is.required(is.number(1000, Number.MAX_SAFE_INTEGER)) });
+export const retentionRule: OptionRule = is.shape(RETENTION_RULES);
 
 export interface HostPruner {
   /** Command handlers for the host's control socket. */
@@ -48,7 +57,7 @@ export function hostPruner(path: string, audit: (entry: AuditEntry) => void, ret
       async prune({ record: given }) {
         if (!isPruneRecord(given) || given.before > Date.now())
           return { ok: false, detail: 'the request is not a plan of skein prune' };
-        record({ before: given.before, pruned: given.pruned });
+        record({ before: given.before, pruned: given.pruned, ...(given.collapse && { collapse: true }) });
         return { ok: true };
       },
     },
@@ -117,7 +126,8 @@ export function keepExpiring(what: string, { maxAgeMs }: Retention, expire: (bef
   return () => timers.forEach(clearTimeout);
 }
 
-function pruneIntervalMs(maxAgeMs: number): number {
+/** The time between two prunings of what is kept for `maxAgeMs`. */
+export function pruneIntervalMs(maxAgeMs: number): number {
   return Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
 }
 
@@ -125,7 +135,7 @@ function pruneIntervalMs(maxAgeMs: number): number {
 async function keepRetention(
   path: string,
   record: (body: unknown) => void,
-  { maxAgeMs }: Retention,
+  { maxAgeMs, keepHashes = false }: Retention,
   signal: AbortSignal,
 ): Promise<void> {
   const interval = pruneIntervalMs(maxAgeMs);
@@ -133,7 +143,7 @@ async function keepRetention(
     await sleep(delay, undefined, { signal, ref: false });
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const entry = readLedgerLength(path);
-    const plan = await onPruneThread<PrunePlan>({ kind: 'plan', path, before }, signal);
+    const plan = await onPruneThread<PrunePlan>({ kind: 'plan', path, before, collapse: !keepHashes }, signal);
     if (plan.entries + plan.commits > 0) {
       record(plan.record);
       await awaitPruning(path, entry, signal);

@@ -4,14 +4,18 @@
  * An ordinary row has its entries, their Merkle leaves, and the inner tree nodes that those entries complete. A pruned row keeps
  * the leaves, from which the root at any size can still be computed. Of its inner nodes it keeps only the spanning nodes: those
  * whose subtree starts before the row, and which therefore cannot be recomputed from the row's own leaves.
+ *
+ * A collapsed row stands for one complete subtree of pruned entries. It keeps that subtree's root, and the nodes above the root
+ * that its last entry completes.
  */
 import type { DatabaseSync } from 'node:sqlite';
 import { concat } from '../../../core/kernel/index.ts';
-import { LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
+import type { LedgerProofData } from '../../../core/protocol/index.ts';
+import { collapsedLevel, LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
 import { merkleNodesIn, MerkleRange } from '../../../core/structures/merkle.ts';
 import { sha256Each } from '../crypto/sha256-many.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { DamagedBlockError, LEDGER_BLOCK, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
+import { DamagedBlockError, LEDGER_BLOCK, type BlockRow, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 
 /**
  * A row of the `segment` table, with `count` entries starting at index `first`. Each binary column concatenates one field of all
@@ -27,25 +31,32 @@ export interface SegmentRow {
   readonly ends: Uint8Array;
   readonly bodies: Uint8Array;
   readonly pruned?: true;
+  /** Set beside `pruned` if `leaves` is the root of all `count` entries. */
+  readonly collapsed?: true;
 }
+
+/** The third number of a row in a block. */
+const FORMS = { whole: 0, pruned: 1, collapsed: 2 } as const;
 
 const EMPTY_BYTES = new Uint8Array(0);
 const EMPTY = { headers: EMPTY_BYTES, body_hashes: EMPTY_BYTES, ends: EMPTY_BYTES, bodies: EMPTY_BYTES };
 
 export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
   return packBlock(
-    rows.map((row) => ({
-      numbers: [row.first, row.count, row.pruned ? 1 : 0],
-      cells: row.pruned
-        ? [row.leaves, concat(...spanningNodes(row).map((at) => row.nodes.subarray(at, at + LEDGER_HASH_BYTES)))]
-        : [row.leaves, row.nodes, row.headers, row.body_hashes, row.ends, row.bodies],
-    })),
+    rows.map((row): BlockRow => {
+      const { first, count, leaves, nodes } = row;
+      if (row.collapsed) return { numbers: [first, count, FORMS.collapsed], cells: [leaves, nodes] };
+      if (!row.pruned)
+        return { numbers: [first, count, FORMS.whole], cells: [leaves, nodes, row.headers, row.body_hashes, row.ends, row.bodies] };
+      const spanning = spanningNodes(row).map((at) => nodes.subarray(at, at + LEDGER_HASH_BYTES));
+      return { numbers: [first, count, FORMS.pruned], cells: [leaves, concat(...spanning)] };
+    }),
   );
 }
 
 /** Reads the rows of a block. Throws `DamagedBlockError`. */
 export function readSegments(database: DatabaseSync, block: number): readonly SegmentRow[] {
-  return readBlock(database, block).map(({ numbers: [first, count, pruned], cells }): SegmentRow => {
+  return readBlock(database, block).map(({ numbers: [first, count, form], cells }): SegmentRow => {
     const [
       leaves = EMPTY_BYTES,
       nodes = EMPTY_BYTES,
@@ -54,9 +65,13 @@ export function readSegments(database: DatabaseSync, block: number): readonly Se
       ends = EMPTY_BYTES,
       bodies = EMPTY_BYTES,
     ] = cells;
-    if (pruned === 0) return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
-    if (!Number.isSafeInteger(first) || first < 0 || leaves.length !== count * LEDGER_HASH_BYTES)
-      throw new DamagedBlockError(block, 'a pruned row has the wrong size');
+    if (form === FORMS.whole) return { first, count, leaves, nodes, headers, body_hashes: hashes, ends, bodies };
+    const fits =
+      form === FORMS.collapsed
+        ? leaves.length === LEDGER_HASH_BYTES && count === 2 ** collapsedLevel(first + count - 1, nodes)
+        : leaves.length === count * LEDGER_HASH_BYTES;
+    if (!Number.isSafeInteger(first) || first < 0 || !fits) throw new DamagedBlockError(block, 'a pruned row has the wrong size');
+    if (form === FORMS.collapsed) return collapsedRow(first, count, { leaf: leaves, nodes });
     let all: Uint8Array | null = null;
     return {
       ...EMPTY,
@@ -81,6 +96,10 @@ export function prunedRow(rows: readonly Pick<SegmentRow, 'first' | 'count' | 'l
     nodes: Buffer.concat(rows.map(({ nodes }) => nodes)),
     pruned: true,
   };
+}
+
+export function collapsedRow(first: number, count: number, { leaf, nodes }: LedgerProofData): SegmentRow {
+  return { ...EMPTY, first, count, leaves: leaf, nodes, pruned: true, collapsed: true };
 }
 
 /** Returns the id of the last ledger block that starts at or before an entry, or null. */

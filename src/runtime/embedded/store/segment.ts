@@ -197,7 +197,7 @@ export interface StoredEntry extends LedgerEntry, Owner {
   readonly misfit: string | null;
   /** The entry's hash chain value. Only a store with schema version (layout) 1 has it, instead of Merkle nodes. */
   readonly chain: Uint8Array | null;
-  /** Set if the entry was pruned, so that only its leaf and nodes remain. */
+  /** Set if the entry was pruned, so that only its leaf and nodes remain. It may stand for a collapsed subtree. */
   readonly pruned?: true;
   /** Set if the body's hash covers its plain text, and the key is not available. */
   readonly isBodyUnchecked?: true;
@@ -255,7 +255,8 @@ export function* segmentEntries(row: SegmentRow, { realm, host }: Owner): Genera
       misfit: null,
       pruned: true,
     } as const;
-    for (let index = row.first; index < row.first + row.count; index++)
+    const end = row.first + row.count;
+    for (let index = row.collapsed ? end - 1 : row.first; index < end; index++)
       yield { ...prunedFields, index, ...proofDataIn(row, index) };
     return;
   }
@@ -338,13 +339,15 @@ export function toSegmentRow(entries: readonly LedgerEntry[]): SegmentRow {
 }
 
 /** The columns of a row that Merkle proofs need. */
-type ProofRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes'>;
+type ProofRow = Pick<SegmentRow, 'first' | 'count' | 'leaves' | 'nodes' | 'collapsed'>;
 
 function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, index: number): boolean {
   return index >= first && index < first + count;
 }
 
 function proofDataIn(row: ProofRow, index: number): LedgerProofData {
+  if (row.collapsed)
+    return index === row.first + row.count - 1 ? { leaf: row.leaves, nodes: row.nodes } : { leaf: EMPTY_BYTES, nodes: EMPTY_BYTES };
   const at = (index - row.first) * LEDGER_HASH_BYTES;
   const before = merkleNodesIn(row.first);
   return {
@@ -366,8 +369,8 @@ export class Segments {
   readonly #selectRowsAfter: StatementSync;
   readonly #updateBodies: StatementSync;
   /**
-   * An LRU cache of decompressed archive blocks, by id. It is used only for leaves and nodes, which erasing and pruning never
-   * change.
+   * An LRU cache of decompressed archive blocks, by id. It is used only for leaves and nodes, which stay valid when a block is
+   * rewritten. A block that has since taken in a neighbour is read again.
    */
   readonly #blocks = new Map<number, readonly ProofRow[]>();
   #lastRow: ProofRow | null = null;
@@ -392,7 +395,7 @@ export class Segments {
     return last === undefined ? 0 : last.first + last.count;
   }
 
-  /** Returns an entry's leaf and nodes for a proof, even if the entry was pruned. */
+  /** Returns an entry's leaf and nodes for a proof, even if the entry was pruned. Inside a collapsed subtree, both are empty. */
   place(index: number): LedgerProofData | null {
     if (this.#lastRow === null || !containsIndex(this.#lastRow, index)) {
       const row =
@@ -462,7 +465,8 @@ export class Segments {
   #blockRows(index: number): readonly ProofRow[] {
     const block = this.#hasArchive ? blockAt(this.#database, index) : null;
     if (block === null) return [];
-    const rows = this.#blocks.get(block) ?? readSegments(this.#database, block);
+    const cached = this.#blocks.get(block);
+    const rows = cached?.some((row) => containsIndex(row, index)) === true ? cached : readSegments(this.#database, block);
     this.#blocks.delete(block);
     this.#blocks.set(block, rows);
     if (this.#blocks.size > BLOCKS_CACHED) this.#blocks.delete(this.#blocks.keys().next().value!);

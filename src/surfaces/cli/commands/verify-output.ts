@@ -4,6 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { text as readBody } from 'node:stream/consumers';
+import { StoreError } from '../../../core/ports/store.ts';
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { Verification } from '../../../operations/index.ts';
 import type { EntryProofReport } from '../../../operations/ledger/index.ts';
@@ -20,9 +21,9 @@ export function isLedgerSound({ findings }: LedgerReport): boolean {
 
 /**
  * Prints the newest signed checkpoint, and uploads it if `--to` is given. It is meant to be saved and compared later, so piped
- * output is the bare checkpoint, never JSON.
+ * output is the bare checkpoint, never JSON. `keep` tells the ledgers that it is saved.
  */
-export async function printCheckpoint(verified: Verification, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function printCheckpoint(verified: Verification, keep: (checkpoint: string) => Promise<void>, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const [unreachable] = verified.of === 'cluster' ? verified.report.unreached : [];
   if (unreachable !== undefined) throw failure('missing', unreachable.problem, 'skein doctor');
   const [run, sound] = 'name' in verified ? [verified.name, isLedgerSound(verified.report)] : ['--all', verified.report.sound];
@@ -33,6 +34,11 @@ export async function printCheckpoint(verified: Verification, flags: Parsed, sur
       : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
     throw failure(sound ? 'missing' : 'refused', what, `skein verify ${run}`);
   }
+  // A reader without the right to write still gets the checkpoint.
+  await keep(checkpoint).catch((error: unknown) => {
+    if (!(error instanceof StoreError)) throw error;
+    surface.stderr.write(`warning: the checkpoint was not recorded, so a retention may make it unverifiable: ${error.message}\n`);
+  });
   const url = flags.text('to');
   if (url !== null) await putObject(url, checkpoint);
   const json = flags.on('json') && surface.stdout.isTTY;

@@ -28,7 +28,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
       await readFileOrObject(surface, flags.text('keys')),
     ];
     const verified = await deployment.verify({ ledger, all, against, keys });
-    if (flags.on('checkpoint')) return printCheckpoint(verified, flags, surface);
+    if (flags.on('checkpoint')) return printCheckpoint(verified, (text) => deployment.keepCheckpoints(text), flags, surface);
     const text: Reply['text'] = (style) => {
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
       if (verified.of === 'directory') return directoryText(verified.report, style);
@@ -45,10 +45,11 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
   const mismatch = findings.some(({ problem }) => problem === 'record')
     ? `the stored records do not match ${report.memory === undefined ? 'the ledger' : 'their signed logs'}`
     : 'stored files were changed or are missing';
+  const damage = findings.every(({ problem }) => problem === 'pruned') ? 'the checkpoint cannot be compared' : 'the ledger was changed';
   return [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered`
-      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? mismatch : 'the ledger was changed'}`),
+      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? mismatch : damage}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
     signed === 0 ? 'no entries are signed yet' : `signed up to entry ${signed - 1}`,
@@ -63,7 +64,7 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
     ...(erased > 0
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
       : []),
-    ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records; their hashes are kept`] : []),
+    ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records`] : []),
     ...(sound ? journalText(journal, '') : []),
     ...(report.memory === undefined ? [] : [memoryText(report.memory)]),
     style.paint(

@@ -32,8 +32,12 @@ const assistant = agent('assistant', { offers: [Ask] }, async ({ question }, ctx
   return { answer, remembered };
 });
 
-// With strictReplay, a handler that runs again with other data fails instead of getting a stale result.
-export default fleet({ name: 'app', agents: [assistant], strictReplay: true });
+export default fleet({
+  name: 'app',
+  agents: [assistant],
+  strictReplay: true, // a handler that runs again with other data fails instead of getting a stale result
+  retention: { maxAgeMs: 30 * 24 * 3_600_000 }, // deletes the history after 30 days; state and memories stay
+});
 `;
 
 export async function writeStarter(flags: Parsed, surface: Surface): Promise<ExitCode> {

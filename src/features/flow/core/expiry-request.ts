@@ -1,0 +1,15 @@
+/** A request to the flow actor to delete what a fleet's retention has found to be unused. The actor checks it again. */
+export interface ExpiryRequest {
+  readonly do: 'expire';
+  /** States that seem idle, each with its `<agent>/<lane>` and the number of its parts. */
+  readonly idleStates?: readonly (readonly [owner: string, parts: number])[];
+  /** Keys of `STATE_USE_TABLE` that seem too old to matter. */
+  readonly uses?: readonly string[];
+  /**
+   * Keys of the user index, and their next step. An entry that leads to no data becomes `unused`, and is `deleted` if the next
+   * search finds none either. Otherwise it is `used` again, as it is whenever the flow writes it.
+   */
+  readonly index?: { readonly keys: readonly string[]; readonly become: 'unused' | 'used' | 'deleted' };
+  /** Records that a search of the user index has ended. */
+  readonly isSwept?: true;
+}

@@ -1,0 +1,100 @@
+/**
+ * The flow actor's part in a fleet's retention: it deletes idle states, and the entries of the user index that lead to no data.
+ * The fleet finds the candidates outside the actor. Before it deletes one, the actor reads its record again. That read reflects
+ * every write so far, so no message can come between the check and the deletion.
+ */
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { ColdEffects, RecordsInput, StoredRecord } from '../../../core/ports/index.ts';
+import type { ExpiryRequest } from './expiry-request.ts';
+import type { Item } from './items.ts';
+import { isSystemAgent } from './plan.ts';
+import { STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner, type States } from './state.ts';
+import { hashStateOwner, USER_TABLE } from './user-index.ts';
+import type { Workload } from './workload.ts';
+
+export const EXPIRE_READ = '#expire ';
+/** The key in the user index whose value is the time at which its last search ended. */
+export const SWEPT_KEY = 'swept';
+
+/** Whether a state can expire. Skein's own agents and those with `order: 'all'` have few states, and keep them. */
+export function isExpirable(owner: string): boolean {
+  const agent = owner.slice(0, owner.indexOf('/'));
+  return !isSystemAgent(agent) && owner !== `${agent}/all`;
+}
+
+/** The key of a state in `STATE_USE_TABLE`. It is the same for a long lane in its former, unhashed form. */
+export function stateUseKey(owner: string): string {
+  const at = owner.indexOf('/');
+  return hashStateOwner(stateOwner(owner.slice(0, at), owner.slice(at + 1)).owner);
+}
+
+export class Expiry {
+  readonly #work: Workload;
+  readonly #states: States;
+  readonly #idleMs: number | undefined;
+  /** The requests whose records are being read, by the key of that read. */
+  readonly #requests = new Map<string, ExpiryRequest>();
+  #reads = 0;
+  /** Since when the uses of states have been recorded without a break. No state counts as idle from before that time. */
+  #since: Millis = Infinity;
+
+  constructor(work: Workload, states: States) {
+    [this.#work, this.#states, this.#idleMs] = [work, states, work.options.idleStateMs];
+    if (this.#idleMs !== undefined) work.onRemoved = (item, now, out) => this.#recordUse(item, now, out);
+  }
+
+  /**
+   * Takes the stored outline, and returns the fields to add to the new one. A process that records no uses, also one of an
+   * earlier release, writes the outline without them.
+   */
+  load(outline: Json | undefined, now: Millis): { readonly idleSince?: Millis } {
+    if (this.#idleMs === undefined) return {};
+    this.#since = (outline as { readonly idleSince?: Millis } | undefined)?.idleSince ?? now;
+    return { idleSince: this.#since };
+  }
+
+  handle(request: ExpiryRequest, now: Millis, out: ColdEffects): void {
+    const { idleStates = [], uses = [], index, isSwept } = request;
+    if (isSwept) out.put(USER_TABLE, SWEPT_KEY, now);
+    const keys = index?.keys ?? [...uses, ...idleStates.map(([owner]) => stateUseKey(owner))];
+    if (keys.length === 0) return;
+    const key = EXPIRE_READ + (this.#reads += 1);
+    this.#requests.set(key, request);
+    out.read(key, { table: index === undefined ? STATE_USE_TABLE : USER_TABLE, keys: [...new Set(keys)] });
+  }
+
+  read({ key, records }: RecordsInput, now: Millis, out: ColdEffects): void {
+    const { index, idleStates = [] } = this.#requests.get(key)!;
+    this.#requests.delete(key);
+    if (index === undefined) return this.#deleteIdle(idleStates, records, now, out);
+    for (const { key: entry, value } of records)
+      if (index.become !== 'deleted') out.put(USER_TABLE, entry, index.become === 'used');
+      else if (value === false) out.put(USER_TABLE, entry, null);
+  }
+
+  #deleteIdle(states: NonNullable<ExpiryRequest['idleStates']>, uses: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    const idleMs = this.#idleMs;
+    if (idleMs === undefined || this.#since + idleMs > now) return;
+    const inUse = new Set<string>();
+    for (const { key, value } of uses)
+      if ((value as Millis) + idleMs > now) inUse.add(key);
+      else out.put(STATE_USE_TABLE, key, null);
+    if (states.length === 0) return;
+    const withWork = new Set<string>();
+    for (const item of this.#work.items.all()) {
+      const { owner, former = owner } = stateOwner(item.record.agent, this.#work.laneFor(item));
+      withWork.add(owner).add(former);
+    }
+    const idle = states.filter(([owner]) => isExpirable(owner) && !withWork.has(owner) && !inUse.has(stateUseKey(owner)));
+    for (const [owner, parts] of idle) for (let part = 0; part < parts; part++) out.put(STATE_TABLE, stateKey(owner, part), null);
+    // The entry names each state by a hash, because an ordering key may be personal data.
+    for (const [agent, own] of Map.groupBy(idle, ([owner]) => owner.slice(0, owner.indexOf('/'))))
+      out.audit({ kind: 'decision', body: { agent, expired: own.map(([owner]) => stateUseKey(owner)), idle_ms: idleMs } });
+  }
+
+  #recordUse(item: Item, now: Millis, out: ColdEffects): void {
+    const [{ agent, remote }, lane] = [item.record, this.#work.laneFor(item)];
+    if (remote === undefined && lane !== item.id && this.#states.isUsedBy(agent) && isExpirable(`${agent}/${lane}`))
+      out.put(STATE_USE_TABLE, stateUseKey(`${agent}/${lane}`), now);
+  }
+}

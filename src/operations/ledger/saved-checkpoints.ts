@@ -1,0 +1,16 @@
+/** Tells the stores of a state directory which of their checkpoints a user saves. */
+import { existsSync } from 'node:fs';
+import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
+import { policyStore } from '../../platform/policy/ledger.ts';
+import { repositoryPlaces } from '../../runtime/embedded/places.ts';
+import { keepCheckpoint } from '../../runtime/embedded/store/saved-checkpoints.ts';
+import { storePathForOrigin } from './verify-all.ts';
+
+/** Skips the ledgers that are never pruned: those of runs and meshes, which are stored elsewhere, and the policy's. */
+export function keepLocalCheckpoints(home: string, text: string): void {
+  const places = repositoryPlaces(home, process.env, home);
+  for (const { origin, size } of splitNotes(text).flatMap((note) => parseNote(note)?.checkpoint ?? [])) {
+    const store = storePathForOrigin(places, origin);
+    if (existsSync(store) && store !== policyStore(home)) keepCheckpoint(store, size);
+  }
+}
