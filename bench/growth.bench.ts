@@ -1,12 +1,14 @@
 /**
  * Whether a fleet's costs depend on its history: reopening, memory and `skein explain` after 1,000,000 messages, against the same
- * after 100,000. Also the memory of 100,000 handlers that wait for a signal.
+ * after 100,000. Also the memory of 100,000 handlers that wait for a signal, and the costs with a retention after 500,000
+ * messages. `BENCH_MESSAGES=N` measures only the latter, after N messages.
  */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { compiled, type Ran, run } from '../tools/bench/command.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
 import type { PhaseResult } from './growth/fleet.ts';
+import { measureRetention } from './growth/retention.ts';
 
 interface Probe extends PhaseResult {
   readonly explainMs: number;
@@ -14,6 +16,7 @@ interface Probe extends PhaseResult {
 
 const [SMALL, LARGE] = [100_000, 1_000_000];
 const WAITING = 100_000;
+const RETAINED = 500_000;
 const ROUNDS = 3;
 const FLEET = join(import.meta.dirname, 'growth/fleet.ts');
 
@@ -38,6 +41,8 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
     return probes;
   };
   try {
+    const only = process.env.BENCH_MESSAGES;
+    if (only !== undefined) return await measureRetention(node, top, bin, Number(only));
     const [small, large] = [await probeAfter(0, SMALL), await probeAfter(SMALL, LARGE)];
     const grown = (name: string, unit: string, key: keyof Probe): Measurement => ({
       name: `${name} after 1,000,000 messages`,
@@ -53,6 +58,7 @@ export default async function growthBench(): Promise<readonly Measurement[]> {
       grown('`skein explain`', 'ms', 'explainMs'),
       { name: 'Memory with 100,000 waiting handlers', unit: 'MB', samples: [started.rssMb], target: { value: 300 } },
       { name: 'The same once reopened', unit: 'MB', samples: [reopened.rssMb], target: { value: 300 } },
+      ...(await measureRetention(node, top, bin, RETAINED)),
     ];
   } finally {
     rmSync(top, { recursive: true, force: true });

@@ -7,6 +7,7 @@ export type {
   FleetEvent,
   FleetMemoryOptions,
   FleetOptions,
+  FleetRetention,
   OpenFleetOptions,
   RunningFleet,
 } from './features/fleet/types.ts';

@@ -28,7 +28,8 @@ const refund = tool({
 const settings = { model, instructions: 'Help customers with their orders.', tools: { refund } };
 // Set maxHistoryTokens to about three quarters of your model's context. A longer history is compacted.
 const support = chatAgent('support', settings, { price, maxHistoryTokens: 96_000, budget: { usd: 5, perMs: DAY_MS } });
-const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS, strictReplay: true }).open();
+const retention = { maxAgeMs: 30 * DAY_MS }; // of the audit history; conversations stay
+const app = await fleet({ name: 'chat', agents: [support], keepResultsMs: 30 * DAY_MS, retention, strictReplay: true }).open();
 
 // Everybody on this machine is one user. Before you serve others, return the signed-in user's id here, or null.
 // To pass fields of the request to the agent, name them in bodyFields. They are stored with the turn.

@@ -19,7 +19,6 @@ import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget'> {
   readonly shared: SharedFlowOptions;
-  readonly idleStateMs: number | undefined;
 }
 
 /**

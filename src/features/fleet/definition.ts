@@ -116,7 +116,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
   const definition: FleetDefinition = {
     ...parts,
     [FLEET_BRAND]: true,
-    memoryOptions: () => toMemoryOptions(memory, embeddings), // a function, so that logging the definition prints no key
+    // A function, so that logging the definition prints no key.
+    memoryOptions: () => ({ ...toMemoryOptions(memory, embeddings), ...(retention && { retention }) }),
     hasBudget: shared.budget !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),

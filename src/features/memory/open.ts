@@ -206,6 +206,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       telemetry: metrics,
       // Keep no journal, because erased text would survive in its inputs.
       unjournaled: true,
+      ...(options.retention === undefined ? {} : { retention: options.retention }),
       ...(options.bus === undefined ? {} : { bus: options.bus }),
       ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
       // Wraps the SQLite store with the memory's record encoding and encryption, and lets the index see each commit.

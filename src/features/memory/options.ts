@@ -5,6 +5,7 @@ import { withoutNulls } from '../../platform/host-options.ts';
 import type { ConflictRules, MemoryConfig } from './core/index.ts';
 import type { Bus, Membership, NatsPlace } from '../../core/ports/index.ts';
 import type { Envelope, Refusal } from '../../core/protocol/index.ts';
+import { type Retention, retentionRule } from '../../runtime/embedded/store/retention.ts';
 import type { Consistency } from './consistency.ts';
 import { anEmbeddings, aReranker, type Embeddings, type Reranker } from './embedding-options.ts';
 import type { EmbeddingAccount } from './io/vectors/embedder.ts';
@@ -26,6 +27,8 @@ export interface MemoryOptions {
   readonly host?: string;
   /** Conflict rules, sync interval, discovery, quotas and retention. */
   readonly config?: Partial<Omit<MemoryConfig, 'conflicts'>> & { readonly conflicts?: Partial<ConflictRules> };
+  /** How long the memory's ledger is kept. It deletes no memories. Default: without a limit. */
+  readonly retention?: Retention;
   /**
    * With `machine`, shared scopes sync with the other hosts of this state directory. Default: `none`, or `machine` for a member
    * of a consensus group.
@@ -139,6 +142,7 @@ const RULES: OptionRules<MemoryOptions> = {
   realm: is.text,
   host: is.rule('a name that stays inside the state directory', (value) => typeof value === 'string' && isSafeHostName(value)),
   config: is.shape<MemoryConfig>(CONFIG),
+  retention: retentionRule,
   peers: is.oneOf('machine', 'none'),
   nats: (value, name) => (typeof value === 'string' ? is.text : is.object)(value, name), // `openHost` checks the fields
   consistency: is.shape<Consistency>({ read: aLevel, write: aLevel, timeoutMs: is.integer(1, 30_000) }),

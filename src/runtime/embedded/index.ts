@@ -111,7 +111,7 @@ export { MASK, Masker } from './secrets/masker.ts';
 export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
-export { CheckpointCheck, type DueCheckpoint } from './store/checkpoint-check.ts';
+export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/checkpoint-check.ts';
 export { keepCheckpoint, readSavedSizes } from './store/saved-checkpoints.ts';
 export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/subtree-roots.ts';
 export { LedgerPruning } from './store/prune-ledger.ts';

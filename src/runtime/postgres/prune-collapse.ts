@@ -59,7 +59,13 @@ export function keepCheckpoint(database: Database, host: StoredHost, size: numbe
  * Records that a witness is about to go from the checkpoint of size `known` to the one of size `next`, and needs no earlier one.
  * It also forgets the witnesses that have been away for too long.
  */
-export async function keepWitnessed(from: Queryable, { id }: StoredHost, witness: string, known: number, next: number): Promise<void> {
+export async function keepWitnessed(
+  from: Queryable,
+  { id }: StoredHost,
+  witness: string,
+  known: number,
+  next: number,
+): Promise<void> {
   await from.query(
     `WITH forgotten AS (
        DELETE FROM skein.ledger_saved WHERE host = $1 AND starts_with(saved_by, 'witness ') AND CASE WHEN saved_by = $2

@@ -67,10 +67,15 @@ export async function planPrune(snapshot: Queryable, host: StoredHost, before: n
     journal.commits += 1;
     journal.bytes += journalRowBytes(row);
   }
-  const pruning = new LedgerPruning(before, kept, {
-    freedBytes: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
-    decrypt: (entry) => readableEntry(host, entry),
-  }, collapse);
+  const pruning = new LedgerPruning(
+    before,
+    kept,
+    {
+      freedBytes: ({ header, bodyHash, body }) => header.length + bodyHash.length + body!.length,
+      decrypt: (entry) => readableEntry(host, entry),
+    },
+    collapse,
+  );
   const erasures = `${ENTRIES} AND ${IS_ERASURE} AND (e.index < $2 OR e.index = $3) ORDER BY e.index`;
   for await (const row of collapse ? streamRows<EntryRow>(snapshot, erasures, [host.id, settled, newest]) : []) {
     const entry = storedEntry(host, row);
@@ -198,7 +203,12 @@ function pruneJournal(database: Database, host: StoredHost, { before }: PruneRec
  * gone, except the last block of each log, which marks how far the index reaches.
  * - The INSERT stores the new `PruningState`.
  */
-async function recordPruningDone(database: Database, host: StoredHost, entry: number, { before, collapse }: PruneRecord): Promise<void> {
+async function recordPruningDone(
+  database: Database,
+  host: StoredHost,
+  entry: number,
+  { before, collapse }: PruneRecord,
+): Promise<void> {
   const { settled } = await readPruningState(database, host);
   await database.query(
     `WITH next AS (

@@ -22,6 +22,7 @@ import { ledgerWriter, Packet } from '../../../src/runtime/embedded/store/packin
 import { Partition } from '../../../src/runtime/embedded/store/partition.ts';
 import { proveEntry } from '../../../src/runtime/embedded/store/proof.ts';
 import { planPrune } from '../../../src/runtime/embedded/store/prune-plan.ts';
+import { keepCheckpoint } from '../../../src/runtime/embedded/store/saved-checkpoints.ts';
 import { packSegments, prunedRow, readSegments } from '../../../src/runtime/embedded/store/segment-blocks.ts';
 import { readWitness, WitnessFile } from '../../../src/runtime/embedded/store/witness.ts';
 
@@ -103,9 +104,9 @@ function workInBlocks(from: number, to: number, each: number) {
   }
 }
 
-function record(before: number) {
-  const plan = planPrune(path, before);
-  commit([{ kind: 'erasure', id: idOf(0), causation: null, time: 1000, body: canonicalJson(plan.record) }]);
+function record(before: number, collapse = false, time = 1000) {
+  const plan = planPrune(path, before, collapse);
+  commit([{ kind: 'erasure', id: idOf(0), causation: null, time, body: canonicalJson(plan.record) }]);
   return plan;
 }
 
@@ -330,6 +331,130 @@ describe('pruning', () => {
       finish();
       close();
       expect(verifyLedger(copy)).toMatchObject({ findings: [], pruned: 51 });
+    }
+  });
+});
+
+describe('collapsing', () => {
+  const count = (from: string) => change((database) => database.prepare(`SELECT count(*) AS n FROM ${from}`).get()!.n);
+  const problems = (options = {}) => verifyLedger(path, { witness, ...options }).findings.map(({ problem }) => problem);
+
+  function checkpoint(isSaved: boolean) {
+    partition!.submitToWitness();
+    if (isSaved) keepCheckpoint(path, partition!.ledgerLength);
+    return readWitness(witness)!.logs[0]!.note;
+  }
+
+  /** Prunes all but the last two messages before `to`. */
+  function round(from: number, to: number) {
+    workInBlocks(from, to, 7);
+    checkpoint(false);
+    record(to - 2, true, to);
+    finish();
+  }
+
+  function editBlock(edit) {
+    change((database) => {
+      const { id } = database.prepare('SELECT id FROM archive WHERE kind = 0 ORDER BY first').get()!;
+      database.prepare('UPDATE archive SET data = ? WHERE id = ?').run(packSegments(edit(readSegments(database, id))).data, id);
+    });
+  }
+
+  it('keeps the blocks, hashes and checkpoints bounded, across restarts', () => {
+    const sizes = Array.from({ length: 12 }, (_, n) => {
+      round(1 + n * 20, 21 + n * 20);
+      close();
+      open();
+      const hashes = change((database) =>
+        database
+          .prepare('SELECT id FROM archive WHERE kind = 0')
+          .all()
+          .flatMap(({ id }) => readSegments(database, id))
+          .reduce((sum, { leaves }) => sum + leaves.length / 32, 0),
+      );
+      return { blocks: count('archive WHERE kind = 0'), index: count('archive_index'), checkpoints: count('checkpoint'), hashes };
+    });
+    for (const [name, max] of Object.entries({ blocks: 5, index: 5, checkpoints: 5, hashes: 40 }))
+      expect(Math.max(...sizes.map((one) => one[name])), name).toBeLessThanOrEqual(max);
+    expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], entries: 732, pruned: 725 });
+    expect(() => proveEntry(path, 5)).toThrow('was pruned');
+  });
+
+  it('verifies saved checkpoints and those of an earlier release, and tells others apart from tampering', () => {
+    work(1, 4);
+    const early = checkpoint(false);
+    work(4, 6);
+    close();
+    change((database) => database.exec('DROP TABLE saved_checkpoint'));
+    open();
+    work(6, 14);
+    const saved = checkpoint(true);
+    work(14, 18);
+    const unknown = checkpoint(false);
+    round(18, 40);
+    round(40, 60);
+    expect([early, saved, unknown].map((against) => problems({ against }))).toEqual([[], [], ['pruned']]);
+    expect(() => keepCheckpoint(path, 51)).toThrow('was pruned past its checkpoint');
+    const { index, size, leaf, root, path: siblings } = proveEntry(path, partition!.ledgerLength - 2)!;
+    expect(
+      checkInclusion({ index, size, leaf: fromHex(leaf), root: fromHex(root), path: siblings.map(fromHex) }, sha256).ok,
+    ).toBe(true);
+  });
+
+  it('drops the regular checkpoints inside a subtree, and lets a witness that was away continue', () => {
+    work(1, 4);
+    checkpoint(false);
+    const entry = { kind: 'decision', id: idOf(1), causation: null, time: 5, body: '{}' };
+    for (let n = 0; n < 21; n++) commit(Array.from({ length: 1000 }, () => entry));
+    record(10, true);
+    finish();
+    expect([count('checkpoint WHERE size = 10000'), problems()]).toEqual([0, []]);
+    close();
+    expect(verifyLedger(path, { witness })).toMatchObject({ findings: [], witnessed: { size: 21_010 } });
+  });
+
+  it('keeps open work and the entries that prove an erasure', async () => {
+    work(1, 10);
+    const forgot = canonicalJson({ by: 'ann', complete: true, forgot: 'ab', messages: 1 });
+    commit(
+      [
+        { kind: 'erasure', id: idOf(0), causation: null, time: 10, body: '{"erased":[4]}' },
+        { kind: 'decision', id: idOf(0), causation: null, time: 10, body: forgot },
+      ],
+      [{ room: 'flow', table: 'item', key: `a/${idOf(4)}`, version: 1, value: '{}' }],
+    );
+    round(11, 30);
+    round(30, 50);
+    expect(readEntries(path).flatMap(({ index }) => (index < 100 ? [index] : []))).toEqual([9, 10, 11, 27, 28]);
+    expect([await mentions(idOf(4)), problems()]).toEqual([[1, 3], []]);
+  });
+
+  it.each([
+    ['a changed root', (rows) => rows.with(0, { ...rows[0], leaves: sha256(Uint8Array.of(1)) }), 'checkpoint'],
+    ['a removed root', (rows) => rows.slice(1), 'dropped'],
+    ['a root that claims another size', (rows) => rows.with(0, { ...rows[0], count: 3 }), 'changed'],
+  ])('finds %s', (_, edit, problem) => {
+    round(1, 30);
+    close();
+    editBlock(edit);
+    expect(problems()).toContain(problem);
+  });
+
+  it('does not cover up an entry that was removed without a record', () => {
+    workInBlocks(1, 8, 7);
+    editBlock((rows) => rows.with(1, prunedRow([rows[1]])));
+    round(8, 30);
+    round(30, 50);
+    expect(verifyLedger(path).findings).toMatchObject([{ index: 3, problem: 'dropped' }]);
+  });
+
+  it('leaves a sound store after every step', () => {
+    round(1, 20);
+    workInBlocks(20, 40, 5);
+    record(38, true, 40);
+    while (partition!.isHistoryDue) {
+      partition!.maintainHistory();
+      expect(problems()).toEqual([]);
     }
   });
 });

@@ -77,7 +77,9 @@ export async function startHistory(
     const all = await heads();
     for (const head of all.filter(isHeld)) {
       const { database } = head;
-      const { record, entries, commits } = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before, isUpgraded && !keepHashes));
+      const { record, entries, commits } = await inSnapshot(database, (snapshot) =>
+        planPrune(snapshot, head, before, isUpgraded && !keepHashes),
+      );
       if (entries + commits > 0)
         await pruneThroughOwner(database, head, record, (request) => node.ask({ host: head.name }, request, { signal }), signal);
     }

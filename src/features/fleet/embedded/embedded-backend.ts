@@ -119,7 +119,10 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       if (definition.retention !== undefined)
         stopExpiring = (await import('../retention/keep-expiring.ts')).keepRecordsExpiring(definition, {
           partitions: async () => [
-            { store: await flow.host.erasable!(), expire: (request) => askOpenPartition(flow.host, { ...request, do: 'expire' }) },
+            {
+              store: await flow.host.erasable!(),
+              expire: (request) => askOpenPartition(flow.host, { ...request, do: 'expire' }),
+            },
           ],
           warn,
           stopping: stopping.signal,

@@ -20,11 +20,18 @@ export interface ExpiryContext {
 }
 
 /** Returns a function that stops it, and resolves once nothing is being read. */
-export function keepRecordsExpiring(definition: FleetDefinition, { partitions, warn, stopping }: ExpiryContext): () => Promise<void> {
+export function keepRecordsExpiring(
+  definition: FleetDefinition,
+  { partitions, warn, stopping }: ExpiryContext,
+): () => Promise<void> {
   const { retention, idleStateMs, agents } = definition;
   const closed = new AbortController();
   const signal = AbortSignal.any([stopping, closed.signal]);
-  const repeat = async (what: string, ageMs: number, work: (all: readonly ExpiringPartition[]) => Promise<void>): Promise<void> => {
+  const repeat = async (
+    what: string,
+    ageMs: number,
+    work: (all: readonly ExpiringPartition[]) => Promise<void>,
+  ): Promise<void> => {
     let [delay, failure] = [Math.min(pruneIntervalMs(ageMs), FIRST_DELAY_MS_MAX), ''];
     /* oxlint-disable no-await-in-loop -- one search at a time */
     while (await sleep(delay, true, { signal, ref: false }).catch(() => false)) {

@@ -166,7 +166,8 @@ export class UserData {
     for await (const page of this.#store.journal())
       for (const row of page) {
         // With encryption, ids cannot be found by a text search, so every row is a candidate.
-        const mayMatch = cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row) || hasExpiry(row);
+        const mayMatch =
+          cipher !== null || mentions(asBuffer(row.inputs)) || mentions(asBuffer(row.writes)) || hasState(row) || hasExpiry(row);
         if (!mayMatch && !mayBeUnindexed(row)) continue;
         const idCountBefore = this.ids.size;
         const matches = partContents(row, cipher).filter((content) => this.relationToUser(content) !== null);

@@ -72,7 +72,12 @@ export class Expiry {
       else if (value === false) out.put(USER_TABLE, entry, null);
   }
 
-  #deleteIdle(states: NonNullable<ExpiryRequest['idleStates']>, uses: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+  #deleteIdle(
+    states: NonNullable<ExpiryRequest['idleStates']>,
+    uses: readonly StoredRecord[],
+    now: Millis,
+    out: ColdEffects,
+  ): void {
     const idleMs = this.#idleMs;
     if (idleMs === undefined || this.#since + idleMs > now) return;
     const inUse = new Set<string>();

@@ -125,7 +125,16 @@ export {
 export { userFromSession, withUser } from './users.ts';
 export { isExpirable, stateUseKey, SWEPT_KEY } from './expiry.ts';
 export type { ExpiryRequest } from './expiry-request.ts';
-export { PARTS_MAX, STATE_TABLE, STATE_USE_TABLE, type StateChange, stateOwner, type StatePart, statePrefix, stateKey } from './state.ts';
+export {
+  PARTS_MAX,
+  STATE_TABLE,
+  STATE_USE_TABLE,
+  type StateChange,
+  stateOwner,
+  type StatePart,
+  statePrefix,
+  stateKey,
+} from './state.ts';
 export { type AgentStatus, type Counts, type FlowStatus, type OutlinedLimits, readStatus, STATUS_TABLES } from './status.ts';
 export {
   COMPENSATIONS,

@@ -15,8 +15,8 @@ export interface DueCheckpoint {
 
 type Report = (index: number, problem: 'checkpoint' | 'truncated' | 'pruned', detail: string) => void;
 
-/** The ending of a finding about a checkpoint whose size is inside a collapsed subtree. */
-const UNCOMPARABLE_TEXT =
+/** The ending of a finding about a saved checkpoint whose size is inside a collapsed subtree. */
+export const UNCOMPARABLE_TEXT: string =
   'cannot be compared, because the retention has deleted the hashes at that size. That is no sign of tampering, unless ' +
   'skein verify --checkpoint printed it from this store';
 
@@ -43,7 +43,9 @@ export class CheckpointCheck {
     while ((this.#due[this.#next]?.size ?? Infinity) <= range.size) {
       const { size, root, note, what, key } = this.#due[this.#next++]!;
       if (size < range.size) {
-        this.#report(size - 1, 'pruned', `${what} ${UNCOMPARABLE_TEXT}`);
+        // A retention keeps the hashes for a ledger's own checkpoints and for those of its witnesses.
+        if (what === 'the saved checkpoint') this.#report(size - 1, 'pruned', `${what} ${UNCOMPARABLE_TEXT}`);
+        else this.#report(size - 1, 'checkpoint', `${what} cannot be compared: the hashes that were kept for it are gone`);
         continue;
       }
       const report = (detail: string): void => this.#report(size - 1, 'checkpoint', `${what} ${detail}`);

@@ -210,7 +210,9 @@ export class EntryCheck {
   finish(): Omit<LedgerVerdict, 'checkpoint' | 'signed' | 'witnessed'> {
     const erased = this.#erasures.finish(this.find);
     const pruned = this.#prunings.finish(this.find);
-    const findings = this.#findings.toSorted((a, b) => a.index - b.index);
+    // Some reports show only the first finding, so one that is no evidence of damage comes last.
+    const isHarmless = ({ problem }: LedgerFinding): number => Number(problem === 'pruned');
+    const findings = this.#findings.toSorted((a, b) => isHarmless(a) - isHarmless(b) || a.index - b.index);
     const [root, keys] = [hex(this.range.root()), this.#members.keys()];
     const skipped = this.#skipped > 0 ? { skipped: this.#skipped } : {};
     return { sound: findings.length === 0, entries: this.length, ...erased, pruned, root, keys, findings, ...skipped };
@@ -535,7 +537,8 @@ class CheckpointNotesCheck {
   finish(length: number, owner: HostRow | undefined, collapsedSizes: Ranges): void {
     if (this.#layout < 2 || owner === undefined) return;
     for (let size = CHECKPOINT_EVERY; size <= length; size += CHECKPOINT_EVERY)
-      if (size >= this.#from && !this.#sizes.has(size) && !collapsedSizes.has(size)) this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
+      if (size >= this.#from && !this.#sizes.has(size) && !collapsedSizes.has(size))
+        this.#report(size, 'dropped', `the checkpoint at ${size} is missing`);
     if (owner.instance === null && length > 0 && !this.#sizes.has(length))
       this.#report(length, 'dropped', `the checkpoint at ${length}, signed when the host closed, is missing`);
   }

@@ -355,7 +355,8 @@ export class Partition {
   #witnessedSizes(): readonly number[] | null {
     const { witness } = this.#data;
     try {
-      const known = witness === null ? undefined : readWitness(witness.path)?.logs.find((log) => log.origin === this.#signer.name);
+      const known =
+        witness === null ? undefined : readWitness(witness.path)?.logs.find((log) => log.origin === this.#signer.name);
       return [this.#witnessedBefore, parseNote(known?.note ?? '')?.checkpoint.size ?? 0];
     } catch {
       return null;

@@ -66,7 +66,17 @@ function rewrite(database: DatabaseSync, blocks: readonly Block[], collapse: Col
   database.prepare('DELETE FROM archive WHERE id IN (?, ?)').run(head.id, tail.id);
   database
     .prepare('INSERT INTO archive VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)')
-    .run(id, LEDGER_BLOCK, head.first, tail.first + tail.count - head.first, live, from, to, bytes, encryptForStore(database, data));
+    .run(
+      id,
+      LEDGER_BLOCK,
+      head.first,
+      tail.first + tail.count - head.first,
+      live,
+      from,
+      to,
+      bytes,
+      encryptForStore(database, data),
+    );
   const forget = database.prepare('DELETE FROM checkpoint WHERE realm = ? AND host = ? AND size > ? AND size < ?');
   const { realm, host } = collapse.owner;
   for (const { first, count, collapsed } of rows) if (collapsed) forget.run(realm, host, first, first + count);

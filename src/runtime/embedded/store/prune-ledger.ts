@@ -55,6 +55,7 @@ export class LedgerPruning {
     if (isDamaged) this.#counts.keptDamaged += 1;
     else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) this.#considerNeeded(entry);
+    else if (this.#collapse && this.#provesErasure(entry)) return true;
     else if (this.#mentionsUnfinishedWork(entry)) this.#counts.keptOpen += 1;
     else {
       const last = this.#ranges.at(-1);
@@ -103,6 +104,15 @@ export class LedgerPruning {
     else if (this.inherit(entry)) this.#oldRecords.push(index);
     // The erasure's own entry stays, as the proof that it happened.
     else for (const at of erasedIndexes(body, index)) if (this.#bodiless.delete(at)) this.#ranges.push({ from: at, to: at + 1 });
+  }
+
+  /** Whether it is the entry with which the erasure of a user ends. */
+  #provesErasure(entry: StoredEntry): boolean {
+    if (entry.header[1] !== LEDGER_KINDS.decision) return false;
+    const body = asBuffer((this.#storage.decrypt?.(entry) ?? entry).body!);
+    return (
+      body.includes('"forgot":') && /,"complete":(?:true|false),"forgot":"[0-9a-f]+","messages":\d+\}$/.test(body.toString())
+    );
   }
 
   #mentionsUnfinishedWork(entry: StoredEntry): boolean {

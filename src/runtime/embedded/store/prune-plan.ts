@@ -37,14 +37,25 @@ export function planPrune(path: string, before: number, collapse = false): Prune
  * Selects the ledger entries to prune, and estimates the space that each frees. For an archived entry, that is the average
  * compressed size.
  */
-function planLedger(database: DatabaseSync, owner: HostRow, before: number, unfinishedKeys: ReadonlySet<string>, collapse: boolean): LedgerPruning {
+function planLedger(
+  database: DatabaseSync,
+  owner: HostRow,
+  before: number,
+  unfinishedKeys: ReadonlySet<string>,
+  collapse: boolean,
+): LedgerPruning {
   const stored = hasArchive(database) ? database.prepare(LEDGER_SIZE).get()! : null;
   const archivedEntries = Number(stored?.['entries'] ?? 0);
   const blockBytesEach = Number(stored?.['bytes'] ?? 0) / Math.max(1, Number(stored?.['live']) || 0);
-  const pruning = new LedgerPruning(before, unfinishedKeys, {
-    freedBytes: ({ index, header, body }) =>
-      index < archivedEntries ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
-  }, collapse);
+  const pruning = new LedgerPruning(
+    before,
+    unfinishedKeys,
+    {
+      freedBytes: ({ index, header, body }) =>
+        index < archivedEntries ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
+    },
+    collapse,
+  );
   const segments = new Segments(database, owner);
   const newest = collapse && stored !== null ? database.prepare('SELECT entry FROM pruning').get() : undefined;
   for (const found of newest === undefined ? [] : segments.entries(Number(newest['entry']), 1)) {

@@ -47,7 +47,10 @@ export function packSegments(rows: readonly SegmentRow[]): PackedBlock {
       const { first, count, leaves, nodes } = row;
       if (row.collapsed) return { numbers: [first, count, FORMS.collapsed], cells: [leaves, nodes] };
       if (!row.pruned)
-        return { numbers: [first, count, FORMS.whole], cells: [leaves, nodes, row.headers, row.body_hashes, row.ends, row.bodies] };
+        return {
+          numbers: [first, count, FORMS.whole],
+          cells: [leaves, nodes, row.headers, row.body_hashes, row.ends, row.bodies],
+        };
       const spanning = spanningNodes(row).map((at) => nodes.subarray(at, at + LEDGER_HASH_BYTES));
       return { numbers: [first, count, FORMS.pruned], cells: [leaves, concat(...spanning)] };
     }),

@@ -347,7 +347,9 @@ function containsIndex({ first, count }: Pick<SegmentRow, 'first' | 'count'>, in
 
 function proofDataIn(row: ProofRow, index: number): LedgerProofData {
   if (row.collapsed)
-    return index === row.first + row.count - 1 ? { leaf: row.leaves, nodes: row.nodes } : { leaf: EMPTY_BYTES, nodes: EMPTY_BYTES };
+    return index === row.first + row.count - 1
+      ? { leaf: row.leaves, nodes: row.nodes }
+      : { leaf: EMPTY_BYTES, nodes: EMPTY_BYTES };
   const at = (index - row.first) * LEDGER_HASH_BYTES;
   const before = merkleNodesIn(row.first);
   return {

@@ -23,7 +23,12 @@ export function isLedgerSound({ findings }: LedgerReport): boolean {
  * Prints the newest signed checkpoint, and uploads it if `--to` is given. It is meant to be saved and compared later, so piped
  * output is the bare checkpoint, never JSON. `keep` tells the ledgers that it is saved.
  */
-export async function printCheckpoint(verified: Verification, keep: (checkpoint: string) => Promise<void>, flags: Parsed, surface: Surface): Promise<ExitCode> {
+export async function printCheckpoint(
+  verified: Verification,
+  keep: (checkpoint: string) => Promise<void>,
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
   const [unreachable] = verified.of === 'cluster' ? verified.report.unreached : [];
   if (unreachable !== undefined) throw failure('missing', unreachable.problem, 'skein doctor');
   const [run, sound] = 'name' in verified ? [verified.name, isLedgerSound(verified.report)] : ['--all', verified.report.sound];

@@ -9,6 +9,7 @@ import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { displayName } from '../../../platform/host-address.ts';
+import { UNCOMPARABLE_TEXT } from '../../../runtime/embedded/store/checkpoint-check.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -64,7 +65,9 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
   const mismatch = findings.some(({ problem }) => problem === 'record')
     ? `the stored records do not match ${report.memory === undefined ? 'the ledger' : 'their signed logs'}`
     : 'stored files were changed or are missing';
-  const damage = findings.every(({ problem }) => problem === 'pruned') ? 'the checkpoint cannot be compared' : 'the ledger was changed';
+  const damage = findings.every(({ problem }) => problem === 'pruned')
+    ? 'the checkpoint cannot be compared'
+    : 'the ledger was changed';
   return [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered${skipped === undefined ? '' : SINCE}`
@@ -101,7 +104,12 @@ function directoryText({ sound, root, ledgers, findings, memories }: FleetLedger
       ? 'there are no ledgers yet: skein run creates the first'
       : sound
         ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing${isPartial(ledgers) ? SINCE : ''}`
-        : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
+        : style.paint(
+            'alarm',
+            findings.length === 0 && ledgers.every(isUndamaged)
+              ? 'verification is incomplete'
+              : 'verification failed: at least one ledger was changed or is missing',
+          ),
     ...ledgers.flatMap(({ name, entries, witnessed, finding, journal, skipped }) => {
       const countersigned = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
       return [
@@ -129,7 +137,7 @@ function clusterText(
   const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
   // Used only if verification did not pass. If nothing was found wrong, some part could not be checked.
   const verdict =
-    findings.length === 0 && ledgers.every((one) => one.sound)
+    findings.length === 0 && ledgers.every(isUndamaged)
       ? 'is incomplete'
       : `failed: a ${memories?.some((one) => one.findings.length > 0) === true ? 'memory' : 'ledger or blob'} was changed or is missing`;
   return [
@@ -161,6 +169,10 @@ function clusterText(
       ? `compared with the witnesses of ${compared.join(', ')}`
       : 'no witness was reached: without --against, a ledger that was rewritten in the database is not detected',
   ];
+}
+
+function isUndamaged({ sound, finding }: FleetLedgers['ledgers'][number]): boolean {
+  return sound || finding?.endsWith(UNCOMPARABLE_TEXT) === true;
 }
 
 /** Describes how the journal and the stored records compare with the ledger. `journal` is undefined if they were not checked. */

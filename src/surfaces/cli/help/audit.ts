@@ -37,7 +37,10 @@ export const AUDIT: Commands = {
         help: 'Trusted public keys, one per line',
         default: 'the keys stored with the ledger',
       },
-      checkpoint: { type: 'boolean', help: 'Print the newest signed checkpoint; with --all, one that covers every ledger' },
+      checkpoint: {
+        type: 'boolean',
+        help: 'Print the newest signed checkpoint, and keep it verifiable under a retention; with --all, one for every ledger',
+      },
       to: {
         type: 'string',
         value: 'URL',

@@ -10,6 +10,7 @@ import type { Shard, ShardDefinition, ShardWork } from 'skein';
 
 const FREE_PERCENT_MIN = Number(process.env['FREE_PERCENT_MIN'] ?? 10);
 const PROBE_MS = 30_000;
+const retention = { maxAgeMs: 30 * 24 * 3_600_000 }; // each shard deletes its history after 30 days
 
 async function measureDisk() {
   const { bavail, blocks, bsize } = await statfs('.');
@@ -37,6 +38,7 @@ async function heal({ shard }: ShardWork) {
 
 const infrastructure: ShardDefinition = {
   name: 'infrastructure',
+  retention,
   scope: { domain: 'infrastructure' },
   work: { self_healing: heal, capacity_planning: planCapacity },
   // Only the application shard may ask this one for a repair.
@@ -52,6 +54,7 @@ const infrastructure: ShardDefinition = {
 
 const application: ShardDefinition = {
   name: 'application',
+  retention,
   scope: { domain: 'application' },
   work: {
     self_healing: heal,
@@ -73,6 +76,7 @@ const application: ShardDefinition = {
 
 const preventive: ShardDefinition = {
   name: 'preventive',
+  retention,
   kind: 'workload',
   scope: { workload: 'preventive' },
   // To add a hot standby: skein shards spawn shards.mts preventive --name preventive-2

@@ -1,0 +1,53 @@
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
+import { agent, defineContract, fleet, openFlow, Type } from '../../../../src/index.ts';
+import { readEntries } from '../../../../src/runtime/embedded/store/entries.ts';
+import { journalRows } from '../../../../src/runtime/embedded/store/journal-rows.ts';
+import { withSnapshot } from '../../../../src/runtime/embedded/store/reading.ts';
+import { embeddedPlace } from '../places.ts';
+import { retentionTests } from '../retention.ts';
+
+function newPlace() {
+  const [place, realNow] = [embeddedPlace(), Date.now];
+  const store = join(partitionDirectory(place.home, 'shop', 0), 'store.db');
+  let aheadMs = 0;
+  Date.now = () => realNow() + aheadMs;
+  onTestFinished(() => void (Date.now = realNow));
+  return {
+    ...place,
+    expireKeys: () => void (aheadMs += 2 * 24 * 3_600_000),
+    ledger: () => readEntries(store).map(({ body }) => Buffer.from(body ?? []).toString()),
+    journal: () =>
+      withSnapshot(store, (database) => Array.from(journalRows(database), (row) => Buffer.from(row.inputs).toString()).join()),
+    userIndex: () =>
+      withSnapshot(store, (database) => JSON.stringify(database.prepare(`SELECT key FROM record WHERE "table" = 'user'`).all())),
+    rows() {
+      const counts = {};
+      for (const file of readdirSync(place.home, { recursive: true }).filter((name) => name.endsWith('.db'))) {
+        using database = new DatabaseSync(join(place.home, file), { readOnly: true, timeout: 5000 });
+        for (const { name } of database.prepare(`SELECT name FROM sqlite_schema WHERE type = 'table'`).all()) {
+          const query =
+            name === 'record'
+              ? `SELECT 'record ' || room || '/' || "table" AS name, count(*) AS n FROM record GROUP BY 1`
+              : `SELECT '${name}' AS name, ${name === 'archive' ? 'total(live) + total(bytes) / 1000' : 'count(*)'} AS n FROM ${name}`;
+          for (const row of database.prepare(query).all()) counts[row.name] = (counts[row.name] ?? 0) + row.n;
+        }
+      }
+      return counts;
+    },
+  };
+}
+
+describe('with a retention in an embedded fleet', { timeout: 600_000 }, () => {
+  retentionTests(newPlace);
+
+  it('idleStateMs is checked, and only a fleet takes it', async () => {
+    const Ask = defineContract('ask', Type.Object({}));
+    const options = { name: 'shop', agents: [agent('desk', { offers: [Ask] }, () => null)] };
+    expect(() => fleet({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 5 } })).toThrow('idleStateMs');
+    await expect(openFlow({ ...options, retention: { maxAgeMs: 1000, idleStateMs: 1000 } })).rejects.toThrow('idleStateMs');
+  });
+});

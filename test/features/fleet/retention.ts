@@ -1,0 +1,99 @@
+// What a retention does to a fleet, for a state directory and for a cluster. `place.rows()` counts the rows of each table.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it, vi } from 'vitest';
+import { userHash } from '../../../src/core/protocol/user-key.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { cli, expectVerified } from './erasure.ts';
+import { newHome } from './running-fleets.ts';
+
+const schema = Type.Object({ who: Type.String(), how: Type.String() });
+const Visit = defineContract('visit', schema, { user: 'who', orderingKey: 'who' });
+const Seen = defineContract('seen', Type.Object({}));
+const perKey = { concurrency: 1, budget: { tokens: 1000, perMs: 1000 } };
+let isFixed = false;
+
+const desk = agent('desk', { offers: [Visit], outputs: [Seen], state: 0, perKey }, async ({ how }, ctx) => {
+  if (how === 'fail' && !isFixed) throw new NonRetryableError('broken');
+  if (how === 'wait') await ctx.waitForSignal('go');
+  if (how !== 'count') return ctx.state;
+  await ctx.write(await ctx.step('think', () => 'text'));
+  await ctx.sleep(1);
+  ctx.spend({ tokens: 1 });
+  ctx.setState(ctx.state + 1);
+  ctx.emit(Seen, {});
+  return ctx.state;
+});
+const shop = (retention, more = {}) => fleet({ name: 'shop', agents: [desk], retention, ...more });
+const eventually = (check) => vi.waitFor(check, { timeout: 240_000, interval: 500 });
+const visit = (app, who, how = 'count') => app.call(Visit, { who, how });
+
+export function retentionTests(newPlace) {
+  it('no table grows with the messages and users, and a saved checkpoint still verifies', async () => {
+    const place = await newPlace();
+    const app = await place.open(shop({ maxAgeMs: 1000, idleStateMs: 1000 }, { keepResultsMs: 1000, keepOutputs: 1 }));
+    const saved = join(newHome(), 'checkpoint');
+    const round = async (name, count) => {
+      await Promise.all(
+        Array.from({ length: count }, (_, n) => app.send(Visit, { who: `${name} ${n}`, how: 'count' }, { id: `${name}-${n}` })),
+      );
+      await app.settled();
+      place.expireKeys();
+    };
+    await round('first', 5);
+    await eventually(async () => {
+      const { code, out } = await cli(place, 'verify', '--all', '--checkpoint');
+      expect(code).toBe(0);
+      writeFileSync(saved, out);
+    });
+    // Any table that kept one row for each message would exceed this. The ledger keeps a few rows for each level of its tree.
+    await round('second', 150);
+    await eventually(async () => {
+      const rows = await place.rows();
+      expect(rows['record flow/outline']).toBeGreaterThan(0);
+      expect(Object.entries(rows).filter(([, count]) => count > 100)).toEqual([]);
+      for (const table of ['state', 'state-use', 'result', 'view', 'key-budget'])
+        expect(rows[`record flow/${table}`], table).toBeUndefined();
+      expect(rows['record flow/user']).toBeLessThan(10);
+    });
+    await app.close();
+    const { code, out } = await cli(place, 'verify', '--all', '--against', saved);
+    expect(code, out).toBe(0);
+  });
+
+  it('idle state expires, but not while its key has work or a dead letter', async () => {
+    isFixed = false;
+    const place = await newPlace();
+    const before = await place.open(shop(undefined));
+    await Promise.all(['idle', 'waiting', 'failed', 'delayed'].map((who) => visit(before, who)));
+    const waiting = await before.send(Visit, { who: 'waiting', how: 'wait' });
+    await before.send(Visit, { who: 'delayed', how: 'read' }, { delayMs: 3_600_000 });
+    const failed = await before.send(Visit, { who: 'failed', how: 'fail' });
+    await expect(before.result(failed.id)).rejects.toThrow('broken');
+    await before.close();
+    const app = await place.open(shop({ maxAgeMs: 3_600_000, idleStateMs: 1000 }));
+    await eventually(async () => expect((await place.rows())['record flow/state']).toBe(3));
+    await app.signal(waiting.id, 'go', null);
+    expect([await app.result(waiting.id), await visit(app, 'idle', 'read')]).toEqual([1, 0]);
+    expect([await visit(app, 'failed', 'read'), await visit(app, 'delayed', 'read')]).toEqual([1, 1]);
+    expect((await place.ledger()).filter((body) => body.includes('"expired"'))[0]).toMatch(
+      /"agent":"desk","expired":\["[0-9a-f]{40}"\]/,
+    );
+    expect(await app.forgetUser('idle')).toMatchObject({ unreached: [] });
+    expect(await place.journal()).not.toContain('idle\\"');
+    await expectVerified(place);
+  });
+
+  it('state stays unless asked, and so do the index entries that an erasure needs', async () => {
+    const place = await newPlace();
+    const app = await place.open(shop({ maxAgeMs: 1000 }, { keepResultsMs: 1000 }));
+    await Promise.all([visit(app, 'ann'), visit(app, 'bob', 'read')]);
+    await eventually(async () => expect(await place.userIndex()).not.toContain(userHash('bob')));
+    expect(await place.userIndex()).toContain(`user/${userHash('ann')}/message/`);
+    expect(await visit(app, 'ann', 'read')).toBe(1);
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await place.rows()).not.toHaveProperty(['record flow/state']);
+    expect(await place.rows()).not.toHaveProperty(['record flow/output']);
+    await expectVerified(place);
+  });
+}
