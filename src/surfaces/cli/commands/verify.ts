@@ -9,6 +9,7 @@ import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { displayName } from '../../../platform/host-address.ts';
+import { UNCOMPARABLE_TEXT } from '../../../runtime/embedded/store/checkpoint-check.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -28,7 +29,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
       await readFileOrObject(surface, flags.text('keys')),
     ];
     const verified = await deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
-    if (flags.on('checkpoint')) return printCheckpoint(verified, flags, surface);
+    if (flags.on('checkpoint')) return printCheckpoint(verified, (text) => deployment.keepCheckpoints(text), flags, surface);
     const text: Reply['text'] = (style) => {
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
       if (verified.of === 'directory') return directoryText(verified.report, style);
@@ -64,10 +65,13 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
   const mismatch = findings.some(({ problem }) => problem === 'record')
     ? `the stored records do not match ${report.memory === undefined ? 'the ledger' : 'their signed logs'}`
     : 'stored files were changed or are missing';
+  const damage = findings.every(({ problem }) => problem === 'pruned')
+    ? 'the checkpoint cannot be compared'
+    : 'the ledger was changed';
   return [
     sound
       ? `${style.paint('strong', name)}  ${plural(entries, 'ledger entry', 'ledger entries')}, none changed, dropped or reordered${skipped === undefined ? '' : SINCE}`
-      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? mismatch : 'the ledger was changed'}`),
+      : style.paint('alarm', `${name}: ${isLedgerSound(report) ? mismatch : damage}`),
     ...findings.map(({ problem, detail }) => `  ${style.paint('alarm', problem)}  ${clean(detail)}`),
     `root  ${style.paint('dim', root)}`,
     signed === 0 ? 'no entries are signed yet' : `signed up to entry ${signed - 1}`,
@@ -82,7 +86,7 @@ function ledgerText(name: string, report: LedgerReport, style: Style): string[] 
     ...(erased > 0
       ? [`${plural(erased, 'body', 'bodies')} erased; their hashes are kept`, ...erasures.map((one) => `  ${one}`)]
       : []),
-    ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records; their hashes are kept`] : []),
+    ...(pruned > 0 ? [`${plural(pruned, 'entry', 'entries')} pruned, as the ledger records`] : []),
     ...skippedText(report, ''),
     ...(sound ? journalText(journal, '') : []),
     ...partialText([report]),
@@ -100,7 +104,12 @@ function directoryText({ sound, root, ledgers, findings, memories }: FleetLedger
       ? 'there are no ledgers yet: skein run creates the first'
       : sound
         ? `${style.paint('strong', plural(ledgers.length, 'ledger'))}, none changed, truncated or missing${isPartial(ledgers) ? SINCE : ''}`
-        : style.paint('alarm', 'verification failed: at least one ledger was changed or is missing'),
+        : style.paint(
+            'alarm',
+            findings.length === 0 && ledgers.every(isUndamaged)
+              ? 'verification is incomplete'
+              : 'verification failed: at least one ledger was changed or is missing',
+          ),
     ...ledgers.flatMap(({ name, entries, witnessed, finding, journal, skipped }) => {
       const countersigned = witnessed === 0 ? 'not countersigned' : `countersigned up to entry ${witnessed - 1}`;
       return [
@@ -128,7 +137,7 @@ function clusterText(
   const compared = witnesses.filter(({ problem }) => problem === null).map(({ name }) => clean(name));
   // Used only if verification did not pass. If nothing was found wrong, some part could not be checked.
   const verdict =
-    findings.length === 0 && ledgers.every((one) => one.sound)
+    findings.length === 0 && ledgers.every(isUndamaged)
       ? 'is incomplete'
       : `failed: a ${memories?.some((one) => one.findings.length > 0) === true ? 'memory' : 'ledger or blob'} was changed or is missing`;
   return [
@@ -160,6 +169,10 @@ function clusterText(
       ? `compared with the witnesses of ${compared.join(', ')}`
       : 'no witness was reached: without --against, a ledger that was rewritten in the database is not detected',
   ];
+}
+
+function isUndamaged({ sound, finding }: FleetLedgers['ledgers'][number]): boolean {
+  return sound || finding?.endsWith(UNCOMPARABLE_TEXT) === true;
 }
 
 /** Describes how the journal and the stored records compare with the ledger. `journal` is undefined if they were not checked. */
