@@ -19,6 +19,18 @@ it('verifies, explains, replays, proves and forks the run of the guide', async (
   const proven = await project.run('node check-proof.mjs ../proof.json .skein/runs/1/host.pub');
   expect(proven.stdout).toMatch(/^entry 3 is in the log/);
 
+  expect((await project.run('skein backup ../first.backup --incremental')).code).toBe(0);
   await succeeds('Fork a run');
   expect((await project.run('git show skein/2:hello.txt')).stdout).toBe('hello\n');
+
+  // Only the new run is verified again, and the chain restores both.
+  const { ledgers } = JSON.parse((await project.run('skein backup ../second.backup --since ../first.backup')).stdout);
+  expect(ledgers.map(({ name, sound, skipped }) => [name, sound, skipped > 0])).toEqual([
+    ['run/1', true, true],
+    ['run/2', true, false],
+  ]);
+  const restored = await project.run(
+    'git init -q ../copy && cd ../copy && skein restore ../second.backup && git show skein/2:hello.txt',
+  );
+  expect([restored.code, restored.stdout.endsWith('hello\n')]).toEqual([0, true]);
 }, 180_000);

@@ -9,7 +9,7 @@ import { buffer } from 'node:stream/consumers';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePort } from '../../src/features/run/workspace/io/index.ts';
-import { getObject, putObject } from '../../src/operations/object-storage.ts';
+import { getObject, putObject, withObjectStorage } from '../../src/operations/object-storage.ts';
 import { cli, expectVerified, shop, visit } from '../features/fleet/erasure.ts';
 import { embeddedPlace } from '../features/fleet/places.ts';
 import { newHome } from '../features/fleet/running-fleets.ts';
@@ -86,6 +86,13 @@ it.skipIf(spawnSync('weed', ['version']).error !== undefined)('backups and check
   expect(await cli(last, 'verify', '--all', '--since', 's3://audit/checkpoint')).toMatchObject({ code: 0, partial: true });
   await putObject('s3://audit/alone/1', Readable.from([await getObject('s3://audit/chain/1', buffer)]));
   expect((await cli(unfinished, 'restore', 's3://audit/alone/1')).what).toContain('s3://audit/alone/0 is missing');
+
+  await withObjectStorage(async (storage) => {
+    const sink = await storage.create('s3://audit/abandoned', () => 0);
+    await sink.write(bulk);
+    await sink.abandon();
+    expect(await storage.open('s3://audit/abandoned')).toBeNull();
+  });
 
   const large = randomBytes(20 * 2 ** 20);
   await putObject('s3://audit/parts', Readable.from([large]));
