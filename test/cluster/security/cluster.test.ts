@@ -9,6 +9,7 @@ import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../
 import { connectNats } from '../../../src/runtime/nats/client.ts';
 import { NatsRequests } from '../../../src/runtime/nats/requests.ts';
 import { hasCluster, until, useCluster } from '../cluster.ts';
+import { withJournalText } from '../../features/fleet/erasure.ts';
 
 const CARD = '4000-0566-5566-5556';
 const NOTE = 'a-readable-note';
@@ -30,7 +31,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
   const newKey = (cluster, name) => `file:${cluster.write(name, `${randomBytes(32).toString('base64')}\n`)}`;
   const dumpHas = async ({ store }) => {
     await servers.postgres.program('pg_dump', store, '-f', 'dump.sql');
-    const dump = readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8');
+    const dump = withJournalText(readFileSync(`${servers.postgres.directory}/dump.sql`, 'utf8'));
     return (text) => dump.includes(text) || dump.includes(Buffer.from(text).toString('hex'));
   };
 
@@ -135,6 +136,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
     );
     ids.push(await send({}));
     await rotateKeys(database, 'bank', first, second);
+    await expect(rotateKeys(database, 'bank', second)).rejects.toThrow(/still have the earlier master key.*: a\. Restart/);
     await a.close();
     const waiting = await dumpHas(cluster);
     expect([waiting(CARD), waiting(NOTE)]).toEqual([false, encrypt === 'fields']);
@@ -150,6 +152,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the security of a cluste
       [15, 5000 * CARD.length, 0].map((size) => ({ card: CARD, size })),
     );
     expect((await dumpHas(cluster))(CARD)).toBe(false);
+    expect(await rotateKeys(database, 'bank', second)).toBe(3);
   });
 
   it.each(['all', 'fields'])(
