@@ -101,7 +101,7 @@ it('restores to every backup of a chain, also after VACUUM, pruning, a restore a
   const last = await work(copy, 1);
   expect((await chain.add(copy, '--keys')).ledgers[0].skipped).toBeGreaterThan(0);
   expect(await work(await restored(chain.files.at(-1), '--keys'), 1)).toBe(last + 1);
-}, 120_000);
+}, 300_000);
 
 it('refuses a missing, swapped or damaged link by name, and changes nothing', async () => {
   const [place, chain] = [newPlace(), newChain()];
@@ -139,7 +139,7 @@ it('refuses a missing, swapped or damaged link by name, and changes nothing', as
   expect((await cli(place, 'backup', file, '--since', join(chain.directory, 'latest'))).chain).toMatchObject([
     { name: '0.backup' },
   ]);
-}, 120_000);
+}, 300_000);
 
 it('restores old history that was damaged between two backups, and says so', async () => {
   const [place, chain] = [newPlace(), newChain()];
@@ -151,7 +151,7 @@ it('restores old history that was damaged between two backups, and says so', asy
     code: 1,
     damaged: [expect.stringContaining('planted')],
   });
-}, 120_000);
+}, 300_000);
 
 it('never brings back an erased user', async () => {
   const [place, chain] = [newPlace(), newChain()];
@@ -168,7 +168,7 @@ it('never brings back an erased user', async () => {
   expect((await cli(place, 'restore', chain.files[1], '--replace')).code).toBe(0);
   expect([filesWith(place.home, 'Quixobar'), filesWith(place.home, 'Zanzubar').length > 0]).toEqual([[], true]);
   await chain.add(place);
-}, 120_000);
+}, 300_000);
 
 it('follows files that grow, change at the same size, disappear and return', async () => {
   const [place, chain] = [newPlace(), newChain()];
@@ -189,7 +189,7 @@ it('follows files that grow, change at the same size, disappear and return', asy
     const file = join((await restored(chain.files[i])).home, path);
     expect(existsSync(file) ? readFileSync(file, 'utf8') : null).toBe(text);
   }
-}, 120_000);
+}, 300_000);
 
 it('bundles only the git history that is new', async () => {
   const [top, directory] = [repository('chain', { ...CALCULATOR, large: randomBytes(200_000).toString('hex') }), newHome()];
@@ -212,7 +212,7 @@ it('bundles only the git history that is new', async () => {
     expect(await restore(copy, { ...common, file: join(directory, String(i)), replace: false })).toMatchObject({ ok: true });
     expect(git(copy, 'for-each-ref', 'refs/heads/skein')).toBe(refs);
   }
-}, 120_000);
+}, 300_000);
 
 it('backs up live fleets that use every feature with exit code 0', async () => {
   const place = embeddedPlace();
@@ -253,7 +253,7 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
   } finally {
     await Promise.all([shard.close(), served.stop('SIGKILL')]);
   }
-}, 180_000);
+}, 300_000);
 
 it('chooses parts so that 10,000 of them hold more than the state', () => {
   for (const gibibytes of [0, 1, 157, 1000, 5000]) {

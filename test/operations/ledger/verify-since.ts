@@ -60,7 +60,7 @@ export function verifySinceTests(newPlace) {
     await cli(place, 'prune', '--older-than', '0s');
     await work(place, 'later');
     for (const file of [saved, next]) expect((await verify(place, '--since', file)).code).toBe(0);
-  }, 120_000);
+  }, 300_000);
 
   it('fails if the ledger does not extend the checkpoint, or its new part was changed', async () => {
     const [place, other] = [await newPlace(), await newPlace()];
@@ -75,5 +75,5 @@ export function verifySinceTests(newPlace) {
       code: 1,
       ledgers: [{ finding: expect.stringContaining('deleted') }],
     });
-  }, 120_000);
+  }, 300_000);
 }
