@@ -47,6 +47,7 @@ export {
   ledgerLeaf,
   ledgerLeafFromHash,
   decodeLedgerHeader,
+  collapsedLevel,
   erasedIndexes,
   LEDGER_HASH_BYTES,
   readLedgerKind,

@@ -117,11 +117,15 @@ export { MASK, Masker } from './secrets/masker.ts';
 export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
-export { CheckpointCheck, type DueCheckpoint } from './store/checkpoint-check.ts';
+export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/checkpoint-check.ts';
+export { keepCheckpoint, readSavedSizes } from './store/saved-checkpoints.ts';
+export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/subtree-roots.ts';
 export { LedgerPruning } from './store/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';
 export {
+  RETENTION_RULES,
   retentionRule,
+  pruneIntervalMs,
   type Retention,
   awaitPruning,
   readLedgerLength,
@@ -157,7 +161,8 @@ export { type JournalRow, parseInputs, journalRows } from './store/journal-rows.
 export { type StoredEntry, storedEntries } from './store/segment.ts';
 export { inputsIn, matchingEntries, type MentionsOptions, commitWrites, sourceJournalRow } from './store/history-mentions.ts';
 export { prunedBefore } from './store/history-blocks.ts';
-export { findEntryDefect, EntryCheck, withJournal } from './store/ledger-check.ts';
+export { findEntryDefect, EntryCheck, verifySnapshot, withJournal } from './store/ledger-check.ts';
+export { findResumePoint, type ResumePoint, type TreeHead } from './store/ledger-resume.ts';
 export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
 export { PrunedEntryError } from './store/proof.ts';
 export {

@@ -13,9 +13,11 @@ import { checkConsistency, checkInclusion, consistencyPath, inclusionPath } from
 import { sha256 } from '../embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../embedded/store/host-key.ts';
 import { findEntryDefect } from '../embedded/store/ledger-check.ts';
+import { findResumePoint, type ResumePoint } from '../embedded/store/ledger-resume.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
+import { subtreeSize } from '../embedded/store/subtree-roots.ts';
 import type { Queryable } from './database.ts';
 import { ENTRIES, isEncryptedLater, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
 
@@ -122,9 +124,22 @@ export async function proveEntry(from: Queryable, head: LedgerHead, index: numbe
   };
 }
 
+/** Returns the point from which a verification can continue after `trusted`, or null. See `findResumePoint`. */
+export async function resumePoint(
+  from: Queryable,
+  host: StoredHost,
+  trusted: Root,
+  earlier: readonly Root[],
+): Promise<ResumePoint | null> {
+  const last = trusted.size < 2 ? null : await entryAt(from, host, trusted.size - 1);
+  return last === null ? null : withNodes(from, host, (nodes) => findResumePoint(trusted, last, earlier, nodes));
+}
+
+/** Returns the entry, or the collapsed subtree that contains it. */
 async function entryAt(from: Queryable, host: StoredHost, index: number): Promise<StoredEntry | null> {
-  const [row] = await from.query<EntryRow>(`${ENTRIES} AND e.index = $2`, [host.id, index]);
-  return row === undefined ? null : storedEntry(host, row);
+  const [row] = await from.query<EntryRow>(`${ENTRIES} AND e.index >= $2 ORDER BY e.index LIMIT 1`, [host.id, index]);
+  const entry = row === undefined ? null : storedEntry(host, row);
+  return entry !== null && entry.index - (entry.pruned ? subtreeSize(entry) : 1) < index ? entry : null;
 }
 
 /**

@@ -6,6 +6,7 @@ import { hash } from 'node:crypto';
 import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
+import { decompressRow } from './journal-compression.ts';
 import { decryptTextFromStore } from './encryption.ts';
 
 /**
@@ -66,6 +67,19 @@ export function* journalRows(database: DatabaseSync): Generator<JournalRow> {
   yield* recentRows(database, START);
 }
 
+/** Yields the rows after a position. It reads at most one archived group that has earlier rows. */
+export function* journalRowsAfter(database: DatabaseSync, after: Position): Generator<JournalRow> {
+  const isLater = (row: Position): boolean => comparePositions(row, after) > 0;
+  const groups: number[] = [];
+  const newestFirst = 'SELECT DISTINCT first FROM archive WHERE kind > 0 ORDER BY first DESC';
+  for (const { first } of hasArchive(database) ? database.prepare(newestFirst).all() : []) {
+    groups.push(Number(first));
+    if (!groupRows(database, Number(first)).every(isLater)) break;
+  }
+  for (const group of groups.toReversed()) yield* groupRows(database, group).filter(isLater);
+  yield* recentRows(database, after);
+}
+
 /**
  * Returns the rows of one archived group: a block of class 0 rows (`kind` 1) and the block of window rows (`kind` 2) for the same
  * commits. The `first` column of both has the group's number.
@@ -89,16 +103,18 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
         'WHERE realm = ? AND host = ? AND (incarnation, sequence) > (?, ?) ORDER BY incarnation, sequence, class',
     )
     .iterate(owner['realm']!, owner['host']!, after.incarnation, after.sequence) as unknown as Iterable<JournalRow>;
-  if (results === null) return yield* rows;
   const inline = (reference: string, digest: string): string => {
-    const stored = results.get(Buffer.from(digest, 'hex'))?.['value'];
+    const stored = results!.get(Buffer.from(digest, 'hex'))?.['value'];
     const value = typeof stored === 'string' ? decryptTextFromStore(database, stored) : null;
     return typeof value === 'string' && hash('sha256', value) === digest
       ? `"outcome":{"status":"done","value":${value}}`
       : reference;
   };
   for (const row of rows)
-    yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
+    // A compressed row is stored in `writes`, because `inputs` is a text column.
+    if (row.inputs.length === 0) yield { ...row, ...decompressRow(row.writes) };
+    else if (results === null) yield row;
+    else yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
 }
 
 /**

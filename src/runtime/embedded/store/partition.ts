@@ -19,21 +19,27 @@ import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../.
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';
+import { rowWeight } from './history-archive.ts';
 import { HistoryKeeper } from './history-keeper.ts';
 import { noteOpening } from './journal.ts';
+import { compressRow } from './journal-compression.ts';
+import type { JournalRow } from './journal-rows.ts';
 import { writeLedgerName } from './ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
-import { ledgerWriter, unpack } from './packing.ts';
+import { hasLargeValues, ledgerWriter, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
+import { prepareSavedCheckpoints } from './saved-checkpoints.ts';
 import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 import { decryptReads, encryptForStore, encryptTextForStore } from './encryption.ts';
-import { refuseNewerWitness, WitnessFile } from './witness.ts';
+import { readWitness, refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
 /** Ledger entries between signed checkpoints. Without a witness, truncation is detectable only to this granularity. */
 export const CHECKPOINT_EVERY = 10_000;
+/** For a smaller journal row, compression takes longer than the writing that it saves. Archiving compresses every row. */
+const COMPRESSED_BYTES_MIN = 32 * 1024;
 
 /** Returns the origin line that identifies a host's ledger in its checkpoints. */
 export function ledgerOrigin(realm: string, host: string): string {
@@ -61,9 +67,11 @@ export class Partition {
   #witness: WitnessFile | null = null;
   /**
    * The ledger size that the witness last countersigned. `passing` is true if the checkpoint stored for that size is temporary:
-   * it is deleted once a newer one is countersigned. Only checkpoints at multiples of `CHECKPOINT_EVERY` are permanent.
+   * it is deleted once a newer one is countersigned. Those at multiples of `CHECKPOINT_EVERY` stay until they are pruned.
    */
   #witnessed: { readonly size: number; readonly passing: boolean } = { size: 0, passing: false };
+  /** The size before that, which a verification or a backup that is under way may have read from the witness. */
+  #witnessedBefore = 0;
 
   /** Opens the store and durably increments the incarnation. Throws `StoreError`, with code `busy` if a live process owns it. */
   constructor(data: CommitThreadData) {
@@ -87,6 +95,7 @@ export class Partition {
       this.#segments = new Segments(database, data);
       const row = this.#takeOwnership(database);
       this.incarnation = row.incarnation + 1;
+      prepareSavedCheckpoints(database, row.ledger_length);
       this.#signer = signerBeside(data.path, ledgerOrigin(data.realm, data.host));
       this.#range = this.#restoreMerkleRange(row);
       this.#segmentWriter = new SegmentWriter(database, data, {
@@ -102,7 +111,7 @@ export class Partition {
       for (const { size, root } of unsigned) this.#sign(size, root);
       if (data.journal !== null) noteOpening(database, row);
       if (data.witness !== null) writeLedgerName(database, data.witness.name);
-      this.#history = new HistoryKeeper(database, data);
+      this.#history = new HistoryKeeper(database, { ...data, witnessedSizes: () => this.#witnessedSizes() });
       database.exec('COMMIT');
       this.#writeAheadLog = new WriteAheadLog(database, data.path);
     } catch (error) {
@@ -226,6 +235,15 @@ export class Partition {
     const { path, realm, host, instance } = this.#data;
     const { begin, end, put, remove, advance, journal } = this.#statements;
     const database = this.#database;
+    let weight = length;
+    const addRow = (sequence: number, kind: number, row: Pick<JournalRow, 'inputs' | 'writes'>): void => {
+      const bytes = row.inputs.length + row.writes.length;
+      const isCompressed = bytes >= COMPRESSED_BYTES_MIN && hasLargeValues(row.inputs, row.writes);
+      const inputs = isCompressed ? '' : encryptTextForStore(database, row.inputs);
+      const writes = encryptForStore(database, isCompressed ? compressRow(row) : row.writes);
+      journal.run(realm, host, this.incarnation, sequence, kind, inputs, writes);
+      weight -= bytes - rowWeight(row);
+    };
     try {
       begin.run();
       let records = 0;
@@ -240,27 +258,9 @@ export class Partition {
         // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and class 1 for those that are
         // dropped beyond a size limit (`window`).
         onJournal: (commit, full, window, writes) => {
-          if (full !== null)
-            journal.run(
-              realm,
-              host,
-              this.incarnation,
-              first + commit,
-              0,
-              encryptTextForStore(database, full),
-              encryptForStore(database, writes),
-            );
-          if (window === null) return;
-          const rowWrites = full === null ? writes : EMPTY_BYTES; // a commit's writes are stored in only one of its rows
-          journal.run(
-            realm,
-            host,
-            this.incarnation,
-            first + commit,
-            1,
-            encryptTextForStore(database, window),
-            encryptForStore(database, rowWrites),
-          );
+          if (full !== null) addRow(first + commit, 0, { inputs: full, writes });
+          // A commit's writes are stored in only one of its rows.
+          if (window !== null) addRow(first + commit, 1, { inputs: window, writes: full === null ? writes : EMPTY_BYTES });
         },
       });
       this.#segmentWriter.flush();
@@ -270,7 +270,7 @@ export class Partition {
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
       end.run();
       this.#writeAheadLog.wrote(records, length);
-      this.#history.wrote(length);
+      this.#history.wrote(weight);
     } catch (error) {
       this.#failed = true;
       this.#rollBack();
@@ -341,9 +341,21 @@ export class Partition {
       if (this.#witnessed.passing) forget.run(realm, host, this.#witnessed.size);
       checkpoint.run(realm, host, size, response.note);
       this.#database.exec('COMMIT');
+      this.#witnessedBefore = this.#witnessed.size;
       this.#witnessed = { size, passing: size % CHECKPOINT_EVERY !== 0 };
     } catch {
       this.#rollBack(); // an unavailable witness must not block work; the next call retries
+    }
+  }
+
+  #witnessedSizes(): readonly number[] | null {
+    const { witness } = this.#data;
+    try {
+      const known =
+        witness === null ? undefined : readWitness(witness.path)?.logs.find((log) => log.origin === this.#signer.name);
+      return [this.#witnessedBefore, parseNote(known?.note ?? '')?.checkpoint.size ?? 0];
+    } catch {
+      return null;
     }
   }
 
