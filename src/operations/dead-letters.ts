@@ -2,11 +2,14 @@
  * Operations on dead letters (messages that could not be processed): finding one, planning its retry, and retrying or dropping
  * many.
  */
-import type { DeadLetter } from '../core/contracts/host.ts';
+import { DEAD_INDEX_STATE, DEAD_INDEX_TABLE, DEAD_TABLE, type DeadIndexState, type DeadLetter } from '../core/contracts/host.ts';
 import { type Json, errorMessage } from '../core/kernel/index.ts';
+import type { RecordQuery } from '../core/ports/index.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
+
+const PAGE = 500;
 
 export interface LetterQuery {
   /** The host or run to read. Null means every host and the newest run. */
@@ -32,14 +35,14 @@ export interface LetterStore {
   /** A run number, or the name of a ledger. */
   readonly host: string;
   readonly fleet: string | null;
-  /** Oldest first. */
-  readonly letters: readonly DeadLetter[];
+  /** Reads the values of some of the host's own records. A store can have more letters than fit in memory. */
+  read(query: RecordQuery): Promise<readonly Json[]>;
   /** Loads the full value of a payload, which may be stored as a blob. */
   load(stored: Json): Promise<Json>;
   /** Opens a reader for the stored state of the fleet or flow that the letters belong to, or returns null if there is none. */
   source(): Promise<FleetSource | null>;
-  /** Retries or drops one letter. */
-  settle(key: string, action: 'retry' | 'drop', how?: SettleOptions): Promise<Outcome<DeadLetterDone>>;
+  /** Retries or drops up to 1,000 different letters in order, and returns an outcome for each. */
+  settle(keys: readonly string[], action: 'retry' | 'drop', how?: SettleOptions): Promise<readonly Outcome<DeadLetterDone>[]>;
 }
 
 export interface SettleOptions {
@@ -75,19 +78,45 @@ export function allStores({ main, hosts }: LetterStores): readonly LetterStore[]
   return main === null ? hosts : [main, ...hosts];
 }
 
+/** Yields all letters of a store in pages, in the order of their keys. */
+export async function* letterPages(store: LetterStore): AsyncIterable<readonly DeadLetter[]> {
+  for (let position = {}; ;) {
+    // oxlint-disable-next-line no-await-in-loop -- page by page
+    const page = (await store.read({ table: DEAD_TABLE, prefix: '', limit: PAGE, ...position })) as unknown as DeadLetter[];
+    if (page.length > 0) yield page;
+    if (page.length < PAGE) return;
+    position = { after: page.at(-1)!.key };
+  }
+}
+
+/** Returns the letters that exist among up to 1,000 keys. */
+export async function getLetters(store: LetterStore, keys: readonly string[]): Promise<readonly DeadLetter[]> {
+  return (await store.read({ table: DEAD_TABLE, keys })) as unknown as DeadLetter[];
+}
+
+/** How many invalid records the store has ever dropped to make space for newer ones. */
+export async function countDroppedInvalid(store: LetterStore): Promise<number> {
+  const [state] = await store.read({ table: DEAD_INDEX_TABLE, keys: [DEAD_INDEX_STATE] });
+  return (state as unknown as DeadIndexState | undefined)?.invalidDropped ?? 0;
+}
+
 /**
  * Finds the one letter whose key ends with `suffix`. The other stores are searched only if `main` has no match. Throws if none or
  * several match.
  */
-export function findLetter({ place, main, hosts }: LetterStores, suffix: string): FoundLetter {
-  const matching = (stores: readonly LetterStore[]): FoundLetter[] =>
-    stores.flatMap((store) => store.letters.filter(({ key }) => key.endsWith(suffix)).map((letter) => ({ store, letter })));
-  const inMain = matching(main === null ? [] : [main]);
-  const found = inMain.length > 0 ? inMain : matching(hosts);
-  if (found.length === 1) return found[0]!;
+export async function findLetter({ place, main, hosts }: LetterStores, suffix: string): Promise<FoundLetter> {
+  const matchingIn = async (store: LetterStore): Promise<{ readonly store: LetterStore; readonly key: string }[]> => {
+    const keys: string[] = [];
+    for await (const page of letterPages(store)) for (const { key } of page) if (key.endsWith(suffix)) keys.push(key);
+    return keys.map((key) => ({ store, key }));
+  };
+  const inMain = main === null ? [] : await matchingIn(main);
+  const found = inMain.length > 0 ? inMain : (await Promise.all(hosts.map(matchingIn))).flat();
+  const [letter] = found.length === 1 ? await getLetters(found[0]!.store, [found[0]!.key]) : [];
+  if (letter !== undefined) return { store: found[0]!.store, letter };
   const only = hosts.length === 0 ? main?.host : undefined;
   const what =
-    found.length === 0
+    found.length <= 1
       ? `${only === undefined ? place : only.replace(/^(?=\d+$)/, 'run ')} has no dead letter "${suffix}"`
       : `"${suffix}" matches ${found.length} dead letters: use a longer suffix`;
   throw failure('usage', what, `skein dlq list${only === undefined ? '' : ` --run ${only}`}`);
@@ -104,7 +133,7 @@ export async function planRetry({ store, letter }: FoundLetter, from?: string): 
   return plan;
 }
 
-/** Retries or drops exactly these letters, in this order. One that fails does not stop the others. */
+/** Retries or drops exactly these letters, each host's in this order. One that fails does not stop the others. */
 export async function settleLetters(
   { stores, unreadable }: { readonly stores: readonly LetterStore[]; readonly unreadable: readonly string[] },
   letters: readonly LetterAddress[],
@@ -112,17 +141,27 @@ export async function settleLetters(
   how: Pick<SettleOptions, 'person'> = {},
 ): Promise<SettledLetters> {
   const result: { [List in keyof SettledLetters]: SettledLetters[List][number][] } = { settled: [], gone: [], failed: [] };
-  const byHost = new Map(stores.map((store) => [store.host, { store, keys: new Set(store.letters.map(({ key }) => key)) }]));
-  for (const { host, key } of letters)
-    try {
-      const { store, keys } = byHost.get(host) ?? {};
-      if (store === undefined) throw new Error([`${host} was not found`, ...unreadable].join('; '));
-      const outcome = keys!.delete(key) ? await store.settle(key, action, how) : null; // oxlint-disable-line no-await-in-loop -- in order
-      if (outcome?.ok === true) result.settled.push({ host, key, done: outcome.value });
-      else if (outcome === null || outcome.problem.what.includes(`${key} does not exist`)) result.gone.push({ host, key });
-      else result.failed.push({ host, key, error: outcome.problem.what });
-    } catch (error) {
-      result.failed.push({ host, key, error: errorMessage(error) });
+  for (const [host, own] of Map.groupBy(letters, (one) => one.host)) {
+    const store = stores.find((one) => one.host === host);
+    const unique = new Set<string>();
+    for (const { key } of own)
+      if (unique.has(key)) result.gone.push({ host, key });
+      else unique.add(key);
+    for (const keys = [...unique]; keys.length > 0;) {
+      const some = keys.splice(0, 2 * PAGE);
+      try {
+        if (store === undefined) throw new Error([`${host} was not found`, ...unreadable].join('; '));
+        const outcomes = await store.settle(some, action, how); // oxlint-disable-line no-await-in-loop -- in order
+        for (const [i, outcome] of outcomes.entries()) {
+          const key = some[i]!;
+          if (outcome.ok) result.settled.push({ host, key, done: outcome.value });
+          else if (outcome.problem.what.includes(`${key} does not exist`)) result.gone.push({ host, key });
+          else result.failed.push({ host, key, error: outcome.problem.what });
+        }
+      } catch (error) {
+        for (const key of some) result.failed.push({ host, key, error: errorMessage(error) });
+      }
     }
+  }
   return result;
 }

@@ -1,8 +1,8 @@
 /** Selects dead letters by a filter, groups them by cause, and describes what retrying them would run. */
-import { resumes } from '../core/contracts/host.ts';
+import { DEAD_TABLE, resumes } from '../core/contracts/host.ts';
 import { sha256Hex } from '../core/kernel/index.ts';
 import type { FoundMessage, MessageFilter } from '../features/fleet/index.ts';
-import { type FoundLetter, type LetterAddress, type LetterStore, planRetry } from './dead-letters.ts';
+import { type FoundLetter, type LetterAddress, letterPages, type LetterStore, planRetry } from './dead-letters.ts';
 import { errorPattern } from './error-pattern.ts';
 
 export interface LetterFilter extends MessageFilter {
@@ -56,64 +56,88 @@ export interface LetterPlan {
   }[];
 }
 
-/** Returns the letters that match the filter, oldest first. */
-export async function selectLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<SelectedLetter[]> {
+/** Calls `visit` for each letter that matches the filter, in no particular order. Only one page is in memory at a time. */
+export async function visitLetters(
+  stores: readonly LetterStore[],
+  filter: LetterFilter,
+  visit: (letter: SelectedLetter) => void | Promise<void>,
+): Promise<void> {
   const { matchLetters } = await import('../features/fleet/search/messages.ts');
-  const wanted = stores.filter(({ fleet, letters }) => letters.length > 0 && (filter.fleet ?? fleet) === fleet);
-  const select = async ([place, partitions]: readonly [string, LetterStore[]]): Promise<SelectedLetter[]> => {
+  const inFleet = stores.filter(({ fleet }) => (filter.fleet ?? fleet) === fleet);
+  const firsts = await Promise.all(inFleet.map((store) => store.read({ table: DEAD_TABLE, prefix: '', limit: 1 })));
+  const wanted = inFleet.filter((_, i) => firsts[i]!.length > 0);
+  const visitPlace = async ([place, partitions]: readonly [string, LetterStore[]]): Promise<void> => {
     const source = await partitions[0]!.source();
-    const letters = partitions.flatMap((one) => {
-      const store: LetterStore = { ...one, source: async () => source };
-      return store.letters.map((letter) => ({ host: store.host, store, letter }));
+    async function* pages(): AsyncIterable<(FoundLetter & { readonly host: string })[]> {
+      for (const partition of partitions) {
+        const store: LetterStore = { ...partition, source: async () => source };
+        // oxlint-disable-next-line no-await-in-loop -- page by page
+        for await (const page of letterPages(store)) yield page.map((letter) => ({ host: store.host, store, letter }));
+      }
+    }
+    await matchLetters(source, pages(), filter, (one) => {
+      const cause = findCause(place, one);
+      return (filter.cause ?? cause.id) === cause.id ? visit({ ...one, cause }) : undefined;
     });
-    return (await matchLetters(source, letters, filter)).map((one) => Object.assign(one, { cause: findCause(place, one) }));
   };
-  const all = await Promise.all(
+  await Promise.all(
     Array.from(
       Map.groupBy(wanted, ({ fleet, host }) => fleet ?? host),
-      select,
+      visitPlace,
     ),
   );
-  return all
-    .flat()
-    .filter(({ cause }) => (filter.cause ?? cause.id) === cause.id)
-    .toSorted((a, b) => a.letter.at - b.letter.at);
 }
 
-/** Groups letters by cause, largest group first. */
-export function groupLetters(letters: readonly SelectedLetter[]): LetterGroup[] {
-  const groups = Array.from(Map.groupBy(letters, ({ cause }) => cause.id).values(), (all) => ({
-    ...all[0]!.cause,
-    count: all.length,
-    users: new Set(all.flatMap(({ message }) => message.user ?? [])).size,
-    retryPending: all.filter(({ letter }) => letter.retry === true).length,
-    firstAt: all[0]!.letter.at,
-    lastAt: all.at(-1)!.letter.at,
-    example: all.at(-1)!.message.error ?? '',
-  }));
-  return groups.toSorted((a, b) => b.count - a.count);
+/** Groups the letters that match the filter by cause, largest group first. */
+export async function groupLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<LetterGroup[]> {
+  type Counts = { -readonly [Name in Exclude<keyof LetterGroup, keyof Cause | 'users'>]: LetterGroup[Name] };
+  const groups = new Map<string, { readonly cause: Cause; readonly users: Set<string>; readonly counts: Counts }>();
+  await visitLetters(stores, filter, ({ cause, message, letter: { at, retry } }) => {
+    if (!groups.has(cause.id))
+      groups.set(cause.id, {
+        cause,
+        users: new Set(),
+        counts: { count: 0, retryPending: 0, firstAt: at, lastAt: at, example: '' },
+      });
+    const { users, counts } = groups.get(cause.id)!;
+    if (message.user !== null) users.add(message.user);
+    counts.count += 1;
+    if (retry === true) counts.retryPending += 1;
+    counts.firstAt = Math.min(counts.firstAt, at);
+    if (at >= counts.lastAt) Object.assign(counts, { lastAt: at, example: message.error ?? '' });
+  });
+  const all = Array.from(groups.values(), ({ cause, users, counts }) => ({ ...cause, ...counts, users: users.size }));
+  return all.toSorted((a, b) => b.count - a.count || a.firstAt - b.firstAt);
 }
 
 /**
- * Plans a bulk retry, and changes nothing. Pass the plan's `letters` to `settleLetters` (in `dead-letters.ts`), so that only the
- * letters that the user has reviewed are retried, and none that arrived since.
+ * Plans a bulk retry of the letters that match the filter, oldest first, and changes nothing. Pass the plan's `letters` to
+ * `settleLetters` (in `dead-letters.ts`), so that only the letters that the user has reviewed are retried, and none that arrived
+ * since.
  */
-export async function planLetters(letters: readonly SelectedLetter[]): Promise<LetterPlan> {
-  const effects = new Map<string, LetterPlan['effects'][number] & { readonly keys: string[] }>();
-  for (const found of letters) {
-    const plan = await planRetry(found); // oxlint-disable-line no-await-in-loop -- one read at a time
-    const { step, from } = found.letter.resume ?? {};
+export async function planLetters(stores: readonly LetterStore[], filter: LetterFilter): Promise<LetterPlan> {
+  type Effect = LetterPlan['effects'][number] & { readonly keys: string[] };
+  const effects = new Map<string, Effect>();
+  const planned: (LetterAddress & { readonly at: number; readonly effect: Effect })[] = [];
+  await visitLetters(stores, filter, async (found) => {
+    const plan = await planRetry(found);
+    const { key, at, resume } = found.letter;
+    const { step, from } = resume ?? {};
     // The plan's own refusal names the letter, so no two letters would share an effect.
     const refusal = `It is refused: the handler threw the failure of ${JSON.stringify(step)} after further steps. Retry each letter with --from.`;
     const [{ place, agent }, summary] = [found.cause, from === undefined ? (plan?.summary ?? 'It is delivered again.') : refusal];
     const repeats = plan !== null && from === undefined && !resumes(found.letter);
     const name = JSON.stringify([place, agent, summary]);
     if (!effects.has(name)) effects.set(name, { place, agent, summary, repeats, keys: [] });
-    effects.get(name)!.keys.push(found.letter.key);
-  }
+    planned.push({ host: found.store.host, key, at, effect: effects.get(name)! });
+  });
+  const oldestFirst = planned.toSorted((a, b) => a.at - b.at);
+  for (const { key, effect } of oldestFirst) effect.keys.push(key);
   return {
-    letters: letters.map(({ store, letter }) => ({ host: store.host, key: letter.key })),
-    effects: [...effects.values()].toSorted((a, b) => Number(b.repeats) - Number(a.repeats) || b.keys.length - a.keys.length),
+    letters: oldestFirst.map(({ host, key }) => ({ host, key })),
+    effects: [...new Set(oldestFirst.map(({ effect }) => effect))].toSorted(
+      (a, b) => Number(b.repeats) - Number(a.repeats) || b.keys.length - a.keys.length,
+    ),
   };
 }
 

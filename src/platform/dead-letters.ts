@@ -6,35 +6,113 @@
  * redelivers the message when it next opens. This module never delivers a message itself.
  */
 import * as host from '../core/contracts/host.ts';
-import { canonicalJson } from '../core/kernel/index.ts';
-import { StoreError } from '../core/ports/store.ts';
-import { readStore } from '../runtime/embedded/store/reading.ts';
+import { canonicalJson, errorMessage, type Json } from '../core/kernel/index.ts';
+import type { RecordQuery } from '../core/ports/cold-records.ts';
+import { StoreError, type StoredWrite } from '../core/ports/store.ts';
+import type { ControlAnswer, ControlRequest } from '../runtime/embedded/index.ts';
+import { queryStore, readStore, withSnapshot } from '../runtime/embedded/store/reading.ts';
 import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
-import { askHost, changeStored, type HostCommands } from './host-commands.ts';
+import { askHost, changeStoredRecords, type HostCommands, type StoredChange } from './host-commands.ts';
 import type { OpenHost } from './host-handle.ts';
 import { refuse } from './problem.ts';
 import type { DeadLetterDone, Outcome } from './types.ts';
 
+/** The most letters in one command to a running host, and the most characters of their keys, which keeps it below 64 kB. */
+const [COMMAND_KEYS_MAX, COMMAND_CHARS_MAX] = [200, 8000];
+const COMMAND_TIMEOUT_MS = 30_000;
+
+type Action = 'retry' | 'drop';
+
+export interface LetterCommand {
+  readonly action: Action;
+  /** The author, for the ledger. */
+  readonly person?: string | undefined;
+  /** The step from which a retried handler runs again. */
+  readonly from?: string | undefined;
+}
+
 /** Returns the dead letters in a store, oldest first. Throws `StoreError` if the store is unreadable or encrypted. */
 export function readDeadLetterRecords(store: string): readonly host.DeadLetter[] {
-  const letters = readStore(store, [[host.HOST_ACTOR, host.DEAD_TABLE]]).records;
-  if (letters.some(({ value }) => isSealed(value)))
+  const { records } = readStore(store, [[host.HOST_ACTOR, host.DEAD_TABLE]]);
+  return records.map((record) => parseStored(record) as unknown as host.DeadLetter).toSorted((a, b) => a.at - b.at);
+}
+
+/** Reads the values of some of the host's own records, such as dead letters. Throws like `readDeadLetterRecords`. */
+export function queryHostRecords(store: string, query: RecordQuery): readonly Json[] {
+  return queryStore(store, [{ room: host.HOST_ACTOR, ...query }])[0]!.map(parseStored);
+}
+
+/** Counts the dead letters in a store by `audience`, without loading them. Throws like `readDeadLetterRecords`. */
+export function countDeadLetters(store: string): ReadonlyMap<string, number> {
+  if (queryHostRecords(store, { table: host.DEAD_TABLE, prefix: '', limit: 1 }).length === 0) return new Map();
+  const select = `SELECT value ->> 'audience' AS audience, count(*) AS count FROM record
+    WHERE realm = (SELECT realm FROM host) AND host = (SELECT host FROM host) AND room = ? AND "table" = ? GROUP BY 1`;
+  const rows = withSnapshot(store, (database) => database.prepare(select).all(host.HOST_ACTOR, host.DEAD_TABLE));
+  return new Map(rows.map(({ audience, count }) => [String(audience), Number(count)]));
+}
+
+function parseStored({ value }: StoredWrite): Json {
+  if (isSealed(value))
     throw new StoreError('failed', 'the dead letters are encrypted: only the program that opens this host has the passphrase');
-  return letters.map(({ value }) => JSON.parse(value) as host.DeadLetter).toSorted((a, b) => a.at - b.at);
+  return JSON.parse(value) as Json;
 }
 
 /** The host's side of `retryOrDropLetter`: a handler for its command socket that passes the retry or drop to the host. */
 export function deadLetterCommands(send: OpenHost['say']): HostCommands {
+  const settle = async ({ action, person, from }: ControlRequest, key: unknown): Promise<ControlAnswer> => {
+    if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop'))
+      return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
+    const subject = typeof person === 'string' ? person : '';
+    if (action === 'retry' && typeof from === 'string') await send(host.RestartDead, { key, from }, { priority: 0, subject });
+    else await send(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
+    return { ok: true };
+  };
   return {
-    'dead-letter': async ({ action, key, person, from }) => {
-      if (typeof key !== 'string' || (action !== 'retry' && action !== 'drop'))
-        return { ok: false, detail: 'dead-letter takes an action, retry or drop, and a key' };
-      const subject = typeof person === 'string' ? person : '';
-      if (action === 'retry' && typeof from === 'string') await send(host.RestartDead, { key, from }, { priority: 0, subject });
-      else await send(action === 'retry' ? host.RetryDead : host.DropDead, { key }, { priority: 0, subject });
-      return { ok: true };
+    'dead-letter': (request) => settle(request, request['key']),
+    // `errors` has null for each letter that was settled.
+    async 'dead-letters'(request) {
+      const { keys } = request;
+      if (!Array.isArray(keys)) return { ok: false, detail: 'dead-letters takes a list of keys' };
+      const findError = (key: unknown): Promise<string | null> =>
+        settle(request, key).then((answer) => (answer.ok ? null : answer.detail), errorMessage);
+      return { ok: true, errors: await Promise.all(keys.map(findError)) };
     },
   };
+}
+
+/**
+ * Sends a command for these letters to a running host, many at a time and in order. `ask` returns a string if no host answers.
+ * The result has an outcome for each key up to that point, so it is shorter than `keys` in that case.
+ */
+export async function commandLetters(
+  ask: (request: ControlRequest) => Promise<ControlAnswer | string>,
+  keys: readonly string[],
+  { action, person, from }: LetterCommand,
+  next: (key: string) => string,
+): Promise<Outcome<DeadLetterDone>[]> {
+  const outcomes: Outcome<DeadLetterDone>[] = [];
+  const done = { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } as const;
+  const common = { action, person: person ?? null, from: from ?? null };
+  for (let keysMax = COMMAND_KEYS_MAX; outcomes.length < keys.length;) {
+    let chars = 0;
+    const some = keys
+      .slice(outcomes.length, outcomes.length + keysMax)
+      .filter(({ length }, i) => (chars += length) <= COMMAND_CHARS_MAX || i === 0);
+    const isSingle = some.length === 1;
+    // oxlint-disable-next-line no-await-in-loop -- in order
+    const answer = await ask(
+      isSingle ? { verb: 'dead-letter', key: some[0]!, ...common } : { verb: 'dead-letters', keys: some, ...common },
+    );
+    if (typeof answer === 'string') break;
+    // A host of an earlier release takes one letter at a time.
+    if (!answer.ok && !isSingle && answer.detail.includes('unknown command')) keysMax = 1;
+    else
+      for (const [i, key] of some.entries()) {
+        const error = answer.ok ? ((answer['errors'] as readonly (string | null)[] | undefined)?.[i] ?? null) : answer.detail;
+        outcomes.push(error === null ? done : refuse('refused', error, [], next(key)));
+      }
+  }
+  return outcomes;
 }
 
 /**
@@ -53,37 +131,55 @@ export async function retryOrDropLetter(
   person?: string,
   from?: string,
 ): Promise<Outcome<DeadLetterDone>> {
-  const next = `skein dlq show ${key} --run ${location.run}`;
-  const answer = await askHost(location.store, { verb: 'dead-letter', action, key, person: person ?? null, from: from ?? null });
-  // `askHost` returns a string if there was no answer.
-  if (typeof answer !== 'string') {
-    if (answer.ok) return { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' };
-    return refuse('refused', answer.detail, [], next);
-  }
-  const done: DeadLetterDone = action === 'drop' ? 'dropped' : 'noted';
+  return (await retryOrDropLetters(location, [key], { action, person, from }))[0]!;
+}
+
+/** Like `retryOrDropLetter`, for up to 1,000 different letters. Returns an outcome for each. */
+export async function retryOrDropLetters(
+  { run, store }: { readonly run: string; readonly store: string },
+  keys: readonly string[],
+  command: LetterCommand,
+): Promise<Outcome<DeadLetterDone>[]> {
+  const next = (key: string): string => `skein dlq show ${key} --run ${run}`;
+  const timeoutMs = keys.length > 1 ? COMMAND_TIMEOUT_MS : undefined;
+  const answered = await commandLetters((request) => askHost(store, request, timeoutMs), keys, command, next);
+  const rest = keys.slice(answered.length);
+  if (rest.length === 0) return answered;
   // The host did not answer, so change its store directly. If the host hangs and still locks the store, the error names its
   // process.
+  const outcomes = new Map<string, Outcome<DeadLetterDone>>();
+  const done = command.action === 'drop' ? 'dropped' : 'noted';
   try {
-    let futile = null as string | null;
-    const isDone = await changeStored(location.store, (records) => {
-      const record = records.find((one) => one.room === host.HOST_ACTOR && one.table === host.DEAD_TABLE && one.key === key);
-      if (record === undefined) return null;
-      const { retryFrom: _, ...letter } = JSON.parse(record.value) as host.DeadLetter;
-      futile = action === 'drop' ? null : host.findFutileRetry(letter, from);
-      if (futile !== null) return null;
-      const value =
-        action === 'drop' ? null : canonicalJson({ ...letter, retry: true, ...(from === undefined ? {} : { retryFrom: from }) });
-      return {
-        write: { ...record, value },
-        body: { letter: key, done, by: person ?? 'operator' },
-        causation: host.letterMessageId(letter),
-      };
-    });
-    if (isDone) return { ok: true, value: done };
-    if (futile !== null) return refuse('refused', futile, [], next);
-    return refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');
+    await changeStoredRecords(store, { room: host.HOST_ACTOR, table: host.DEAD_TABLE, keys: rest }, (records) =>
+      records.flatMap((record) => {
+        const letter = parseStored(record) as unknown as host.DeadLetter;
+        const futile = command.action === 'drop' ? null : host.findFutileRetry(letter, command.from);
+        outcomes.set(record.key, futile === null ? { ok: true, value: done } : refuse('refused', futile, [], next(record.key)));
+        return futile === null ? [storedChange(record, letter, command)] : [];
+      }),
+    );
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
-    return refuse('refused', error.message, [], next);
+    for (const key of rest) outcomes.set(key, refuse('refused', error.message, [], next(key)));
   }
+  const missing = (key: string): Outcome<DeadLetterDone> =>
+    refuse('refused', `dead letter ${key} does not exist: it may already have been retried or dropped`, [], 'skein dlq');
+  return [...answered, ...rest.map((key) => outcomes.get(key) ?? missing(key))];
+}
+
+/** The host does not load its letters, so a mark tells it which ones have changed when it next opens. */
+function storedChange(record: StoredWrite, stored: host.DeadLetter, { action, person, from }: LetterCommand): StoredChange {
+  const { retryFrom: _, ...letter } = stored;
+  const [isDrop, message] = [action === 'drop', host.letterRoute(letter)];
+  const mark: host.DeadMark | null = isDrop ? message && { room: letter.room, message } : 'retry';
+  const value = isDrop ? null : canonicalJson({ ...letter, retry: true, ...(from === undefined ? {} : { retryFrom: from }) });
+  return {
+    write: { ...record, value },
+    more: [
+      { ...record, table: host.DEAD_MARK_TABLE, value: mark === null ? null : canonicalJson(mark) },
+      ...(isDrop ? [{ ...record, table: host.DEAD_INDEX_TABLE, value: null }] : []),
+    ],
+    body: { letter: record.key, done: isDrop ? 'dropped' : 'noted', by: person ?? 'operator' },
+    causation: host.letterMessageId(letter),
+  };
 }

@@ -6,14 +6,15 @@
 import { createHash } from 'node:crypto';
 import { existsSync, lstatSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { DEAD_TABLE, HOST_ACTOR } from '../core/contracts/host.ts';
 import { canonicalJson, type Id, idSource, type Json } from '../core/kernel/index.ts';
-import type { Commit, Opened, RecordWrite, StoredWrite } from '../core/ports/index.ts';
+import type { Commit, Opened, RecordWrite, StoredWrite, StoreQuery } from '../core/ports/index.ts';
 import { StoreError } from '../core/ports/store.ts';
 import type { ControlAnswer, ControlRequest, ControlServer } from '../runtime/embedded/index.ts';
 import { callControl } from '../runtime/embedded/control/host-file.ts';
 import { serveControl } from '../runtime/embedded/control/server.ts';
 import { socketHome } from '../runtime/embedded/places.ts';
-import { readStore } from '../runtime/embedded/store/reading.ts';
+import { listTables, queryStore, readStore } from '../runtime/embedded/store/reading.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
 
 const COMMAND_TIMEOUT_MS = 5000;
@@ -76,6 +77,8 @@ export async function askHost(
 
 export interface StoredChange {
   readonly write: RecordWrite;
+  /** Further writes of the same change. */
+  readonly more?: readonly RecordWrite[];
   /** The body of the ledger entry that records the change. `causation` is the id of the message concerned. */
   readonly body: Json;
   readonly causation: Id | null;
@@ -89,24 +92,47 @@ export async function changeStored(
   path: string,
   change: (records: readonly StoredWrite[], now: number) => StoredChange | null,
 ): Promise<boolean> {
-  const before = readStore(path);
+  const changes = await changeStoredRecords(path, null, (records, now) => [change(records, now) ?? []].flat());
+  return changes > 0;
+}
+
+/**
+ * Like `changeStored`, for any number of changes in one commit. Returns their number. `change` gets the records that `query`
+ * selects, or all records except the dead letters if it is null.
+ */
+export async function changeStoredRecords(
+  path: string,
+  query: StoreQuery | null,
+  change: (records: readonly StoredWrite[], now: number) => readonly StoredChange[],
+): Promise<number> {
+  const before = readStore(path, []);
   // Journal this opening like any other: a gap in the journal would break `replay`, `fork` and `explain` for the whole run.
   const store = new SqliteStore({ path, realm: before.realm, host: before.host, journal: 'contracts' });
+  const cold = query === null ? [[HOST_ACTOR, DEAD_TABLE] as const] : listTables(path);
   const { incarnation, records } = await new Promise<Opened>((resolve, reject) =>
-    store.open((error, opened) =>
-      opened === null ? reject(error ?? new StoreError('failed', `${path} did not open`)) : resolve(opened),
+    store.open(
+      (error, opened) => (opened === null ? reject(error ?? new StoreError('failed', `${path} did not open`)) : resolve(opened)),
+      cold,
     ),
   );
   try {
     const time = Math.max(Date.now(), before.asOf);
-    const changed = change(records, time);
-    if (changed === null) return false;
-    const { write, body, causation } = changed;
-    const id = idSource(before.host, incarnation).next();
-    const entries = [{ kind: 'decision', id, causation, time, body: canonicalJson(body) }] as const;
-    const commit: Commit = { sequence: 1, writes: [write], entries };
+    const changes = change(query === null ? records : queryStore(path, [query])[0]!, time);
+    if (changes.length === 0) return 0;
+    const ids = idSource(before.host, incarnation);
+    const commit: Commit = {
+      sequence: 1,
+      writes: changes.flatMap(({ write, more = [] }) => [write].concat(more)),
+      entries: changes.map(({ body, causation }) => ({
+        kind: 'decision',
+        id: ids.next(),
+        causation,
+        time,
+        body: canonicalJson(body),
+      })),
+    };
     await new Promise<void>((resolve, reject) => store.commit(commit, (error) => (error === null ? resolve() : reject(error))));
-    return true;
+    return changes.length;
   } finally {
     await new Promise<void>((resolve) => store.close(resolve));
   }

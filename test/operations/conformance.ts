@@ -55,13 +55,13 @@ export function conformsAsDeployment(kind, start) {
       await send(5, 'small');
       await expect.poll(() => attention(deployment)).toContain('dead-letters');
       const stores = await deployment.deadLetters({ host: 'till', isWord: true });
-      const [{ key }] = operations.allStores(stores).flatMap((store) => store.letters);
-      expect(operations.findLetter(stores, key).letter.detail).toContain('the bank is closed');
-      expect(() => operations.findLetter(stores, 'absent')).toThrow('has no dead letter "absent"');
+      const [{ key }] = (await operations.planLetters(operations.allStores(stores), {})).letters;
+      expect((await operations.findLetter(stores, key)).letter.detail).toContain('the bank is closed');
+      await expect(operations.findLetter(stores, 'absent')).rejects.toThrow('has no dead letter "absent"');
       expect((await operations.searchMessages(deployment, 'till', { state: 'failed' }, { limit: 10 })).items).toHaveLength(1);
       state.isBroken = false;
       const all = { stores: operations.allStores(stores), unreadable: [] };
-      const { letters } = await operations.planLetters(await operations.selectLetters(all.stores, { error: 'bank is closed' }));
+      const { letters } = await operations.planLetters(all.stores, { error: 'bank is closed' });
       expect(await operations.settleLetters(all, letters, 'retry')).toMatchObject({
         settled: [{ key, done: 'handed-in' }],
         failed: [],

@@ -128,6 +128,43 @@ export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', 
 export const HOST_ACTOR = 'host';
 /** The host's table of dead letters, by their keys. */
 export const DEAD_TABLE = 'dead';
+/** The number of dead letters in a full page. */
+export const LETTERS_PAGE = 100;
+/** The host's index of dead letters, by their keys. The key `DEAD_INDEX_STATE` has a `DeadIndexState`. */
+export const DEAD_INDEX_TABLE = 'dead-index';
+export const DEAD_INDEX_STATE = 'state';
+export interface DeadIndexState {
+  /** How many invalid records were ever dropped to make space for newer ones. */
+  readonly invalidDropped: number;
+}
+/** Has a `DeadMark` under the key of each letter that was retried or dropped while its host was stopped. */
+export const DEAD_MARK_TABLE = 'dead-mark';
+/** `retry`: the letter has the field `retry`. Otherwise the letter is deleted, and its actor has yet to release what it kept. */
+export type DeadMark = 'retry' | { readonly room: string; readonly message: MessageRoute };
+/** The fields of a message from which its actor can tell which of its records the message needs. */
+export type MessageRoute = Pick<Envelope, 'id' | 'type' | 'audience' | 'correlation'>;
+
+/** The contract in which a source hands over a record that does not match the source's own contract, or reports a gap. */
+export const INVALID_RECORD_TYPE = 'skein.event.invalid-record.v1';
+
+/**
+ * Whether a letter has input that was never accepted as work. Only the newest of those are kept. The report of a gap has the same
+ * contract, but is kept like any other letter.
+ */
+export function isInvalidRecord({ type, detail }: Pick<DeadLetter, 'type' | 'detail'>): boolean {
+  return type === INVALID_RECORD_TYPE && (detail.includes(' is invalid: ') || !detail.includes(' has a gap: '));
+}
+
+/** The route of the message in a letter that an actor gave up on. Null for other letters. */
+export function letterRoute({ kind, bytes }: DeadLetter): MessageRoute | null {
+  if (kind !== 'own' || bytes === null) return null;
+  try {
+    const { id, type, audience, correlation } = JSON.parse(bytes) as Envelope;
+    return [id, type, audience, correlation].every((one) => typeof one === 'string') ? { id, type, audience, correlation } : null;
+  } catch {
+    return null; // a letter that was modified in the store can still be dropped
+  }
+}
 
 /** One failed attempt. */
 export interface DeadTry {

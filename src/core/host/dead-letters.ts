@@ -1,70 +1,97 @@
 /**
  * The dead letters of a host: the messages and timers that it has given up on, with their original bytes, the reason and the
- * attempts. Their number is bounded, and each eviction is recorded in the ledger. A retried message goes through the host's
- * checks again, and its letter is kept until the message has passed them.
+ * attempts. They stay in the store until an operator retries or drops them, and a letter is in memory (*pinned*) only while a
+ * command or a retry needs it. A retried message goes through the host's checks again, and its letter is kept until the message
+ * has passed them.
+ *
+ * Only invalid records, which were never accepted as work, have a limit. See `letter-index.ts`.
  */
 import { host } from '../contracts/index.ts';
 import { canonicalJson, type Id, type Json, type Millis, sha256Hex, utf8 } from '../kernel/index.ts';
+import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import type { Refusal } from '../protocol/index.ts';
 import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import type { OnRecords } from './dedupe.ts';
+import { LetterIndex } from './letter-index.ts';
+import { checkVersion } from './records.ts';
 
-const LETTERS_MAX = 4096; // far more than an operator can review
-const CHARS_MAX = 64 * 1024 * 1024; // bounds their memory
 // Larger than any payload, yet small enough to fit in one of the host's records after JSON escaping.
 const MESSAGE_CHARS_MAX = 20 * 1024 * 1024;
 const HISTORY_MAX = 16;
-const PAGE_MAX = 100;
-const PAGE_CHARS_MAX = 256 * 1024; // the size limit of one page
+const RECENT_MAX = 1024;
 const DETAIL_MAX = 4000;
+
+/** Selects the table of dead letters in a `StoreQuery`. */
+export const LETTERS: Pick<StoreQuery, 'room' | 'table'> = { room: host.HOST_ACTOR, table: host.DEAD_TABLE };
 
 type NewLetter = Omit<host.DeadLetter, 'reason' | 'detail' | 'at' | 'history' | 'triesTotal' | 'retry' | 'retryFrom'>;
 
 export class DeadLetters {
-  readonly #letters = new Map<string, { readonly letter: host.DeadLetter; readonly chars: number }>();
-  /** The keys of letters that were loaded from the store and not yet compared with the ledger. */
-  readonly #unverified = new Set<string>();
-  #chars = 0;
+  readonly index: LetterIndex = new LetterIndex();
+  /** The keys in `DEAD_MARK_TABLE`. */
+  readonly marked: Set<string> = new Set();
+  /** True until the letters of an earlier release are indexed. */
+  isIndexing = false;
+  /** The number of letters in the store, if it was counted since the last change. `changes` counts those changes. */
+  total: number | null = null;
+  changes = 0;
+  readonly #read: (query: StoreQuery, onRecords: OnRecords) => void;
+  /** `letter` is undefined while it is being read, and null if it does not exist. */
+  readonly #pinned = new Map<string, { letter: host.DeadLetter | null | undefined; users: number }>();
+  /** The attested fields of the letters written last. Their ledger entries may not be durable yet. */
+  readonly #recent = new Map<string, Json>();
 
-  get size(): number {
-    return this.#letters.size;
+  constructor(read: (query: StoreQuery, onRecords: OnRecords) => void) {
+    this.#read = read;
   }
 
-  get(key: string): host.DeadLetter | null {
-    return this.#letters.get(key)?.letter ?? null;
+  /** Keeps a letter in memory until `unpin`. It is read from the store, unless the caller has just read it. */
+  pin(key: string, letter?: host.DeadLetter): void {
+    const pin = this.#pinned.get(key) ?? { letter, users: 0 };
+    this.#pinned.set(key, pin);
+    pin.users += 1;
+    if (letter !== undefined) pin.letter = letter;
+    if (pin.letter !== undefined || pin.users > 1) return;
+    this.#read({ ...LETTERS, keys: [storedKey(key)] }, ([record]) => {
+      pin.letter = record === undefined ? null : parseLetter(record);
+    });
   }
 
-  load(letter: host.DeadLetter, chars: number): void {
-    this.#addToMemory(letter, chars);
-    this.#unverified.add(letter.key);
+  unpin(key: string): void {
+    const pin = this.#pinned.get(key)!;
+    pin.users -= 1;
+    if (pin.users === 0) this.#pinned.delete(key);
+  }
+
+  /** A pinned letter. Null if it does not exist, and undefined if it is not pinned or not read yet. */
+  get(key: string): host.DeadLetter | null | undefined {
+    return this.#pinned.get(key)?.letter;
   }
 
   /**
-   * Checks that a letter which was loaded from the store matches its ledger entry. Returns a refusal that names the difference,
-   * or null if they match. The callback returns the body of the letter's latest ledger entry.
+   * Checks that a letter from the store matches its ledger entry. Returns a refusal that names the difference, or null if they
+   * match. The callback returns the body of the letter's latest ledger entry.
    */
   findTampering(letter: host.DeadLetter, findLedgerEntry: (key: string) => Json | null): Refusal | null {
     const { key, kind } = letter;
-    if (!this.#unverified.has(key)) return null;
-    const entry = findLedgerEntry(key) as Partial<Record<string, Json>> | null;
+    const entry = (this.#recent.get(key) ?? findLedgerEntry(key)) as Partial<Record<string, Json>> | null;
     // Compare only the fields that the entry has, because earlier versions of Skein wrote fewer.
     const differs = Object.entries(attestedFields(letter)).filter(
       ([name, value]) => entry?.[name] !== undefined && entry[name] !== value,
     );
-    if (entry?.['sha256'] !== undefined && differs.length === 0 && key.startsWith(`${kind}/`)) {
-      this.#unverified.delete(key);
-      return null;
-    }
+    if (entry?.['sha256'] !== undefined && differs.length === 0 && key.startsWith(`${kind}/`)) return null;
     const what =
       entry === null ? 'the ledger has no entry for it' : `the ledger records a different ${differs[0]?.[0] ?? 'kind'}`;
     return { reason: 'corrupt', detail: `dead letter ${key} was modified in the store (${what}) and cannot be retried: drop it` };
   }
 
   /**
-   * Adds a letter, or adds a failed attempt to an existing one. `history` lists the attempts before this one. The oldest letters
-   * are then evicted if a limit is exceeded.
+   * Adds a letter, or adds a failed attempt to a pinned one. `history` lists the attempts before this one. An invalid record may
+   * displace the oldest invalid records.
    */
   add(newLetter: NewLetter, refusal: Refusal, history: readonly host.DeadTry[], now: Millis, batch: Batch, id: () => Id): void {
-    const known = this.get(newLetter.key);
+    const key = storedKey(newLetter.key);
+    const known: Partial<host.DeadLetter> | undefined = this.get(key) ?? this.index.tries(key);
     const chars = newLetter.bytes?.length ?? 0;
     const bytes = chars > MESSAGE_CHARS_MAX ? null : newLetter.bytes;
     const omitted =
@@ -73,8 +100,6 @@ export class DeadLetters {
     const all = [...(known?.history ?? []), ...history, last];
     const { kind, room, type, source, audience, order, gated } = newLetter;
     const { error = known?.error, resume = known?.resume } = newLetter;
-    // A timer's key may contain unpaired surrogates, which the store cannot keep.
-    const key = newLetter.key.replaceAll(/\p{Surrogate}/gu, '\ufffd');
     const letter: host.DeadLetter = {
       key,
       kind,
@@ -92,70 +117,54 @@ export class DeadLetters {
       triesTotal: (known?.triesTotal ?? 0) + history.length + 1,
     };
     const text = canonicalJson(letter);
-    this.remove(key, batch);
-    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, letter.key, text);
-    this.#addToMemory(letter, text.length);
-    const body = { letter: key, ...attestedFields(letter), reason: last.reason, detail: last.detail };
+    batch.putText(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, text);
+    this.#changed(key, letter, batch);
+    this.index.add(letter, text.length, batch);
+    if (!this.isIndexing) this.index.markComplete(batch);
+    const attested = attestedFields(letter);
+    this.#recent.set(key, attested);
+    if (this.#recent.size > RECENT_MAX) this.#recent.delete(this.#recent.keys().next().value!);
+    const body = { letter: key, ...attested, reason: last.reason, detail: last.detail };
     batch.audit({ kind: 'input.refused', body }, id(), host.letterMessageId(letter), now);
     batch.measures.push({ name: 'skein_host_dead_letters_total', value: 1 });
-    for (const [oldest, { letter: old }] of this.#letters) {
-      if ((this.#letters.size <= LETTERS_MAX && this.#chars <= CHARS_MAX) || oldest === key) break;
+    if (!host.isInvalidRecord(letter)) return;
+    batch.measures.push({ name: 'skein_host_invalid_records_total', value: 1 });
+    for (let oldest = this.index.dropOldestInvalid(batch); oldest !== null; oldest = this.index.dropOldestInvalid(batch)) {
       this.remove(oldest, batch);
-      const eviction = {
-        letter: oldest,
-        type: old.type,
-        reason: 'overloaded',
-        detail: 'evicted to make space for newer dead letters',
-      };
-      batch.audit({ kind: 'input.refused', body: eviction }, id(), host.letterMessageId(old), now);
+      const eviction = { letter: oldest, type, reason: 'overloaded', detail: 'evicted to make space for newer invalid records' };
+      batch.audit({ kind: 'input.refused', body: eviction }, id(), oldest.slice(oldest.indexOf('/') + 1) as Id, now);
+      batch.measures.push({ name: 'skein_host_dropped_invalid_records_total', value: 1 });
     }
-  }
-
-  #addToMemory(letter: host.DeadLetter, chars: number): void {
-    this.#letters.set(letter.key, { letter, chars });
-    this.#chars += chars;
   }
 
   remove(key: string, batch: Batch): void {
-    const stored = this.#letters.get(key);
-    if (stored === undefined) return;
-    this.#unverified.delete(key);
-    this.#letters.delete(key);
-    this.#chars -= stored.chars;
+    this.#changed(key, null, batch);
+    this.index.remove(key, batch);
     batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_TABLE, key, null);
   }
 
-  /**
-   * Finds the dead letters to drop when an actor withdraws (revokes) its outgoing message with this idempotency key. Returns
-   * their keys.
-   */
-  revoked(actor: string, idempotencyKey: string): readonly string[] {
-    // A substring search in the envelope's JSON avoids parsing it. The text cannot match inside a string value, where the quotes
-    // would be escaped.
-    const keyJson = `"idempotencyKey":${JSON.stringify(idempotencyKey)}`;
-    const all = [...this.#letters.values()].map(({ letter }) => letter);
-    return all
-      .filter((each) => each.kind === 'out' && each.room === actor && each.bytes?.includes(keyJson) === true)
-      .map(({ key }) => key);
+  unmark(key: string, batch: Batch): void {
+    if (this.marked.delete(key)) batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, key, null);
   }
 
-  page(after: string | null): host.HostAnswer {
-    const letters: host.DeadLetter[] = [];
-    let chars = 0;
-    for (const key of [...this.#letters.keys()].toSorted()) {
-      if (after !== null && key <= after) continue;
-      const stored = this.#letters.get(key)!;
-      chars += stored.chars;
-      if (letters.length === PAGE_MAX || (letters.length > 0 && chars > PAGE_CHARS_MAX)) break;
-      letters.push(stored.letter);
-    }
-    return { kind: 'dead-letters', letters, total: this.#letters.size };
+  #changed(key: string, letter: host.DeadLetter | null, batch: Batch): void {
+    this.unmark(key, batch);
+    const pin = this.#pinned.get(key);
+    if (pin !== undefined) pin.letter = letter;
+    this.#recent.delete(key);
+    this.total = null;
+    this.changes += 1;
   }
+}
 
-  /** The letters that an operator asked to retry while the host was closed. */
-  markedForRetry(): host.DeadLetter[] {
-    return [...this.#letters.values()].map(({ letter }) => letter).filter(({ retry }) => retry === true);
-  }
+export function parseLetter(record: StoredWrite): host.DeadLetter {
+  checkVersion(record, HOST_RECORD_VERSION);
+  return JSON.parse(record.value) as host.DeadLetter;
+}
+
+/** A timer's key may contain unpaired surrogates, which the store cannot keep. */
+export function storedKey(key: string): string {
+  return key.replaceAll(/\p{Surrogate}/gu, '\ufffd');
 }
 
 /** The fields that the ledger records, and that must be unchanged for a retry. */

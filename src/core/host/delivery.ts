@@ -96,7 +96,7 @@ export class Delivery {
   /** Withdraws the actor's earlier messages with this idempotency key from the outbox and from the dead letters. */
   #revoke(actor: string, idempotencyKey: string, { id, source }: Envelope, now: Millis, batch: Batch): void {
     this.#peers.revoke(actor, idempotencyKey, batch);
-    for (const letter of this.#letters.revoked(actor, idempotencyKey)) {
+    for (const letter of this.#letters.index.revocable(actor, idempotencyKey)) {
       this.#letters.remove(letter, batch);
       batch.audit({ kind: 'decision', body: { letter, done: 'dropped', by: source } }, this.#nextId(), id, now);
     }

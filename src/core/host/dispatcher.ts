@@ -46,7 +46,11 @@ export class Dispatcher {
    * idempotency key, urgent inputs, timers, and the inbox. `isHeld` selects the actors that get only control messages because of
    * backpressure.
    */
-  next({ cold, intake, urgent, timers }: Incarnation, now: Millis, isHeld: (actor: string) => boolean): Input | null {
+  next(
+    { cold, intake, urgent, timers, letterRecovery }: Incarnation,
+    now: Millis,
+    isHeld: (actor: string) => boolean,
+  ): Input | null {
     const { failures } = this.#parts;
     const answered = cold.next();
     if (answered !== null) {
@@ -63,7 +67,7 @@ export class Dispatcher {
       if (failures.isEmpty || !failures.isExhausted(inputName(timer))) return timer;
     }
     this.#starvedTurns = 0;
-    return intake.next(isHeld);
+    return letterRecovery.isBusy ? null : intake.next(isHeld);
   }
 
   /** Handles one input and adds its effects to the batch. Throws if an actor throws. */

@@ -6,7 +6,7 @@
 import type { Millis } from '../kernel/index.ts';
 
 export const FAILURES_MAX = 2; // an input that throws this often goes to the dead letters
-const NAMES_MAX = 8192; // twice the number of dead letters; an evicted input gets its attempts again
+const NAMES_MAX = 8192; // an evicted input gets its attempts again
 const ERROR_CHARS_MAX = 500; // the dead letter keeps the full error
 const FAILURE_EXPIRY_MS: Millis = 60_000; // a timer that fails every other time must not keep its host reloading
 

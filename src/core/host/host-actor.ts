@@ -29,6 +29,12 @@ const CONTRACTS = [
   system.AlertEvent, // handled here unless another actor of this host registers the contract
 ];
 
+/** The key of the dead letter that a command to retry, restart or drop names. Null for any other message. */
+export function commandedLetter({ type, data }: Envelope): string | null {
+  const isCommand = type === host.RetryDead.type || type === host.RestartDead.type || type === host.DropDead.type;
+  return isCommand ? (data as { readonly key: string }).key : null;
+}
+
 export interface HostActorParts {
   readonly admission: Admission;
   readonly letters: DeadLetters;
@@ -82,7 +88,7 @@ export class HostActor {
     }
     // The remaining contracts are the commands that retry, restart or drop a dead letter.
     const { key, from } = envelope.data as { readonly key: string; readonly from?: string };
-    const letter = letters.get(key);
+    const letter = letters.get(key) ?? null;
     if (letter === null)
       return { reason: 'not-found', detail: `dead letter ${key} does not exist: it may already have been retried or dropped` };
     const isDrop = envelope.type === host.DropDead.type;
@@ -148,21 +154,22 @@ export class HostActor {
       );
       return tampering;
     }
+    letters.pin(letter.key, letter);
     const refusal = this.#redeliver(letter, from, now, batch);
     if (refusal !== null) letters.add(letter, refusal, [], now, batch, nextId);
+    letters.unpin(letter.key);
     return refusal;
   }
 
   /** Removes a dead letter whose message an actor has resumed by itself. */
   settleLetter(key: string, actor: string, now: Millis, batch: Batch): void {
     const { letters, nextId } = this.#parts;
-    const letter = letters.get(key);
-    if (letter === null) return;
+    if (letters.get(key) === null) return;
     letters.remove(key, batch);
     batch.audit(
       { kind: 'decision', body: { letter: key, done: 'retried', by: `the actor ${actor}` } },
       nextId(),
-      host.letterMessageId(letter),
+      host.letterMessageId({ kind: 'own', key }),
       now,
     );
   }
@@ -182,13 +189,9 @@ export class HostActor {
     letters.add(newLetter, refusal, history, now, batch, nextId);
   }
 
-  answer(question: Exclude<host.HostQuestion, { kind: 'handled' | 'reply' | 'retrying' }>): host.HostAnswer {
-    const { letters, peers } = this.#parts;
+  answer(question: Extract<host.HostQuestion, { kind: 'outbox' | 'agents' }>): host.HostAnswer {
+    const { peers } = this.#parts;
     switch (question.kind) {
-      case 'dead-letters':
-        return letters.page(question.after);
-      case 'dead-letter':
-        return { kind: 'dead-letter', letter: letters.get(question.key) };
       case 'outbox':
         return { kind: 'outbox', peers: peers.outbox.peers() };
       case 'agents':
@@ -219,7 +222,9 @@ export class HostActor {
         const session = from === undefined || letter.resume === undefined ? signed.session : host.RESTART_PREFIX + from;
         const admitted = admission.admit({ ...signed, time: now, session }, now, letter.kind === 'own' ? null : signed);
         if (!admitted.ok) return admitted.refusal;
-        this.#parts.enqueue(new Message(admitted.envelope, null, null, letter.key));
+        const message = new Message(admitted.envelope, null, null, letter);
+        letters.pin((message.pinned = letter.key), letter);
+        this.#parts.enqueue(message);
         return null;
       }
     }

@@ -419,7 +419,7 @@ export class Host {
     this.#diskFull = null;
     current.urgent = [...this.#parts.unwritten];
     this.#options.onCommitted(records, true);
-    current.recover(records, now, batch);
+    current.recover(incarnation, records, now, batch);
     this.#commits.whenDurable(current.issue(batch));
     this.#isLoaded = true;
     this.#queries.answerAll(current);

@@ -8,20 +8,22 @@
  *   outbox                    messages between its actors that are not handled yet
  *   peer-outbox, peer-tries   messages to other hosts that are not acknowledged yet
  *   seen, seen-state          idempotency keys with their results
- *   dead                      dead letters
+ *   dead                      dead letters, which are read on demand
+ *   dead-index, dead-mark     what must be known about them at startup
  *   key                       the facts about signing keys that the ledger has
  *   agent                     the agents that this host has adopted
  */
 import { host as own } from '../contracts/index.ts';
 import { assert, type Id, type IdSource, idSource, type Json, type Millis, type Random, seededRandom } from '../kernel/index.ts';
 import type { ColdActorInput, Commit, LocalInput, Actor, StoredWrite, StoreError, TableName } from '../ports/index.ts';
+import { READ_RECORDS_MAX } from '../ports/cold-records.ts';
 import type { Envelope, Refusal } from '../protocol/index.ts';
 import { ActorSlot } from './actor-slot.ts';
 import { Admission } from './admission.ts';
 import { Batch, HOST_RECORD_VERSION, type ReadOrder } from './batch.ts';
 import { ColdReads } from './cold-reads.ts';
 import type { Commits } from './commits.ts';
-import { DeadLetters } from './dead-letters.ts';
+import { DeadLetters, LETTERS } from './dead-letters.ts';
 import { Dedupe, KEYS_STATE_TABLE, KEYS_TABLE, LEGACY_KEYS_TABLE, type OnRecords } from './dedupe.ts';
 import { Delivery } from './delivery.ts';
 import type { EffectAdapter } from './effects.ts';
@@ -31,6 +33,7 @@ import { HostActor } from './host-actor.ts';
 import type { InFlight } from './in-flight.ts';
 import { type Input, inputName, messageName } from './inputs.ts';
 import { Intake } from './intake.ts';
+import { LetterRecovery } from './letter-recovery.ts';
 import type { HostOptions } from './options.ts';
 import { Outbox } from './outbox.ts';
 import { Peers } from './peers.ts';
@@ -70,7 +73,8 @@ export class Incarnation {
   readonly admission: Admission;
   readonly intake: Intake;
   readonly dedupe: Dedupe;
-  readonly letters: DeadLetters = new DeadLetters();
+  readonly letters: DeadLetters = new DeadLetters((query, onRecords) => this.cold.request(query, onRecords));
+  readonly letterRecovery: LetterRecovery;
   readonly peers: Peers;
   readonly hostActor: HostActor;
   readonly timers: Timers = new Timers();
@@ -96,7 +100,7 @@ export class Incarnation {
     this.#events = events;
     this.#actors = actors;
     const actorColdTables = actors.flatMap(({ name, coldTables = [] }) => coldTables.map((table) => [name, table] as const));
-    this.coldTables = [[HOST, KEYS_TABLE], ...actorColdTables];
+    this.coldTables = [[HOST, KEYS_TABLE], [HOST, own.DEAD_TABLE], ...actorColdTables];
     this.cold = new ColdReads(options.store, this.coldTables, (error) => this.hasEnded || events.onRead(error));
     const admission = (this.admission = new Admission(options, halts.records, () => halts.reread()));
     const dedupe = (this.dedupe = new Dedupe({
@@ -128,6 +132,14 @@ export class Incarnation {
       hostActor: this.hostActor,
       findFailure: (envelope) => (failures.isEmpty ? null : failures.whyExhausted(messageName(envelope))),
       feed: (actor, envelope, now, batch) => this.feed(actor, { kind: 'message', envelope }, envelope.id, now, batch),
+      prefetch: (actor, message) => this.#prefetch(actor, message),
+      afterReads: (callback) => this.cold.request({ ...LETTERS, keys: [] }, callback),
+    });
+    this.letterRecovery = new LetterRecovery({
+      letters,
+      read: (query, onRecords) => this.cold.request(query, onRecords),
+      retry: (letter, now, batch) => this.hostActor.retry(letter, letter.retryFrom, now, batch),
+      prefetch: (actor, message) => this.#prefetch(actor, message),
     });
   }
 
@@ -159,14 +171,14 @@ export class Incarnation {
   }
 
   /** The second half, once the host is open: continues the activities, messages and retries that were unfinished. */
-  recover(records: readonly StoredWrite[], now: Millis, batch: Batch): void {
+  recover(incarnation: number, records: readonly StoredWrite[], now: Millis, batch: Batch): void {
     const ownRecords = records.filter((record) => record.room === HOST);
     const keysState = ownRecords.find(({ table }) => table === KEYS_STATE_TABLE);
     if (keysState !== undefined) this.dedupe.loadState(parseRecord(keysState).value);
     for (const record of ownRecords) this.#loadHostRecord(record, now, batch);
     this.#parts.effects.resume();
     for (const pending of this.peers.outbox.heads()) batch.after.push({ run: () => this.peers.transmit(pending) });
-    for (const letter of this.letters.markedForRetry()) this.hostActor.retry(letter, letter.retryFrom, now, batch);
+    this.letterRecovery.start(incarnation === 1 && records.length === 0);
   }
 
   /** Passes one input to an actor, collects its effects in the batch, and journals it. Throws if the actor does. */
@@ -242,8 +254,10 @@ export class Incarnation {
         return this.dedupe.loadLegacy(key, value, now, batch);
       case 'outbox':
         return void this.urgent.push(this.#delivery.load(key, value as unknown as Envelope));
-      case own.DEAD_TABLE:
-        return this.letters.load(value as unknown as own.DeadLetter, text.length);
+      case own.DEAD_INDEX_TABLE:
+        return this.letters.index.load(key, value);
+      case own.DEAD_MARK_TABLE:
+        return this.letterRecovery.loadMark(key, value as own.DeadMark);
       case 'activity':
         return this.#parts.effects.recover(value as never, (flight) => this.#findOutcomeFailure(flight), batch);
       default:
@@ -260,6 +274,17 @@ export class Incarnation {
       reason: 'corrupt',
       detail: `actor ${room} failed ${FAILURES_MAX} times while handling the outcome of ${room}/${key}`,
     };
+  }
+
+  #prefetch(room: string, message: own.MessageRoute): boolean {
+    const reads = this.actors.get(room)?.room.prefetch?.(message);
+    if (reads === undefined) return false;
+    for (const { key, table, prefix } of reads) {
+      assert(this.cold.isCold(room, table), `actor ${room} prefetched the table ${table}: add it to its coldTables`);
+      const query = { room, table, prefix, limit: READ_RECORDS_MAX };
+      this.cold.request(query, { key, query, causation: null });
+    }
+    return reads.length > 0;
   }
 
   #requestReads(batch: Batch): void {

@@ -5,8 +5,9 @@
  *
  * The code branches on three fields of a `Message`:
  * - `outbox` is set for a *local* message, which an actor of this host sent. It is the key of the message's stored record.
- * - `letter` is set for a retry. It is the key of the dead letter.
- * - `lookup` is the lookup of the idempotency key. The message is *parked* while that lookup waits for the store.
+ * - `letter` is set for a retry. It is the dead letter.
+ * - `lookup` is the lookup of the idempotency key. The message is *parked* while that lookup, or a read of other records that
+ * it needs, waits for the store.
  *
  * A *breach* is a safety violation that may trigger a halt.
  */
@@ -23,7 +24,7 @@ import { FloodGuard } from './flood.ts';
 import { Inbox } from './inbox.ts';
 import { Message, type Submission, type Submitted } from './message.ts';
 import type { Acknowledge, Delivered, HostOptions } from './options.ts';
-import type { HostActor } from './host-actor.ts';
+import { commandedLetter, type HostActor } from './host-actor.ts';
 import type { Peers } from './peers.ts';
 
 const ACCEPTED: Delivered = Object.freeze({ ok: true });
@@ -37,6 +38,10 @@ export interface IntakeParts {
   /** The last error of a message that has made its actor throw too often, or null. */
   findFailure(envelope: Envelope): string | null;
   feed(actor: string, envelope: Envelope, now: Millis, batch: Batch): void;
+  /** Requests the records that an actor needs for a message. Returns false if it needs none. */
+  prefetch(actor: string, message: host.MessageRoute): boolean;
+  /** Calls back when all reads that were requested so far have been handled. */
+  afterReads(callback: () => void): void;
   readonly nextId: () => Id;
 }
 
@@ -114,13 +119,13 @@ export class Intake {
   /** The oldest parked message, if it can be handled now. Pass it to `handle` at once. */
   unpark(): Message | null {
     const first = this.#parked[0];
-    return first === undefined || first.lookup?.isReady === false ? null : first;
+    return first === undefined || first.isReading || first.lookup?.isReady === false ? null : first;
   }
 
   /** Whether a retry of the dead letter is parked or among the `queued` inputs, and will not be skipped. */
   isRetrying(letter: string, queued: readonly unknown[]): boolean {
-    const isRetry = (input: unknown): boolean => input instanceof Message && input.letter === letter;
-    return this.#parts.letters.get(letter) !== null && (this.#parked.some(isRetry) || queued.some(isRetry));
+    const isRetry = (input: unknown): boolean => input instanceof Message && input.letter?.key === letter;
+    return (this.#parts.letters.get(letter) ?? null) !== null && (this.#parked.some(isRetry) || queued.some(isRetry));
   }
 
   /** The next message of the inbox, unless messages are parked. */
@@ -129,18 +134,37 @@ export class Intake {
   }
 
   /**
-   * Parks a message if its own key lookup, or that of an earlier message, is unfinished. Returns true if the message is now
-   * parked.
+   * Parks a message if it, or an earlier message, waits for the store. Returns true if the message is now parked.
    */
   #park(input: Message, now: Millis): boolean {
     if (this.#parked[0] === input) {
+      if (this.#readRecords(input)) return true;
       this.#parked.shift();
       return false;
     }
     input.lookup ??= this.#lookUp(input.envelope, input.outbox !== null, now);
-    if (this.#parked.length === 0 && input.lookup?.isReady !== false) return false;
+    if (!this.#readRecords(input) && this.#parked.length === 0 && input.lookup?.isReady !== false) return false;
     this.#parked.push(input);
     return true;
+  }
+
+  /** Requests the records that the message needs and that are not in memory. Returns false if there are none. */
+  #readRecords(input: Message): boolean {
+    if (!this.#requestRecords(input)) return false;
+    input.isReading = true;
+    this.#parts.afterReads(() => (input.isReading = false));
+    return true;
+  }
+
+  #requestRecords(input: Message): boolean {
+    const [{ admission, letters }, { envelope }] = [this.#parts, input];
+    const key = commandedLetter(envelope);
+    if (key === null) return this.#parts.prefetch(admission.target(envelope.type)?.room ?? '', envelope);
+    if (input.pinned === null) letters.pin((input.pinned = key));
+    const letter = letters.get(key);
+    if (letter === undefined || letter === null) return letter === undefined && input.pinned === key;
+    const route = envelope.type === host.DropDead.type ? host.letterRoute(letter) : null;
+    return route !== null && this.#parts.prefetch(letter.room, route);
   }
 
   /** Starts to look up the message's idempotency key. Returns null if the message needs no deduplication. */
@@ -159,8 +183,14 @@ export class Intake {
    */
   handle(input: Message, now: Millis, batch: Batch): void {
     if (this.#park(input, now)) return;
+    this.#handleReady(input, now, batch);
+    if (input.pinned !== null) this.#parts.letters.unpin(input.pinned);
+  }
+
+  #handleReady(input: Message, now: Millis, batch: Batch): void {
     const { admission, letters, hostActor, nextId } = this.#parts;
-    const { envelope, outbox, letter, lookup } = input;
+    const { envelope, outbox, lookup } = input;
+    const letter = input.letter?.key ?? null;
     const target = admission.target(envelope.type);
     if (target === undefined) assert(false, `no actor handles ${envelope.type}`);
     const { contract, room } = target;
@@ -220,10 +250,13 @@ export class Intake {
 
   /** Makes a dead letter of a message, with its original bytes. */
   bury({ envelope, outbox, letter, received }: Message, refusal: Refusal, now: Millis, batch: Batch): void {
-    const kind = outbox !== null || letter?.startsWith('own/') === true ? 'own' : 'in';
+    const { letters } = this.#parts;
+    const kind = outbox !== null || letter?.kind === 'own' ? 'own' : 'in';
+    // After a reload the letter is no longer pinned, and its history must continue.
+    if (letter !== null) letters.pin(letter.key, letters.get(letter.key) ?? letter);
     // For a retry, keep the existing letter's bytes. The retried envelope has a new time, so it no longer matches the signature.
-    const bytes = (letter === null ? null : this.#parts.letters.get(letter)?.bytes) ?? JSON.stringify(received);
-    this.#addLetter(kind, envelope, bytes, refusal, [], now, batch);
+    this.#addLetter(kind, envelope, letter?.bytes ?? JSON.stringify(received), refusal, [], now, batch);
+    if (letter !== null) letters.unpin(letter.key);
   }
 
   /** Makes a dead letter of a message that an actor accepted and later gave up on. */

@@ -6,10 +6,14 @@ import { host as own } from '../contracts/index.ts';
 import { assert, ClosedError } from '../kernel/index.ts';
 import type { StoredWrite, StoreQuery } from '../ports/index.ts';
 import type { Commits } from './commits.ts';
+import { LETTERS, parseLetter, storedKey } from './dead-letters.ts';
 import { parseHandledKeys, parseReply } from './dedupe.ts';
 import type { Incarnation } from './incarnation.ts';
 import type { HostOptions } from './options.ts';
 import { parseRecord } from './records.ts';
+
+const LETTERS_PAGE_CHARS_MAX = 256 * 1024;
+const COUNT_PAGE = 500;
 
 export interface Query {
   readonly room: string;
@@ -71,11 +75,13 @@ export class Queries {
       assert(slot !== undefined || room === own.HOST_ACTOR, `host ${this.#options.host} has no actor named ${room}`);
       if (read !== null) return this.#read(query, loaded, read, (records) => records.map(parseRecord));
       // If there is no actor (`slot`), the query is for the host itself. The host answers from memory, except for the questions
-      // `handled` and `reply`, which read idempotency keys from the store.
+      // about idempotency keys and dead letters, which it reads from the store.
       const question = asked as own.HostQuestion;
       if (slot !== undefined) answer = slot.room.query(asked);
       else if (question.kind === 'retrying')
         answer = { kind: 'retrying', isRetrying: loaded.intake.isRetrying(question.key, loaded.urgent) };
+      else if (question.kind === 'dead-letters' || question.kind === 'dead-letter')
+        return this.#readLetters(query, loaded, question);
       else if (question.kind === 'reply') {
         const decode = (records: readonly StoredWrite[]): own.HostAnswer => ({
           kind: 'reply',
@@ -95,18 +101,69 @@ export class Queries {
     this.#commits.whenDurable(() => this.#open.delete(query) && query.done(answer));
   }
 
+  /** Reads once the commits that were issued so far are durable, so that the answer has every letter of those. */
+  #readLetters(query: Query, loaded: Incarnation, question: Extract<own.HostQuestion, { kind: `dead-${string}` }>): void {
+    this.#checkOpen(own.HOST_ACTOR);
+    const [{ letters }, { changes }] = [loaded, loaded.letters];
+    const readPage = (after: string | null, total: number): void =>
+      this.#fetch(query, loaded, letterRange(after, own.LETTERS_PAGE), (records) => {
+        let chars = 0;
+        const page = records.filter(({ value }, i) => (chars += value.length) <= LETTERS_PAGE_CHARS_MAX || i === 0);
+        this.#finish(query, () => ({ kind: 'dead-letters', letters: page.map(parseLetter), total }));
+      });
+    const count = (after: string | null, counted: number, then: (total: number) => void): void =>
+      this.#fetch(query, loaded, letterRange(after, COUNT_PAGE), (records) => {
+        if (records.length === COUNT_PAGE) return count(records.at(-1)!.key, counted + COUNT_PAGE, then);
+        if (letters.changes === changes) letters.total = counted + records.length;
+        then(counted + records.length);
+      });
+    query.isReading = true;
+    this.#commits.whenDurable(() => {
+      if (question.kind === 'dead-letter')
+        return this.#fetch(query, loaded, { ...LETTERS, keys: [storedKey(question.key)] }, ([record]) =>
+          this.#finish(query, () => ({ kind: 'dead-letter', letter: record === undefined ? null : parseLetter(record) })),
+        );
+      if (letters.total === null) count(null, 0, (total) => readPage(question.after, total));
+      else readPage(question.after, letters.total);
+    });
+  }
+
   #read(query: Query, loaded: Incarnation, read: StoreQuery, decode: (records: readonly StoredWrite[]) => unknown): void {
+    this.#checkOpen(read.room);
+    this.#fetch(query, loaded, read, (records) => this.#finish(query, () => decode(records)));
+  }
+
+  #checkOpen(room: string): void {
     if (this.#phase() !== 'open')
-      throw new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to read ${read.room}`);
+      throw new ClosedError(`host ${this.#options.host} is ${this.#phase()}: reopen it to read ${room}`);
+  }
+
+  #fetch(query: Query, loaded: Incarnation, read: StoreQuery, onRecords: (records: readonly StoredWrite[]) => void): void {
     query.isReading = true;
     this.#options.store.readRecords([read], (error, [records]) => {
       if (loaded.hasEnded) return; // it is asked again after a reload
       if (error !== null) return this.#fail(query, error);
-      this.#commits.whenDurable(() => this.#open.delete(query) && query.done(decode(records!)));
+      onRecords(records!);
+    });
+  }
+
+  #finish(query: Query, decode: () => unknown): void {
+    this.#commits.whenDurable(() => {
+      let answer: unknown;
+      try {
+        answer = decode();
+      } catch (error) {
+        return this.#fail(query, error);
+      }
+      if (this.#open.delete(query)) query.done(answer);
     });
   }
 
   #fail(query: Query, error: unknown): void {
     if (this.#open.delete(query)) query.failed(error);
   }
+}
+
+function letterRange(after: string | null, limit: number): StoreQuery {
+  return { ...LETTERS, prefix: '', limit, ...(typeof after === 'string' ? { after: storedKey(after) } : {}) };
 }

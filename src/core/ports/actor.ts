@@ -211,6 +211,14 @@ export interface Actor<I = ActorInput, Q = unknown, A = unknown> {
   /** Tables whose records are not passed to `load`. An actor reads them on demand: see `ColdActor`. Default: none. */
   readonly coldTables?: readonly string[];
   /**
+   * The cold records that the actor needs before it can handle this message. The host reads them, passes each answer as a
+   * `records` input with the given key, and asks again until the list is empty. It also asks, without `data`, before it drops the
+   * message's dead letter. Must not change the actor's state.
+   */
+  prefetch?(
+    message: Pick<Envelope, 'id' | 'type' | 'audience' | 'correlation'> & { readonly data?: unknown },
+  ): readonly { readonly key: string; readonly table: string; readonly prefix: string }[];
+  /**
    * Set if each of this actor's activities begins new work, so that none of them starts under `skein freeze`. By default,
    * activities count as continuing work that was already accepted, which a freeze allows.
    */

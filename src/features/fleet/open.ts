@@ -4,6 +4,7 @@
  */
 import { setMaxListeners } from 'node:events';
 import { checkOptions, ClosedError, is } from '../../core/kernel/index.ts';
+import { untilSpace } from '../../platform/disk-space.ts';
 import { Metrics } from '../../runtime/embedded/index.ts';
 import { guarded } from '../flow/description.ts';
 import type { DrainOptions } from '../flow/index.ts';
@@ -25,10 +26,21 @@ export async function startFleet(definition: FleetDefinition, how: OpenFleetOpti
     home: is.path,
     onEvent: is.function,
     topics: is.boolean,
+    signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
     clock: is.function,
     ...CLUSTER_RULES,
   });
-  return openOrHandOver(definition, { ...how, home: stateDirectory(`fleet ${name}`, how.home) }, startInstance);
+  return openOrHandOver(definition, { ...how, home: stateDirectory(`fleet ${name}`, how.home) }, startWhenSpace);
+}
+
+function startWhenSpace(definition: FleetDefinition, how: OpenFleetOptions & { readonly home: string }): Promise<FleetInstance> {
+  const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
+  return untilSpace(() => startInstance(definition, how), {
+    owner: `the fleet ${definition.name}`,
+    signal: how.signal,
+    onWait: (detail) =>
+      emitEvent === undefined ? process.emitWarning(detail, 'SkeinWarning') : emitEvent({ kind: 'disk-full', detail }),
+  });
 }
 
 async function startInstance(

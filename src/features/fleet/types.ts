@@ -124,6 +124,8 @@ export interface OpenFleetOptions extends ClusterOptions {
   readonly onEvent?: (event: FleetEvent) => void;
   /** With `false`, the fleet's sources and sinks do not run, as a test needs. Default: true. */
   readonly topics?: boolean;
+  /** While the disk is full, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
+  readonly signal?: AbortSignal;
   /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
   readonly clock?: () => number;
 }
@@ -139,7 +141,9 @@ export type FleetEvent =
   | { readonly kind: 'mesh'; readonly detail: string }
   /** A source or sink has failed or recovered. */
   | { readonly kind: 'topic'; readonly level: 'info' | 'warn'; readonly detail: string }
-  /** The fleet has stopped permanently, for example because the disk is full. */
+  /** `open` waits, because the disk is full. */
+  | { readonly kind: 'disk-full'; readonly detail: string }
+  /** The fleet has stopped permanently, for example because its store is damaged. */
   | { readonly kind: 'crashed'; readonly detail: string };
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */

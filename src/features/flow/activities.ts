@@ -9,7 +9,6 @@
  * - A *stream writer* stores the chunks that a handler streams to clients.
  */
 import { once } from 'node:events';
-import { host } from '../../core/contracts/index.ts';
 import type { RefusedInput } from '../../core/host/index.ts';
 import { HighChurnMap } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
@@ -27,8 +26,6 @@ import {
   type Release,
   type Report,
   type Reservation,
-  RETAINED_TABLE,
-  type Retained,
   type RunOutcome,
   STATE_TABLE,
   type StatePart,
@@ -42,6 +39,7 @@ import type { StepLink } from './execution-types.ts';
 import { type FlowPort, readAll } from './port.ts';
 import { createAgentRuntime } from './run-handler.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
+import { LetterUpkeep } from './letter-upkeep.ts';
 import { StreamWriters } from './stream-writer.ts';
 import { RunTrace } from './tracing.ts';
 
@@ -74,6 +72,8 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'extendCo
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
+  /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
+  readonly mayOffload?: (() => boolean) | undefined;
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
    * suspect runs at a time and a crash can be attributed.
@@ -114,6 +114,7 @@ export class FlowActivities {
   readonly #unstored = new HighChurnMap<string, Map<string, string | null>>();
   /** By item key: the error messages of the commits that the store has rejected. */
   readonly #storeRejections = new Map<string, string[]>();
+  readonly #letters: LetterUpkeep;
   readonly #writers: StreamWriters;
   /** By item key: the newest run. An older run that has outlived a reload or its timeout may still be executing beside it. */
   readonly #newest = new HighChurnMap<string, { isNewest: boolean }>();
@@ -154,6 +155,7 @@ export class FlowActivities {
     });
     this.#port = port;
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
+    this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0), hooks.mayOffload);
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
@@ -170,7 +172,7 @@ export class FlowActivities {
       this.#runsAtLoad.clear();
       this.#suspendedInMemory.clear();
     }
-    this.#discardDropped(writes, loaded);
+    this.#letters.onCommitted(writes, loaded);
     for (const { room, table, key, value } of writes) {
       if (room !== FLOW_ACTOR) continue;
       if (value === null) {
@@ -299,27 +301,6 @@ export class FlowActivities {
       set: (key, result) => all.set(item, (all.get(item) ?? new Map<string, string | null>()).set(key, result)),
       delete: (key) => all.get(item)?.delete(key) === true && all.get(item)!.size === 0 && all.delete(item),
     };
-  }
-
-  /**
-   * The actor retains a dead letter's step log, so that a retry can continue from it. This tells the actor which dead letters no
-   * longer exist, so that it deletes their logs. After a load, that includes those removed while the flow was closed.
-   */
-  #discardDropped(writes: readonly RecordWrite[], loaded: boolean): void {
-    const isDeadLetter = ({ room, table }: RecordWrite): boolean => table === host.DEAD_TABLE && room === host.HOST_ACTOR;
-    let droppedLetters: string[];
-    if (loaded) {
-      const letters = new Set(writes.filter(isDeadLetter).map(({ key }) => key));
-      const retained = writes.filter(({ room, table }) => room === FLOW_ACTOR && table === RETAINED_TABLE);
-      droppedLetters = retained
-        .flatMap(({ value }) => (JSON.parse(value!) as Retained).letter ?? [])
-        .filter((id) => !letters.has(`own/${id}`));
-    } else
-      droppedLetters = writes
-        .filter((write) => write.value === null && isDeadLetter(write))
-        .map(({ key }) => key.slice(key.indexOf('/') + 1));
-    // A failure can be ignored, because the next load finds these dead letters again.
-    for (const letter of droppedLetters) this.#send({ do: 'discard', letter, key: '', run: 0 }, 0).catch(() => {});
   }
 
   async #readLog(item: string, listener: Listener): Promise<void> {

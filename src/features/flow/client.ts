@@ -346,10 +346,11 @@ export class FlowClient {
     });
   }
 
-  deadLetters(): Promise<readonly own.DeadLetter[]> {
+  deadLetters(after?: string): Promise<readonly own.DeadLetter[]> {
     return this.guard(async () => {
-      const answer = await this.#port.ask(own.HOST_ACTOR, { kind: 'dead-letters', after: null });
-      return structuredClone((answer as { readonly letters: readonly own.DeadLetter[] }).letters);
+      checkArgument('deadLetters', 'after', after, is.optional(is.text));
+      const page = { table: own.DEAD_TABLE, prefix: '', limit: own.LETTERS_PAGE, ...(after === undefined ? {} : { after }) };
+      return (await this.#port.read(own.HOST_ACTOR, page)).map(({ value }) => value as unknown as own.DeadLetter);
     });
   }
 

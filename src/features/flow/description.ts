@@ -72,6 +72,8 @@ export interface FlowInternals {
    * nothing more is committed.
    */
   readonly isHeld?: (() => boolean) | undefined;
+  /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
+  readonly mayOffload?: (() => boolean) | undefined;
   /**
    * Runs the handler of a message that is suspected of having crashed the process. Only one such handler runs in the process at a
    * time.
@@ -209,6 +211,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         replayRules,
         isolate: options.isolate,
         isHeld: options.isHeld,
+        mayOffload: options.mayOffload,
       });
       const client: FlowClient = new FlowClient(
         port,

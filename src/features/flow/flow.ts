@@ -180,8 +180,11 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   said(after?: number): Promise<readonly NumberedOutput[]>;
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
-  /** The first 100 dead letters. `skein dlq` lists all of them. */
-  deadLetters(): Promise<readonly own.DeadLetter[]>;
+  /**
+   * One page of 100 dead letters, in the order of their keys. For the next page, pass the last `key` as `after`. A shorter page is
+   * the last one.
+   */
+  deadLetters(after?: string): Promise<readonly own.DeadLetter[]>;
   /**
    * Retries the dead letter with this key, only for the agent that failed on it. The handler continues at the failed step, with
    * the same idempotency keys. In two cases it starts from the top instead:

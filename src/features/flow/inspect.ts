@@ -5,13 +5,13 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import * as hosts from '../../core/contracts/host.ts';
 import { type ReleaseDecision, decideRelease, type Release } from './core/canary.ts';
 import { FLOW_ACTOR } from './core/plan.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from './core/status.ts';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { StoreError, type StoredWrite } from '../../core/ports/store.ts';
 import { readStoreStatus, readStore } from '../../runtime/embedded/store/reading.ts';
+import { countDeadLetters } from '../../platform/dead-letters.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { askHost, changeStored } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -33,7 +33,7 @@ export interface FlowSnapshot {
   readonly letters: Readonly<Record<string, number>>;
 }
 
-const TABLES = [...STATUS_TABLES.map((table) => [FLOW_ACTOR, table] as const), [hosts.HOST_ACTOR, hosts.DEAD_TABLE] as const];
+const TABLES = STATUS_TABLES.map((table) => [FLOW_ACTOR, table] as const);
 
 /**
  * Reads all flows of the state directory `home`, sorted by name. `unreadable` has an error message for each store that cannot be
@@ -58,17 +58,12 @@ export function readFlows(home: string): { readonly flows: readonly FlowSnapshot
 /** Returns null if the flow was never opened. Throws `StoreError`. */
 function readFlow(home: string, store: string): FlowSnapshot | null {
   const { records, owner: pid, asOf } = readStore(store, TABLES);
-  const flowRecords = records
-    .filter(({ room }) => room === FLOW_ACTOR)
-    .map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
+  const flowRecords = records.map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
   const stored = readStatus(flowRecords);
   if (stored === null) return null;
   const letters: Record<string, number> = {};
-  for (const { room, value } of records) {
-    if (room === FLOW_ACTOR) continue;
-    const agent = basename((JSON.parse(value) as hosts.DeadLetter).audience);
-    letters[agent] = (letters[agent] ?? 0) + 1;
-  }
+  for (const [audience, count] of countDeadLetters(store))
+    letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
   const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${stored.name}`);
   return { ...stored, pid, halt, asOf, letters };
 }

@@ -227,7 +227,7 @@ function createFlowHandle(name: string, host: OpenHost, engine: FlowEngine, appr
     outputs: (after?: number, limit?: number) => client.outputs(after, limit),
     said: (after?: number) => client.outputs(after),
     approvals: () => client.guard(approvals),
-    deadLetters: () => client.deadLetters(),
+    deadLetters: (after?: string) => client.deadLetters(after),
     retry: (letter: string, options?: RetryOptions) => client.retry(letter, options),
     async drain(options: DrainOptions = {}): Promise<Drained> {
       checkOptions<DrainOptions>('drain', options, { timeoutMs: aTimeout });

@@ -1,8 +1,10 @@
 /** The dead letters of the hosts and runs of a state directory. */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { DEAD_TABLE } from '../../core/contracts/host.ts';
 import { StoreError } from '../../core/ports/store.ts';
-import { readDeadLetterRecords, retryOrDropLetter } from '../../platform/dead-letters.ts';
+import { queryHostRecords, retryOrDropLetters } from '../../platform/dead-letters.ts';
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
@@ -29,7 +31,7 @@ export async function openLetters(directory: Directory, { host, isWord }: Letter
   const hosts = [...listed.hosts, ...(isWord ? [] : runStore(home, host))].flatMap(({ label, store }) => {
     if (label !== (host ?? label) || moved.some((name) => label === FLOW_HOST + name)) return [];
     try {
-      return [letterStore(home, label, store, readDeadLetterRecords(store))];
+      return [letterStore(home, label, store)];
     } catch (error) {
       if (!(error instanceof StoreError)) throw error;
       unreadable.push(`the dead letters of ${label} cannot be read: ${error.message}`);
@@ -55,9 +57,13 @@ async function openMain(
   const isHost = !chosen.ok && listed.hosts.length + listed.unreadable.length > 0;
   if (isHost && typedName === null) return null;
   const name = isHost ? requireHost(listed.hosts, typedName!, home).label : unwrap(chosen);
-  const letters = unwrap(await runs.deadLetters(name));
   const places = repositoryPlaces(dirname(home), process.env, home);
-  return letterStore(home, name, hostStore(places, name) ?? places.store(name), letters);
+  try {
+    return letterStore(home, name, hostStore(places, name) ?? places.store(name));
+  } catch (error) {
+    unwrap(await runs.deadLetters(name)); // throws a problem that says why the store is missing or unreadable
+    throw error;
+  }
 }
 
 /**
@@ -72,16 +78,19 @@ function runStore(home: string, named: string | null): { readonly label: string;
   return existsSync(store) ? [{ label, store }] : [];
 }
 
-function letterStore(home: string, host: string, store: string, letters: LetterStore['letters']): LetterStore {
+/** Throws `StoreError` if the letters cannot be read. */
+function letterStore(home: string, host: string, store: string): LetterStore {
+  queryHostRecords(store, { table: DEAD_TABLE, prefix: '', limit: 1 });
   const fleet = host.startsWith(FLOW_HOST) ? host.slice(FLOW_HOST.length) : null;
   return {
     host,
     fleet,
-    letters,
+    // The read blocks, so a server handles other requests between two pages.
+    read: (query) => nextTurn().then(() => queryHostRecords(store, query)),
     load: async (stored) =>
       (await import('../../features/flow/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
     source: async () =>
       fleet === null ? null : (await import('../../features/fleet/inspect/source.ts')).embeddedSource(home, fleet),
-    settle: (key, action, { person, from } = {}) => retryOrDropLetter({ run: host, store }, key, action, person, from),
+    settle: (keys, action, how) => retryOrDropLetters({ run: host, store }, keys, { action, ...how }),
   };
 }

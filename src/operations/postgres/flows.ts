@@ -4,11 +4,18 @@
  * A flow is the engine that runs a fleet's agents. Partitions may be stored in several regions, and `unreadable` in a result
  * describes the regions that could not be reached.
  */
-import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../core/contracts/host.ts';
-import { readClusterApprovals, commandPartition } from '../../features/fleet/cluster/control/approvals.ts';
+import { HOST_ACTOR } from '../../core/contracts/host.ts';
+import { commandLetters } from '../../platform/dead-letters.ts';
+import { askPartition, readClusterApprovals, commandPartition } from '../../features/fleet/cluster/control/approvals.ts';
 import { openSigner } from '../../features/flow/signer.ts';
 import { readClusterStatus, readOutlines } from '../../features/fleet/cluster/control/status.ts';
-import { readPartitions, readStoredDecisions, storedBlobs, unreadRegions } from '../../features/fleet/cluster/control/stored.ts';
+import {
+  queryHostRecords,
+  readPartitions,
+  readStoredDecisions,
+  storedBlobs,
+  unreadRegions,
+} from '../../features/fleet/cluster/control/stored.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
 import { clusterOverview } from '../../features/fleet/inspect/overview.ts';
 import { clusterSource, readOutline } from '../../features/fleet/inspect/source.ts';
@@ -77,9 +84,7 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     return { place, main: null, hosts: [], unreadable: [] };
   const requestedName = host?.replace(/^(?:host\/flow|fleet|flow)\//, '') ?? null;
   const selectedPartition = isWord && requestedName === fleet ? null : requestedName;
-  const partitions = (await readPartitions(link, HOST_ACTOR, [DEAD_TABLE])).filter(
-    ({ name }) => name === (selectedPartition ?? name),
-  );
+  const partitions = (await readPartitions(link, HOST_ACTOR, [])).filter(({ name }) => name === (selectedPartition ?? name));
   const { unreached } = await link.stores();
   const unreadable = unreached.flatMap((one) =>
     selectedPartition === null || one.partitions.includes(selectedPartition) ? [one.problem] : [],
@@ -90,19 +95,19 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
   const hosts = partitions.map((partition): LetterStore => ({
     host: FLOW_HOST + partition.name,
     fleet,
-    letters: partition.records.map(({ value }) => value as unknown as DeadLetter).toSorted((a, b) => a.at - b.at),
+    read: (query) => queryHostRecords(link, partition, query),
     load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
     source: () => clusterSource(link),
-    async settle(key, action, { person = null, from = null } = {}) {
-      const result = await commandPartition(
-        link,
-        partition.name,
-        { verb: 'dead-letter', action, key, person, from },
-        'skein dlq',
-      );
-      // `handed-in` means that the message was redelivered.
-      return result.ok ? { ok: true, value: action === 'retry' ? 'handed-in' : 'dropped' } : result;
-    },
+    settle: (keys, action, how) =>
+      commandLetters(
+        async (request) => {
+          const result = await askPartition(link, partition.name, request, 'skein dlq');
+          return result.ok ? result.value : { ok: false, detail: result.problem.what };
+        },
+        keys,
+        { action, ...how },
+        () => 'skein dlq',
+      ),
   }));
   return { place, main: null, hosts, unreadable };
 }

@@ -29,6 +29,11 @@ export function decodeCursor<T extends TSchema>(cursor: string | undefined, sche
   throw new ApiError(400, 'invalid-cursor', 'the cursor is not the "next" of a page of this list');
 }
 
+interface PageQuery {
+  readonly cursor?: string;
+  readonly limit?: number;
+}
+
 type Key = readonly (string | number)[];
 const Key = Type.Array(Type.Union([Type.String(), Type.Number()]));
 
@@ -36,20 +41,45 @@ const Key = Type.Array(Type.Union([Type.String(), Type.Number()]));
  * Returns one page of a list that is in memory. The items are sorted ascending by `sortKey`, which must be unique, such as
  * `[-time, id]` for the newest first. The cursor holds the last key, so items may be added or removed between pages.
  */
-export function paginate<T>(
-  all: readonly T[],
-  { cursor, limit = PAGE_SIZE }: { readonly cursor?: string; readonly limit?: number },
-  sortKey: (item: T) => Key,
-): { items: T[]; next: string | null } {
-  const after = decodeCursor(cursor, Key);
-  const rest = all
-    .map((item) => ({ item, key: sortKey(item) }))
-    .filter(({ key }) => after === undefined || compare(key, after) > 0)
-    .toSorted((a, b) => compare(a.key, b.key));
-  return {
-    items: rest.slice(0, limit).map(({ item }) => item),
-    next: rest.length > limit ? encodeCursor(rest[limit - 1]!.key) : null,
-  };
+export function paginate<T>(all: readonly T[], query: PageQuery, sortKey: (item: T) => Key): { items: T[]; next: string | null } {
+  const page = new PageCollector(query, sortKey);
+  for (const item of all) page.add(item);
+  return page.finish();
+}
+
+/** Like `paginate`, for items that arrive one by one in any order. It keeps only those that may be on the page. */
+export class PageCollector<T> {
+  /** The number of items on all pages. */
+  total = 0;
+  readonly #after: Key | undefined;
+  readonly #limit: number;
+  readonly #sortKey: (item: T) => Key;
+  #first: { readonly item: T; readonly key: Key }[] = [];
+
+  constructor({ cursor, limit = PAGE_SIZE }: PageQuery, sortKey: (item: T) => Key) {
+    [this.#after, this.#limit, this.#sortKey] = [decodeCursor(cursor, Key), limit, sortKey];
+  }
+
+  add(item: T): void {
+    this.total += 1;
+    const key = this.#sortKey(item);
+    if (this.#after !== undefined && compare(key, this.#after) <= 0) return;
+    if (this.#first.push({ item, key }) > 4 * this.#limit) this.#trim();
+  }
+
+  finish(): { items: T[]; next: string | null } {
+    this.#trim();
+    const page = this.#first.slice(0, this.#limit);
+    return {
+      items: page.map(({ item }) => item),
+      next: this.#first.length > page.length ? encodeCursor(page.at(-1)!.key) : null,
+    };
+  }
+
+  /** Keeps one more than a page, which shows whether there is a next one. */
+  #trim(): void {
+    this.#first = this.#first.toSorted((a, b) => compare(a.key, b.key)).slice(0, this.#limit + 1);
+  }
 }
 
 function compare(a: Key, b: Key): number {

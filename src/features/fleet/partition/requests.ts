@@ -38,7 +38,8 @@ export type PartitionRequest =
   | { readonly op: 'ask'; readonly room: string; readonly question: unknown }
   | (JobRequest & { readonly op: 'user'; readonly task: PartitionTask })
   | { readonly op: 'state'; readonly owner: string }
-  | { readonly op: 'status' | 'settled' | 'approvals' | 'dead-letters' | 'flush-outputs' }
+  | { readonly op: 'status' | 'settled' | 'approvals' | 'flush-outputs' }
+  | { readonly op: 'dead-letters'; readonly after?: string | undefined }
   | ({ readonly op: 'transfer'; readonly from: number } & TransferBatch)
   /**
    * Copies a blob to this partition. It precedes the `transfer` request (messages forwarded from another partition) that refers

@@ -4,6 +4,8 @@
  * A message's *home partition* is the one at which it entered the fleet, and is encoded in the message's id. A *transfer* is a
  * message, signal or result that one partition forwards to another. The fleet's outputs are all stored in `OUTPUT_PARTITION`.
  */
+import { LETTERS_PAGE } from '../../../core/contracts/host.ts';
+import { compareKeys } from '../../../core/ports/cold-records.ts';
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
 import {
@@ -52,7 +54,6 @@ import { mergeStatus } from './status.ts';
 import type { AgentCalls } from '../mesh/gather-agents.ts';
 
 const OUTPUTS_LIMIT = 100;
-const DEAD_LETTERS_MAX = 100;
 
 export type RoutedMethods = Omit<Flow, 'host' | 'tell' | 'said' | 'drain' | 'close' | 'forUser'>;
 
@@ -122,7 +123,7 @@ export class FleetRouter {
       status: async () => mergeStatus(await this.#askAll<FlowStatus>({ op: 'status' })),
       outputs: (after?: number, limit?: number) => this.#outputs(after, limit),
       approvals: async () => (await this.#askAll<ApprovalRequest[]>({ op: 'approvals' })).flat(),
-      deadLetters: async () => (await this.#askAll<own.DeadLetter[]>({ op: 'dead-letters' })).flat().slice(0, DEAD_LETTERS_MAX),
+      deadLetters: (after?: string) => this.#deadLetters(after),
       retry: (letter: string, options?: RetryOptions) => this.#retry(letter, options),
     };
     this.methods = methods as RoutedMethods;
@@ -259,6 +260,15 @@ export class FleetRouter {
       if (received === before) return;
       before = received;
     }
+  }
+
+  async #deadLetters(after: string | undefined): Promise<own.DeadLetter[]> {
+    checkArgument('deadLetters', 'after', after, is.optional(is.text));
+    const letters = (await this.#askAll<own.DeadLetter[]>({ op: 'dead-letters', after })).flat();
+    // A node of an earlier release ignores `after`.
+    if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0))
+      throw notUpgraded('dead letters cannot be read in pages yet');
+    return letters.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, LETTERS_PAGE);
   }
 
   async #retry(letter: string, options?: RetryOptions): Promise<void> {

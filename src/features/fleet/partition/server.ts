@@ -135,7 +135,7 @@ export class PartitionServer {
       case 'approvals':
         return flow.approvals();
       case 'dead-letters':
-        return flow.deadLetters();
+        return flow.deadLetters(request.after);
       case 'flush-outputs':
         // Waits until this partition's outputs have arrived in the partition that holds the output log.
         return client.transferred([OUTPUT_PARTITION]);

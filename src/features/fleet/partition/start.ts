@@ -188,6 +188,7 @@ export async function startPartitions(
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
+        mayOffload: () => everyNodeSupports(node.view, 'cold-letters'),
         isolate: (run) => lease.isolate(run),
       },
     });

@@ -7,7 +7,7 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { POSITIONS_PER_MS, type SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
-import { FLOW_ACTOR, ITEM_TABLE, RETAINED_TABLE } from '../../flow/core/index.ts';
+import { COLD_KEY_TABLE, FLOW_ACTOR, ITEM_TABLE, RETAINED_TABLE } from '../../flow/core/index.ts';
 import type { PartitionReader } from '../inspect/source.ts';
 import { IndexBatch } from './batch.ts';
 import { type MessageCommit, readCommits } from './commits.ts';
@@ -133,7 +133,9 @@ async function withoutPruned(partition: PartitionReader, commits: MessageCommit[
   if (old.length === 0) return commits;
   const changedKeys = (part: 'items' | 'letters'): string[] => old.flatMap((commit) => commit[part].map(([key]) => key));
   const records = await Promise.all([
-    ...[ITEM_TABLE, RETAINED_TABLE].map((table) => partition.records({ room: FLOW_ACTOR, table, keys: changedKeys('items') })),
+    ...[ITEM_TABLE, RETAINED_TABLE, COLD_KEY_TABLE].map((table) =>
+      partition.records({ room: FLOW_ACTOR, table, keys: changedKeys('items') }),
+    ),
     partition.records({ room: HOST_ACTOR, table: DEAD_TABLE, keys: changedKeys('letters') }),
   ]);
   const live = new Set(records.flat().map(({ key }) => key));

@@ -105,34 +105,40 @@ export function findMessages(
 }
 
 /**
- * Returns the dead letters that match the filter, each with a description of its message. `source` is null for a host that is not
+ * Calls `visit` for the dead letters that match the filter, each with a description of its message. `source` is null for a host that is not
  * a fleet or flow.
  */
 export async function matchLetters<T extends { readonly host: string; readonly letter: DeadLetter }>(
   source: FleetSource | null,
-  letters: readonly T[],
+  pages: AsyncIterable<readonly T[]>,
   filter: MessageFilter,
-): Promise<(T & { readonly message: FoundMessage })[]> {
+  visit: (found: T & { readonly message: FoundMessage }) => void | Promise<void>,
+): Promise<void> {
   const encrypted = (source && (await readOutline(source)))?.encrypted ?? [];
-  const match = async (indexes: readonly OpenIndex[]): Promise<(T & { readonly message: FoundMessage })[]> => {
+  let hasStarted = false as boolean;
+  const match = async (indexes: readonly OpenIndex[]): Promise<void> => {
     const keys = await forwardedKeys(indexes, filter);
-    const reads = indexes.map(({ ledger, tables }) => {
-      const own = letters.filter(({ host }) => host === ledger).map(({ letter }) => letter.key);
-      return tables.lookUp('letter', own.filter(isOwnLetter));
-    });
-    const rows = new Map((await Promise.all(reads)).flat().map((row) => [row.letter, parseRow(row)]));
-    return letters.flatMap((one) => {
-      const { key, at } = one.letter;
-      const row = rows.get(key) ?? { ...letterEntry(one.letter), letter: key, position: 0 };
-      const entry = shownEntry(row, keys, encrypted);
-      return matches(filter, row.id, at, entry) ? [{ ...one, message: foundMessage({ ...row, entry }, at, one.host) }] : [];
-    });
+    hasStarted = true;
+    for await (const letters of pages) {
+      const reads = indexes.map(({ ledger, tables }) => {
+        const own = letters.filter(({ host }) => host === ledger).map(({ letter }) => letter.key);
+        return tables.lookUp('letter', own.filter(isOwnLetter));
+      });
+      const rows = new Map((await Promise.all(reads)).flat().map((row) => [row.letter, parseRow(row)]));
+      for (const one of letters) {
+        const { key, at } = one.letter;
+        const row = rows.get(key) ?? { ...letterEntry(one.letter), letter: key, position: 0 };
+        const entry = shownEntry(row, keys, encrypted);
+        // oxlint-disable-next-line no-await-in-loop -- one at a time
+        if (matches(filter, row.id, at, entry)) await visit({ ...one, message: foundMessage({ ...row, entry }, at, one.host) });
+      }
+    }
   };
   return withIndexes(source?.partitions ?? [], Infinity, match).catch((error: unknown) => {
     // If the journal is damaged, dead letters can still be listed and retried, unless the filter needs fields that only the index
     // has.
     const needsIndex = (filter.q ?? filter.id ?? filter.key ?? filter.attributes) !== undefined;
-    if (needsIndex || !(error instanceof StoreError)) throw error;
+    if (hasStarted || needsIndex || !(error instanceof StoreError)) throw error;
     return match([]);
   });
 }

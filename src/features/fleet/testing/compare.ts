@@ -2,6 +2,7 @@
  * Implements `skein simulate fleet.ts`: sends the same inputs to a simulated fleet with and without faults, and reports where the
  * results differ.
  */
+import { type DeadLetter, LETTERS_PAGE } from '../../../core/contracts/host.ts';
 import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { type Contract, sampleDocuments } from '../../../core/protocol/index.ts';
 import { findAmbiguity, offerersByType } from '../../flow/core/plan.ts';
@@ -113,7 +114,7 @@ async function runScenario(
     outputs.push(...page.map(({ message }) => `${message.type} ${canonicalJson(message.data)}`));
     after = page.at(-1)!.number;
   }
-  const deadLetters = (await app.deadLetters()).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
+  const deadLetters = (await allDeadLetters(app)).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
   return {
     outputs: outputs.toSorted(),
     results: results.toSorted(),
@@ -143,4 +144,11 @@ function without(all: readonly string[], removed: readonly string[]): string[] {
   const counts = new Map<string, number>();
   for (const one of removed) counts.set(one, (counts.get(one) ?? 0) + 1);
   return all.filter((one) => counts.set(one, (counts.get(one) ?? 0) - 1).get(one)! < 0);
+}
+
+async function allDeadLetters(app: { deadLetters(after?: string): Promise<readonly DeadLetter[]> }): Promise<DeadLetter[]> {
+  const all = [...(await app.deadLetters())];
+  // oxlint-disable-next-line no-await-in-loop -- page by page
+  for (let full = LETTERS_PAGE; all.length === full; full += LETTERS_PAGE) all.push(...(await app.deadLetters(all.at(-1)!.key)));
+  return all;
 }

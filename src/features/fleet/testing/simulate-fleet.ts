@@ -133,7 +133,7 @@ function createSimulatedFleet(world: World): SimulatedFleet {
     settled: () => callFleet('settled', (client) => client.settled()),
     status: () => callFleet('status', (client) => client.status()),
     outputs: (after?: number, limit?: number) => callFleet('outputs', (client) => client.outputs(after, limit)),
-    deadLetters: () => callFleet('deadLetters', (client) => client.deadLetters()),
+    deadLetters: (after?: string) => callFleet('deadLetters', (client) => client.deadLetters(after)),
     retry(letter: string, options?: RetryOptions) {
       const key = newKey();
       return callFleet('retry', (client) => client.retry(letter, options, key));

@@ -14,16 +14,17 @@ import type { Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, TableName } from '../../../core/ports/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
 import type { JournalPartContent } from '../../../runtime/embedded/store/journal-parts.ts';
-import { ChargeIntent, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
+import { ChargeIntent, COLD_KEY_TABLE, COLD_RETAINED_TABLE, FLOW_ACTOR, decodeMessageRecord } from '../../flow/core/index.ts';
 
 /** Up to this many ids, searching for each is faster than extracting all ids from a text. */
 export const FEW_IDS = 16;
 /** The number of digits of the timestamp that precedes the message id in a key of the `result-age` table. */
 const RESULT_AGE_DIGITS = 15;
 
-/** The tables of unfinished work, which are small. */
+/** The tables of unfinished work. */
 export const OPEN_TABLES: readonly TableName[] = [
   ...['item', 'retained', 'signal', 'wait', 'approval', 'breaker', 'outbound'].map((table) => [FLOW_ACTOR, table] as const),
+  ...[COLD_RETAINED_TABLE, COLD_KEY_TABLE].map((table) => [FLOW_ACTOR, table] as const),
   ...[DEAD_TABLE, 'outbox', 'activity'].map((table) => [HOST_ACTOR, table] as const),
 ];
 /** The tables that outlive a message. They stay on disk, and the actor does not load them. */
@@ -75,6 +76,8 @@ export function idsOfRecord({ room, table, key, value }: Omit<RecordWrite, 'vers
       return stringFields(JSON.parse(value) as Fields, 'id', 'message');
     case 'outbound':
       return idsOfTransfer(JSON.parse(value) as Fields);
+    case COLD_RETAINED_TABLE:
+      return idsIn(key.slice(key.indexOf('/')));
     case 'outbox':
       return idsOfEnvelope(JSON.parse(value) as Envelope);
     case DEAD_TABLE:

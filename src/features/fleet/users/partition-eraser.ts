@@ -25,6 +25,7 @@ import {
   hashStateOwner,
   STATE_TABLE,
   statePrefix,
+  COLD_RETAINED_TABLE,
   USER_TABLE,
   userPrefix,
   writersPrefix,
@@ -129,6 +130,9 @@ class PartitionEraser {
     const own = (await Array.fromAsync(this.#data.records(OPEN_TABLES))).flatMap(([record, relation]) =>
       relation === 'own' ? [record] : [],
     );
+    // A running actor first reads these records back into memory, in a later commit.
+    const cold = own.filter(({ table }) => table === COLD_RETAINED_TABLE);
+    if (cold.length > 0) return this.#remove(cold).then(() => this.stop());
     const letters = own.filter(({ table }) => table === DEAD_TABLE);
     const open = own.filter(({ table }) => RUNNING_TABLES.has(table)).flatMap(idsOfRecord);
     await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));

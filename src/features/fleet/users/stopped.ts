@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
+import { DEAD_INDEX_TABLE, DEAD_TABLE, HOST_ACTOR } from '../../../core/contracts/host.ts';
 import { fleet as shards } from '../../../core/contracts/index.ts';
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
@@ -13,7 +13,7 @@ import { witnessPath } from '../../../runtime/embedded/places.ts';
 import { sqliteErasable } from '../../../runtime/embedded/store/erasable.ts';
 import { type ClosedStore, withClosedStore } from '../../../runtime/embedded/store/prune-closed.ts';
 import { EmptyStoreError, queryStore } from '../../../runtime/embedded/store/reading.ts';
-import { type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
+import { COLD_KEY_TABLE, type ErasureRequest, FLOW_ACTOR, PARTS_MAX, STATE_TABLE, USER_TABLE } from '../../flow/core/index.ts';
 import { stateKey } from '../../flow/core/state.ts';
 import { capabilityOf } from '../../shards/index.ts';
 import { fileBacklog } from '../backlog/file.ts';
@@ -133,10 +133,10 @@ function closedStoreWriter({ commit }: ClosedStore): PartitionWriter {
     value,
   });
   return {
-    stops: ['retained', 'signal', 'breaker', 'step'],
+    stops: ['retained', COLD_KEY_TABLE, 'signal', 'breaker', 'step'],
     dropLetter: (key) =>
       commit(
-        [write(DEAD_TABLE, key, null, HOST_ACTOR)],
+        [DEAD_TABLE, DEAD_INDEX_TABLE].map((table) => write(table, key, null, HOST_ACTOR)),
         [{ kind: 'decision', body: { letter: key, done: 'dropped', by: 'an erasure' } }],
       ),
     apply({ records = [], states = [], mark, entry }: ErasureRequest) {

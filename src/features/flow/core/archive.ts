@@ -180,7 +180,12 @@ export class Archive {
       out.put(RESULT_AGE_TABLE, key, (view && deleteView(view, deletesLeft, out)) as Json);
       if ((deletesLeft -= view?.batches ?? 0) <= 0) break;
     }
-    if (this.#isSweeping) out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: DELETES_MAX });
+    if (this.#isSweeping) this.readExpired(out);
+  }
+
+  /** Requests the oldest results, for `deleteExpired`. */
+  readExpired(out: ColdEffects): void {
+    out.read(EXPIRY, { table: RESULT_AGE_TABLE, prefix: '', limit: DELETES_MAX });
   }
 
   #sweepAfter(oldest: Millis, now: Millis, out: ColdEffects): void {

@@ -11,7 +11,7 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { ErasureRequest } from './erasure-request.ts';
 import { ITEM_TABLE } from './items.ts';
-import { RETAINED_TABLE } from './retained.ts';
+import { COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
 import { PARTS_MAX, STATE_TABLE, stateKey, stateOwner } from './state.ts';
 import { hashStateOwner, USER_TABLE, writersPrefix } from './user-index.ts';
 import { SIGNAL_TABLE } from './waits.ts';
@@ -75,6 +75,8 @@ export class Erasure {
     const [item, breaker] = [items.get(key), this.#breakers.get(key)];
     if (table === ITEM_TABLE) cancellation.cancel(item === undefined ? [] : [item], context, out);
     else if (table === RETAINED_TABLE) recovery.discard(key, context.now, out);
+    // This only moves the record to `RETAINED_TABLE`, where the eraser finds it next.
+    else if (table === COLD_RETAINED_TABLE) this.#work.coldRetained.requestRecall(key, out);
     else if (table === SIGNAL_TABLE) waits.erase(key, out);
     else if (table !== BREAKER_TABLE) out.put(table, key, null);
     else if (breaker !== undefined) {

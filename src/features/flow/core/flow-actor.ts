@@ -34,6 +34,7 @@ import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './bud
 import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
 import { type Advance, AdvanceIntent, RELEASE_TABLE } from './canary-releases.ts';
+import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './cold-retained.ts';
 import { Erasure, ERASURE_READ } from './erasure.ts';
 import { EVENT_TABLE } from './events.ts';
 import { decodeInputOptions } from './input-options.ts';
@@ -44,7 +45,7 @@ import { type OpenPart, openParts } from './open-parts.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE } from './rate.ts';
 import { makeReceipt } from './receipt.ts';
-import { RETAINED_TABLE } from './retained.ts';
+import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
@@ -76,6 +77,8 @@ const COLD_TABLES = [
   ATTRIBUTE_TABLE,
   USER_TABLE,
   SAMPLE_TABLE,
+  COLD_RETAINED_TABLE,
+  COLD_KEY_TABLE,
 ];
 /** Only the flow's own process may send these. */
 const COMMANDS: readonly Contract[] = [
@@ -164,6 +167,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
       else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
       else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
+      else if (table === COLD_COUNT_TABLE) work.coldRetained.load(value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
       // Circuit breakers start closed, so their stored records are deleted.
       else if (table === BREAKER_TABLE) out.put(table, key, null);
@@ -205,6 +209,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     this.#work.recovery.flush(context.now, out);
     this.#work.items.flush(out);
     this.#flushPartition(context.now, out);
+  }
+
+  prefetch(message: Parameters<ColdRetained['prefetch']>[0]): ReturnType<ColdRetained['prefetch']> {
+    return this.#work.coldRetained.prefetch(message);
   }
 
   query(question: FlowQuestion): FlowAnswer {
@@ -305,8 +313,12 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (key.startsWith(ERASURE_READ)) return this.#erasure.read(input, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
-    const mayContinue = (one: string): boolean => (work.items.get(one) ?? work.recovery.retained.get(one)) !== undefined;
-    if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out, mayContinue);
+    if (key.startsWith(RECALL_READ)) return work.coldRetained.recall(input, out);
+    if (key === EXPIRY) return this.#expireResults(records, context.now, out);
+    if (key === PARENT_READ) {
+      work.coldRetained.learnParents(input);
+      return work.archive.readExpired(out);
+    }
     const item = work.items.get(key);
     if (item === undefined) return; // cancelled meanwhile
     assert(records.length === 1, `the message of ${key} is missing from the store`);
@@ -316,6 +328,22 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
     // The read was for starting the handler. Do that only if the item still holds its concurrency slot.
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
+  }
+
+  /** The result of a message that a handler started is kept while that handler, its `parent`, may continue. */
+  #expireResults(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    const { items, recovery, coldRetained, archive } = this.#work;
+    const isInMemory = (key: string): boolean => (items.get(key) ?? recovery.retained.get(key)) !== undefined;
+    const parents = records.flatMap(({ value }) => (value as { readonly parent?: string }).parent ?? []);
+    if (
+      !coldRetained.knowsParents(
+        parents.filter((key) => !isInMemory(key)),
+        out,
+      )
+    )
+      return;
+    archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key));
+    coldRetained.forgetParents();
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {

@@ -30,7 +30,7 @@ export class Recovery {
    * The callers that will not repeat any call, each with the other partitions that retain its callees. `flush` deletes what is
    * retained for them.
    */
-  readonly #releasedOwners: (readonly [owner: string, partitions: readonly number[]])[] = [];
+  readonly #releasedOwners: (readonly [owner: string, partitions: readonly number[], input: Id | undefined])[] = [];
 
   constructor(work: Lifecycle) {
     this.#lifecycle = work;
@@ -220,15 +220,16 @@ export class Recovery {
   /** Declares that the item will not repeat any of its calls, so that what is retained of its callees can be deleted. */
   release({ key, record }: Item): void {
     if (record.leftIn === undefined) return;
-    this.releaseOwner(key, record.leftIn);
+    this.releaseOwner(key, record.leftIn, record.correlation);
     record.leftIn = undefined;
   }
 
-  releaseOwner(owner: string, partitions: readonly number[] = []): void {
-    this.#releasedOwners.push([owner, partitions]);
+  /** `input` is the owner's `correlation`, by which the other `partitions` find records that they have moved to disk. */
+  releaseOwner(owner: string, partitions: readonly number[] = [], input?: Id): void {
+    this.#releasedOwners.push([owner, partitions, input]);
   }
 
-  /** Call when a dead letter was dropped or evicted. */
+  /** Call when a dead letter was dropped, or an invalid record was evicted. */
   discardDeadLetter(letter: string, now: Millis, out: ColdEffects): void {
     const key = this.retained.keyForDeadLetter(letter);
     if (key === undefined) return;
@@ -241,9 +242,10 @@ export class Recovery {
   /** Deletes what is retained for the released callers. Call it after each input, once their callees have been cancelled. */
   flush(now: Millis, out: ColdEffects): void {
     if (this.#releasedOwners.length === 0) return;
-    for (const [owner, partitions] of this.#releasedOwners) {
+    for (const [owner, partitions, input] of this.#releasedOwners) {
       this.#lifecycle.cancellation.disown(owner);
-      for (const to of partitions) this.#lifecycle.partition!.streams.send(to, { is: 'release-callees', owner }, out);
+      for (const to of partitions)
+        this.#lifecycle.partition!.streams.send(to, { is: 'release-callees', owner, ...(input && { input }) }, out);
       for (const key of this.retained.ownedBy(owner)) {
         const { owner: _, ...rest } = this.retained.get(key)!;
         // If the owner is the broker, its request has ended without this shard. Retrying the shard's dead letter would do the
@@ -262,7 +264,7 @@ export class Recovery {
     const { log, leftIn, view } = this.retained.get(key)?.progress ?? {};
     this.#lifecycle.archive.expireView(key, view, now, out);
     deleteLog(key, log, out);
-    if (leftIn !== undefined) this.releaseOwner(key, leftIn);
+    if (leftIn !== undefined) this.releaseOwner(key, leftIn, this.retained.get(key)!.correlation);
     this.retained.put(key, null, out);
   }
 

@@ -11,6 +11,10 @@ import type { Ending } from './steps.ts';
 
 /** Has a `Retained` record under the key of each such item. */
 export const RETAINED_TABLE = 'retained';
+/** Has the records that were moved out of memory, under `<correlation>/<item key>`. See `cold-retained.ts`. */
+export const COLD_RETAINED_TABLE = 'retained-cold';
+/** Has the item key of each record in `COLD_RETAINED_TABLE`. */
+export const COLD_KEY_TABLE = 'retained-cold-key';
 
 /** The fields of `ItemRecord` that an item needs in order to continue. */
 const PROGRESS = [
@@ -60,6 +64,33 @@ export class RetainedItems {
    */
   readonly #index = new Map<string, Set<string>>();
 
+  /** The item keys by `correlation`, in the order in which the inputs are considered for moving to disk. */
+  readonly #byInput = new Map<string, Set<string>>();
+  /** The inputs whose records were read back from disk and have not changed since. They stay in memory until they do. */
+  readonly recalled: Set<string> = new Set();
+
+  get inputCount(): number {
+    return this.#byInput.size;
+  }
+
+  causedBy(input: string): string[] {
+    return [...(this.#byInput.get(input) ?? [])];
+  }
+
+  /** Returns the first `count` inputs, and moves them to the end. */
+  rotateInputs(count: number): string[] {
+    const first: [string, Set<string>][] = [];
+    for (const entry of this.#byInput) {
+      if (first.length >= count) break;
+      first.push(entry);
+    }
+    for (const [input, keys] of first) {
+      this.#byInput.delete(input);
+      this.#byInput.set(input, keys);
+    }
+    return first.map(([input]) => input);
+  }
+
   load(key: string, value: Json): void {
     this.#add(key, value as unknown as Retained);
   }
@@ -87,6 +118,10 @@ export class RetainedItems {
       const keys = this.#index.get(name);
       if (keys?.delete(key) === true && keys.size === 0) this.#index.delete(name);
     }
+    const input = (this.#byKey.get(key) ?? retained)?.correlation ?? '';
+    this.recalled.delete(input);
+    const siblings = this.#byInput.get(input);
+    if (siblings?.delete(key) === true && siblings.size === 0) this.#byInput.delete(input);
     this.#byKey.delete(key);
     if (retained !== null) this.#add(key, retained);
     out.put(RETAINED_TABLE, key, retained as unknown as Json);
@@ -94,6 +129,7 @@ export class RetainedItems {
 
   #add(key: string, retained: Retained): void {
     this.#byKey.set(key, retained);
+    this.#byInput.set(retained.correlation, (this.#byInput.get(retained.correlation) ?? new Set<string>()).add(key));
     for (const name of indexNames(key, retained)) this.#index.set(name, (this.#index.get(name) ?? new Set<string>()).add(key));
   }
 

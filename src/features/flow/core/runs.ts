@@ -230,6 +230,7 @@ export class Runs {
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
+    if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);

@@ -277,6 +277,8 @@ export type StepRequest =
   | { readonly do: 'compensates' }
   /** Reports that a dead letter no longer exists. Not sent by a run. */
   | { readonly do: 'discard'; readonly letter: string }
+  /** Moves the retained records of old dead letters out of memory. */
+  | { readonly do: 'offload' }
   /** Only delivers `Report.trace`. */
   | { readonly do: 'trace' };
 

@@ -82,7 +82,7 @@ export type Transfer =
   | { readonly is: 'ended'; readonly key: string; readonly ending: Ending }
   | { readonly is: 'cancel-item'; readonly key: string }
   /** The caller `owner` will not repeat any of its calls, so what is retained of its callees can be deleted. */
-  | { readonly is: 'release-callees'; readonly owner: string }
+  | { readonly is: 'release-callees'; readonly owner: string; readonly input?: string }
   /** This and the following transfers track an input's work and signals across partitions. See `spans.ts`. */
   | { readonly is: 'release' | 'cancel'; readonly id: Id; readonly heir?: number }
   | { readonly is: 'want'; readonly id: Id; readonly name: string }

@@ -230,6 +230,10 @@ export class Waits {
     return 'taken';
   }
 
+  hasSignals(id: string): boolean {
+    return this.#bufferedSignals.has(id);
+  }
+
   isFull(id: string): boolean {
     return (this.#bufferedSignals.get(id)?.length ?? 0) >= BUFFERED_SIGNALS_MAX;
   }

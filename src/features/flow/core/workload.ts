@@ -33,6 +33,7 @@ import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, namesUsers, offerersByType, receivedTypes } from './plan.ts';
+import { ColdRetained } from './cold-retained.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
 import type { FlowMessage } from './run-payload.ts';
@@ -91,6 +92,7 @@ export class Workload implements Lifecycle {
   readonly consumers: ReturnType<typeof consumersByAgent>;
   readonly items: Items;
   readonly waits: Waits;
+  readonly coldRetained: ColdRetained;
   readonly calls: Calls;
   readonly archive: Archive;
   readonly approvals: Approvals;
@@ -134,6 +136,10 @@ export class Workload implements Lifecycle {
       remote: this.partition?.spans,
       wallClock: options.wallClock,
     });
+    this.coldRetained = new ColdRetained(
+      this.recovery.retained,
+      (id) => this.items.hasCausedBy(id) || this.waits.hasSignals(id) || this.partition?.spans.isOpen(id) === true,
+    );
     this.calls = new Calls(this.items);
     this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
     this.approvals = new Approvals(options.address);

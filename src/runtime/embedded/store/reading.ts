@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { tmpdir } from 'node:os';
 import type { Millis } from '../../../core/kernel/index.ts';
-import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
+import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive, temporaryName } from '../process-identity.ts';
 import { type HostRow, readStoreLayout, readRecords, storeError, type Tables } from './database.ts';
@@ -38,6 +38,11 @@ export function queryStore(path: string, queries: readonly StoreQuery[]): readon
     const reader = new RecordReader(database, readStoreContents(database, path, []));
     return queries.map((query) => reader.read(query));
   });
+}
+
+/** Lists the tables that have records. Throws `StoreError`. */
+export function listTables(path: string): readonly TableName[] {
+  return withSnapshot(path, (database) => new RecordReader(database, readStoreContents(database, path, [])).tables());
 }
 
 export function readStoreContents(database: DatabaseSync, path: string, only: Tables | null = null): StoreReading {

@@ -52,7 +52,7 @@ export class RecordReader {
   /** Yields all records except those of the `cold` tables, in pages, so that this thread's heap stays small. */
   *pagesExcept(cold: readonly TableName[]): Iterable<RecordPage> {
     const all = this.#database.prepare(`SELECT key, version, value ${OF_TABLE}`);
-    for (const [room, table] of this.#tables()) {
+    for (const [room, table] of this.tables()) {
       if (cold.some((name) => name[0] === room && name[1] === table)) continue;
       let rows: [string, number, string][] = [];
       for (const { key, version, value } of all.iterate(this.#realm, this.#host, room, table) as unknown as Iterable<Row>) {
@@ -65,7 +65,7 @@ export class RecordReader {
   }
 
   /** Lists the tables, with one index seek for each. */
-  #tables(): readonly TableName[] {
+  tables(): readonly TableName[] {
     const first = (where: string): StatementSync =>
       this.#database.prepare(`SELECT room, "table" ${OF_HOST} ${where} ORDER BY room, "table" LIMIT 1`);
     const nextTable = first('AND room = ? AND "table" > ?');

@@ -160,7 +160,7 @@ export class FleetWorld implements Scenario {
           oscillator: this.#oscillators[me]!,
           bus: this.#network.port(this.#addresses[me]!),
           onCommitted: (writes, loaded) => {
-            this.#payments.onCommitted(me, writes, loaded);
+            this.#payments.onCommitted(me, loaded ? this.hosts[me]!.store.records() : writes, loaded);
             this.#onCommitted(writes);
           },
           onRefused: (envelope) => this.callers.onRefused(envelope),

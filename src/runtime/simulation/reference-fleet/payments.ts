@@ -23,6 +23,7 @@ export class Payments {
     this.#letters = Array.from({ length: hosts }, () => new Map());
   }
 
+  /** After a load, `writes` must be all records of the store, including the dead letters, which the host does not load. */
   onCommitted(host: number, writes: readonly RecordWrite[], loaded: boolean): void {
     if (loaded) this.#letters[host]!.clear();
     for (const { room, table, key, value } of writes) {

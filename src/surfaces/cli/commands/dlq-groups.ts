@@ -5,20 +5,8 @@
  * A `LetterStore` has the dead letters of one owner: a run or another host. In `LetterStores`, `main` is the store that the user
  * named or else the newest run's, `hosts` are the others, and `unreadable` describes those that could not be read.
  */
-import {
-  allStores,
-  type LetterStore,
-  type LetterStores,
-  type SettledLetters,
-  settleLetters,
-} from '../../../operations/dead-letters.ts';
-import {
-  groupLetters,
-  type LetterFilter,
-  type LetterPlan,
-  planLetters,
-  selectLetters,
-} from '../../../operations/letter-groups.ts';
+import { allStores, type LetterStores, type SettledLetters, settleLetters } from '../../../operations/dead-letters.ts';
+import { groupLetters, type LetterFilter, type LetterPlan, planLetters } from '../../../operations/letter-groups.ts';
 import { displayName } from '../../../platform/host-address.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -31,15 +19,8 @@ type Action = 'retry' | 'drop';
 
 const PAST_TENSE = { retry: 'retried', drop: 'dropped' } as const;
 
-/** Returns the same stores with only the dead letters that match the filter. */
-export async function filterLetterStores(stores: LetterStores, filter: LetterFilter): Promise<LetterStores> {
-  const matching = new Set((await selectLetters(allStores(stores), filter)).map(({ letter }) => letter));
-  const narrow = (store: LetterStore): LetterStore => ({ ...store, letters: store.letters.filter((one) => matching.has(one)) });
-  return { ...stores, main: stores.main && narrow(stores.main), hosts: stores.hosts.map(narrow) };
-}
-
 export async function listGroups(stores: LetterStores, filter: LetterFilter): Promise<Reply> {
-  const found = groupLetters(await selectLetters(allStores(stores), filter));
+  const found = await groupLetters(allStores(stores), filter);
   const groups = Array.from(found, (one) => ({ ...one, firstAt: iso(one.firstAt), lastAt: iso(one.lastAt) }));
   return {
     document: { schema: 'skein.dead-letter-groups.v1', groups, unreadable: stores.unreadable },
@@ -63,7 +44,7 @@ export async function settleAll(
   surface: Surface,
 ): Promise<Reply> {
   const [stores, { unreadable }, isFiltered] = [allStores(all), all, Object.keys(filter).length > 0];
-  const plan = await planLetters(await selectLetters(stores, filter));
+  const plan = await planLetters(stores, filter);
   const lines = [...planLines(plan, action), ...unreadable];
   if (flags.on('dry-run'))
     return {

@@ -97,6 +97,7 @@ function formatEvent(event: Parameters<EventLog>[0]): Line | null {
       return line(['working', 'blocked', 'in-review', 'merged', 'stopped'].includes(state) ? 'info' : 'warn', text);
     }
     case 'warning':
+    case 'disk-full':
     case 'mesh':
     case 'tracing':
       return line('warn', event.detail);

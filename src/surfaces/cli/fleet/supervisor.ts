@@ -34,6 +34,9 @@ export class Supervisor {
   #queue: Promise<unknown> = Promise.resolve();
   #stoppingSince: number | null = null;
   #isAborted = false;
+  /** Ends a wait for disk space. `#waiting` is the reason for that wait. */
+  readonly #stopping = new AbortController();
+  #waiting: string | null = null;
 
   constructor(options: SupervisorOptions) {
     this.#options = options;
@@ -46,6 +49,8 @@ export class Supervisor {
   start(definition: FleetDefinition, how: { readonly watch: boolean; readonly url: string | null }): Promise<Outcome<null>> {
     if (how.watch) this.#watcher.follow(loadedFiles(), false);
     const starting = this.#open(definition).then((opened) => {
+      // A fleet that was stopped while it waited for disk space ends like any stopped fleet.
+      if (!opened.ok && this.#waiting !== null && this.#stoppingSince !== null) return { ok: true, value: null } as const;
       if (opened.ok) this.#options.log({ kind: 'started', definition, home: this.#options.home, ...how });
       else this.#watcher.close();
       return opened;
@@ -59,6 +64,7 @@ export class Supervisor {
     const { log, drainMs } = this.#options;
     if (this.#stoppingSince === null) {
       this.#stoppingSince = performance.now();
+      this.#stopping.abort();
       log({ kind: 'draining', signal, timeoutMs: drainMs });
       return this.#enqueue(async () => {
         const unfinished = await this.#drain();
@@ -79,7 +85,7 @@ export class Supervisor {
 
   async readiness(): Promise<Readiness> {
     if (this.#stoppingSince !== null) return { status: 'not-ready', reasons: ['draining'] };
-    return this.#current?.fleet.readiness() ?? { status: 'not-ready', reasons: ['starting'] };
+    return this.#current?.fleet.readiness() ?? { status: 'not-ready', reasons: [this.#waiting ?? 'starting'] };
   }
 
   #enqueue(task: () => Promise<void>): void {
@@ -97,8 +103,13 @@ export class Supervisor {
       const fleet = await definition.open({
         ...cluster,
         home,
-        onEvent: (event) => (event.kind === 'crashed' ? this.#fail(event) : log(event)),
+        signal: this.#stopping.signal,
+        onEvent: (event) => {
+          if (event.kind === 'disk-full') this.#waiting = event.detail;
+          return event.kind === 'crashed' ? this.#fail(event) : log(event);
+        },
       });
+      this.#waiting = null;
       this.#current = { definition, fleet };
       return { ok: true, value: null };
     } catch (error) {
@@ -130,6 +141,7 @@ export class Supervisor {
     await this.#drain();
     const opened = await this.#open(loaded.value);
     if (opened.ok) return log({ kind: 'reloaded', definition: loaded.value });
+    if (this.#stopping.signal.aborted) return;
     const restored = await this.#open(before);
     log({ kind: 'reload-failed', problem: opened.problem });
     if (!restored.ok) this.#fail({ kind: 'crashed', detail: restored.problem.what });

@@ -2,18 +2,16 @@
  * The routes that group dead letters by cause, search them, and retry or drop many at once. To *settle* a dead letter is to retry
  * or drop it. In `paginate`, the last argument gives an item's sort key, and a negated number sorts in descending order.
  */
-import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import {
   groupLetters,
   parseFilter,
   planLetters,
   type SelectedLetter,
-  selectLetters,
   settleLetters,
+  visitLetters,
 } from '../../../operations/index.ts';
-import type { ApiContext } from '../context.ts';
-import { Page, PAGE, paginate } from '../pagination.ts';
+import { Page, PAGE, PageCollector, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { DEAD_LETTERS, readStores } from './dead-letters.ts';
 import { Unreadable } from './inbox-sources.ts';
@@ -84,8 +82,10 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     query: PagedFilter,
     response: Type.Object({ ...Page(Group).properties, total, unreadable: Unreadable }, { title: 'DeadLetterGroupList' }),
     async handle({ context, query }) {
-      const { letters, unreadable } = await select(context, query);
-      return { ...paginate(groupLetters(letters), query, ({ count, id }) => [-count, id]), total: letters.length, unreadable };
+      const [filter, { items, unreadable }] = [parseFilter(query), await readStores(context, null)];
+      const groups = await groupLetters(items, filter);
+      const matching = groups.reduce((sum, { count }) => sum + count, 0);
+      return { ...paginate(groups, query, ({ count, id }) => [-count, id]), total: matching, unreadable };
     },
   }),
   route({
@@ -98,12 +98,14 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     query: PagedFilter,
     response: Type.Object({ ...Page(MessageRow).properties, total, unreadable: Unreadable }, { title: 'DeadLetterMessageList' }),
     async handle({ context, query }) {
-      const { letters, unreadable } = await select(context, query);
-      const { items, next } = paginate(letters, query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
+      const [filter, { items: stores, unreadable }] = [parseFilter(query), await readStores(context, null)];
+      const page = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
+      await visitLetters(stores, filter, (letter) => page.add(letter));
+      const { items, next } = page.finish();
       return {
         items: Array.from(items, ({ store, message }) => ({ fleet: store.fleet, ...message })),
         next,
-        total: letters.length,
+        total: page.total,
         unreadable,
       };
     },
@@ -120,8 +122,8 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
       { title: 'DeadLetterPlan' },
     ),
     async handle({ context, query }) {
-      const { letters, unreadable } = await select(context, query);
-      return { ...(await planLetters(letters)), unreadable };
+      const [filter, { items, unreadable }] = [parseFilter(query), await readStores(context, null)];
+      return { ...(await planLetters(items, filter)), unreadable };
     },
   }),
   settleRoute('retry', 'Retry exactly these dead letters, through the same policy and halt checks, and report on each'),
@@ -145,14 +147,4 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
         return settleLetters({ stores, unreadable }, body.letters, action, { person: person.name });
       }),
   });
-}
-
-/** The dead letters of all hosts that match the query. `unreadable` describes the hosts that could not be read. */
-async function select(
-  context: ApiContext,
-  query: Static<typeof Filter>,
-): Promise<{ readonly letters: readonly SelectedLetter[]; readonly unreadable: readonly string[] }> {
-  const filter = parseFilter(query);
-  const { items, unreadable } = await readStores(context, null);
-  return { letters: await selectLetters(items, filter), unreadable };
 }

@@ -5,7 +5,14 @@
 import type { Static } from 'typebox';
 import { host as own } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import { type FoundLetter, type LetterStore, planRetry } from '../../../operations/index.ts';
+import {
+  countDroppedInvalid,
+  type FoundLetter,
+  getLetters,
+  letterPages,
+  type LetterStore,
+  planRetry,
+} from '../../../operations/index.ts';
 import { ProblemError } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { parseJsonOrNull } from '../../shared/calls.ts';
@@ -64,12 +71,13 @@ const LetterDetail = Type.Object({
   data: Type.Optional(Type.Unknown({ description: 'Absent for a timer, and for a message that was too large to keep' })),
 });
 
+/** What is needed to sort and find a dead letter. The rest is read for one page at a time. */
+export type LetterEntry = Pick<LetterSummary, 'host' | 'key' | 'at'>;
+
 /** The cached list of all dead letters, which is refreshed at most once a second. The console's inbox uses it too. */
-export const DEAD_LETTERS = new CachedSource<LetterSummary>('the dead letters', 1000, async (context, reading) => {
-  const { items, unreadable } = await readLetters(context, null);
-  reading.unreadable.push(...unreadable);
-  for (const one of items) reading.items.push(one);
-});
+export const DEAD_LETTERS = new CachedSource<LetterEntry>('the dead letters', 1000, (context, reading) =>
+  readEntries(context, null, reading),
+);
 
 const params = Type.Object({ host: Host, key: Text });
 
@@ -82,12 +90,26 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     role: 'viewer',
     live: 1000,
     query: Type.Object({ ...PAGE, host: Type.Optional(Host) }),
-    response: Type.Object({ ...Page(LetterSummary).properties, unreadable: Unreadable }),
+    response: Type.Object({
+      ...Page(LetterSummary).properties,
+      droppedInvalid: Type.Optional(
+        Type.Integer({ description: 'How many invalid records were ever dropped to make space for newer ones, if any' }),
+      ),
+      unreadable: Unreadable,
+    }),
     async handle({ context, query }) {
-      const { items, unreadable } = await (query.host === undefined
-        ? DEAD_LETTERS.read(context)
-        : readLetters(context, query.host));
-      return { ...paginate(items, query, ({ at, host, key }) => [at, host, key]), unreadable };
+      const fresh = new ReadResult<LetterEntry>();
+      if (query.host !== undefined) await readEntries(context, query.host, fresh);
+      const entries = query.host === undefined ? await DEAD_LETTERS.read(context) : fresh;
+      const { items, next } = paginate(entries.items, query, ({ at, host, key }) => [at, host, key]);
+      const stores = await readStores(context, query.host ?? null);
+      const dropped = (await Promise.all(stores.items.map(countDroppedInvalid))).reduce((sum, count) => sum + count, 0);
+      return {
+        items: (await summarizeEntries(stores.items, items)).filter((one) => one !== undefined),
+        next,
+        ...(dropped > 0 && { droppedInvalid: dropped }),
+        unreadable: [...new Set([...entries.unreadable, ...stores.unreadable])],
+      };
     },
   }),
   route({
@@ -146,7 +168,7 @@ function settleRoute(action: 'retry' | 'drop', summary: string): Route {
         const from = action === 'retry' ? retryStart(query) : undefined;
         // Planning only validates `from` here, before anything is changed.
         if (from !== undefined) await planRetryOrReject({ store, letter }, from);
-        return { host, key, done: unwrap(await store.settle(key, action, { person: person.name, from })) };
+        return { host, key, done: unwrap((await store.settle([key], action, { person: person.name, from }))[0]!) };
       }),
   });
 }
@@ -176,18 +198,37 @@ function summarizeLetter({ host, fleet }: LetterStore, letter: own.DeadLetter): 
   return { host, key, fleet, type, source, audience, reason, detail, attempts, ...retry, ...more };
 }
 
-async function readLetters(
-  context: ApiContext,
-  only: string | null,
-): Promise<Pick<ReadResult<LetterSummary>, 'items' | 'unreadable'>> {
+async function readEntries(context: ApiContext, only: string | null, reading: ReadResult<LetterEntry>): Promise<void> {
   const { items, unreadable } = await readStores(context, only);
-  return { items: items.flatMap((store) => store.letters.map((letter) => summarizeLetter(store, letter))), unreadable };
+  reading.unreadable.push(...unreadable);
+  const read = async (store: LetterStore): Promise<LetterEntry[]> => {
+    const entries: LetterEntry[] = [];
+    for await (const page of letterPages(store))
+      for (const { key, at } of page) entries.push({ host: store.host, key, at: iso(at) });
+    return entries;
+  };
+  await Promise.all(items.map((store) => reading.add(`the dead letters of ${store.host}`, () => read(store))));
+}
+
+/** Reads the letters of one page. The result has undefined for a letter that is gone, or whose store is not among `stores`. */
+export async function summarizeEntries(
+  stores: readonly LetterStore[],
+  entries: readonly LetterEntry[],
+): Promise<(LetterSummary | undefined)[]> {
+  const summaries = new Map<string, LetterSummary>();
+  const read = async (store: LetterStore): Promise<void> => {
+    const keys = entries.filter(({ host }) => host === store.host).map(({ key }) => key);
+    for (const letter of keys.length === 0 ? [] : await getLetters(store, keys))
+      summaries.set(`${store.host} ${letter.key}`, summarizeLetter(store, letter));
+  };
+  await Promise.all(stores.map(read));
+  return entries.map(({ host, key }) => summaries.get(`${host} ${key}`));
 }
 
 async function findLetter(context: ApiContext, host: string, key: string): Promise<FoundLetter> {
   const reading = await readStores(context, host);
   const [store] = reading.items;
-  const letter = store?.letters.find((one) => one.key === key);
+  const [letter] = store === undefined ? [] : await getLetters(store, [key]);
   if (letter !== undefined) return { store: store!, letter };
   throw reading.missing(404, 'not-found', `${host} has no dead letter ${key}: it may already have been retried or dropped`);
 }

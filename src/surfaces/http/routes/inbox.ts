@@ -6,7 +6,14 @@ import type { ApiContext } from '../context.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Approval, APPROVAL_ROUTES, APPROVALS } from './approvals.ts';
-import { DEAD_LETTER_ROUTES, DEAD_LETTERS, LetterSummary } from './dead-letters.ts';
+import {
+  DEAD_LETTER_ROUTES,
+  DEAD_LETTERS,
+  type LetterEntry,
+  LetterSummary,
+  readStores,
+  summarizeEntries,
+} from './dead-letters.ts';
 import { readAllTasks } from './fleet-tasks-data.ts';
 import { Halt, HALTS } from './halts-state.ts';
 import { HALT_ROUTES } from './halts.ts';
@@ -45,6 +52,10 @@ const InboxItem = Type.Union(
   { title: 'InboxItem' },
 );
 type InboxItem = Static<typeof InboxItem>;
+/** An item before its page is chosen. A dead letter is read only if it is on the page. */
+type ListedItem =
+  | Exclude<InboxItem, { kind: 'dead-letter' }>
+  | { readonly kind: 'dead-letter'; readonly id: string; readonly since: string; readonly item: LetterEntry };
 
 /** The cached questions and held changes of all coding tasks, both those of runs and those of fleets (`ofFleets`). */
 const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
@@ -93,7 +104,8 @@ export const INBOX_ROUTES: readonly Route[] = [
       const counts: Record<string, number> = Object.fromEntries(KINDS.map((kind) => [kind, 0]));
       for (const { kind } of all) counts[kind]! += 1;
       const chosen = all.filter(({ kind }) => kind === 'unreadable' || (kind === (query.kind ?? kind) && kind !== query.without));
-      return { ...paginate(chosen, query, (one) => [urgencyRank(one), one.since ?? '', one.id]), total: all.length, counts };
+      const { items, next } = paginate(chosen, query, (one) => [urgencyRank(one), one.since ?? '', one.id]);
+      return { items: await withLetters(context, items), next, total: all.length, counts };
     },
   }),
   ...APPROVAL_ROUTES,
@@ -102,11 +114,21 @@ export const INBOX_ROUTES: readonly Route[] = [
   ...HALT_ROUTES,
 ];
 
-function urgencyRank(one: InboxItem): number {
+async function withLetters(context: ApiContext, page: readonly ListedItem[]): Promise<InboxItem[]> {
+  const entries = page.flatMap((one) => (one.kind === 'dead-letter' ? [one.item] : []));
+  const summaries = entries.length === 0 ? [] : await summarizeEntries((await readStores(context, null)).items, entries);
+  return page.flatMap((one): InboxItem[] => {
+    if (one.kind !== 'dead-letter') return [one];
+    const item = summaries[entries.indexOf(one.item)];
+    return item === undefined ? [] : [{ ...one, item }];
+  });
+}
+
+function urgencyRank(one: ListedItem): number {
   return one.kind === 'alert' && one.item.severity === 'ticket' ? KINDS.length : KINDS.indexOf(one.kind);
 }
 
-async function readInbox(context: ApiContext): Promise<InboxItem[]> {
+async function readInbox(context: ApiContext): Promise<ListedItem[]> {
   const readings = await Promise.all([
     ALERTS.read(context),
     HALTS.read(context),
@@ -128,7 +150,7 @@ async function readInbox(context: ApiContext): Promise<InboxItem[]> {
     })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
     ...tasks.items,
-    ...letters.items.map((item): InboxItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
+    ...letters.items.map((item): ListedItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
     ...conflicts.items.map((item): InboxItem => ({
       kind: 'conflict',
       id: `${item.memory} ${item.id}`,

@@ -6,7 +6,7 @@ import { type Json, SkeinError } from '../../../../core/kernel/index.ts';
 import { hostAddress } from '../../../../platform/host-address.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
-import type { ControlRequest } from '../../../../runtime/embedded/index.ts';
+import type { ControlAnswer, ControlRequest } from '../../../../runtime/embedded/index.ts';
 import type { FlowApprovals } from '../../../flow/approval-store.ts';
 import { APPROVAL_TABLE, type ApprovalRecord } from '../../../flow/core/approvals.ts';
 import { FLOW_ACTOR } from '../../../flow/core/plan.ts';
@@ -51,6 +51,17 @@ export async function commandPartition(
   request: ControlRequest,
   next: string,
 ): Promise<Outcome<null>> {
+  const result = await askPartition(link, host, request, next);
+  return result.ok ? { ok: true, value: null } : result;
+}
+
+/** Like `commandPartition`, and returns the answer. */
+export async function askPartition(
+  link: ClusterLink,
+  host: string,
+  request: ControlRequest,
+  next: string,
+): Promise<Outcome<ControlAnswer>> {
   try {
     if (!(await link.nodes()).some(isLive))
       return refuse(
@@ -60,7 +71,7 @@ export async function commandPartition(
         'start one with skein up, then repeat the command',
       );
     const answer = await link.ask({ host }, request);
-    return answer.ok ? { ok: true, value: null } : refuse('refused', answer.detail, [], next);
+    return answer.ok ? { ok: true, value: answer } : refuse('refused', answer.detail, [], next);
   } catch (error) {
     if (!(error instanceof SkeinError)) throw error;
     return refuse('refused', error.message, [], 'skein status');

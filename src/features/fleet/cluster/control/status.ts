@@ -1,7 +1,6 @@
 /** Reads the status of a clustered fleet from its database, and asks its nodes for their health and metrics. */
 import { basename } from 'node:path';
 import { haltedState } from '../../../../core/protocol/halt-levels.ts';
-import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../../core/contracts/host.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { toHaltRow } from '../../../../platform/halt/orders.ts';
 import type { HaltRow } from '../../../../platform/halt/types.ts';
@@ -18,7 +17,7 @@ import type { ClusterClient } from '../client.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterLink, NodeInfo } from '../types.ts';
 import { ClusterHaltLog } from './halt-log.ts';
-import { readAccounts, readPartitions, type StoredPartition } from './stored.ts';
+import { countDeadLetters, readAccounts, readPartitions, type StoredPartition } from './stored.ts';
 import { migrateControl } from './tables.ts';
 
 const ANSWER_MS = 3000;
@@ -50,11 +49,10 @@ export interface ClusterStatus {
 export async function readClusterStatus(link: ClusterClient): Promise<ClusterStatus> {
   const { database, fleet } = link;
   await migrateControl(database);
-  const [nodes, owners, stored, dead, log, accounts, { unreached }] = await Promise.all([
+  const [nodes, owners, stored, log, accounts, { unreached }] = await Promise.all([
     link.nodes(),
     link.owners(),
     readPartitions(link, FLOW_ACTOR, STATUS_TABLES),
-    readPartitions(link, HOST_ACTOR, [DEAD_TABLE]),
     ClusterHaltLog.open(database).then((halts) => halts.read()),
     readAccounts(link),
     link.stores(),
@@ -68,10 +66,10 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
   };
   const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetStatus(agent.name) }));
-  const deadLettersByAgent = Map.groupBy(
-    dead.flatMap(({ records }) => records),
-    ({ value }) => basename((value as unknown as DeadLetter).audience),
-  );
+  const counted = await Promise.all(stored.map((partition) => countDeadLetters(link, partition)));
+  const letters: Record<string, number> = {};
+  for (const [audience, count] of counted.flatMap((counts) => [...counts]))
+    letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
   const halts = log.inForce(null).map((one) => toHaltRow(one, log));
   const partitions = Array.from({ length: partitionCount(fleet, owners) }, (_, number): PartitionRow => {
     const name = partitionHost(fleet.name, number);
@@ -81,7 +79,10 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
       name,
       node,
       open: statuses.get(name)?.open ?? 0,
-      deadLetters: dead.find((one) => one.name === name)?.records.length ?? 0,
+      deadLetters: [...(counted[stored.findIndex((one) => one.name === name)]?.values() ?? [])].reduce(
+        (sum, count) => sum + count,
+        0,
+      ),
     };
   });
   const flow = {
@@ -91,7 +92,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     halt: fleetHaltState(halts, fleet.name, agents),
     asOf: Math.max(0, ...stored.map(({ asOf }) => asOf)),
     status: { ...merged, agents, budget: budgetStatus(WHOLE) },
-    letters: Object.fromEntries([...deadLettersByAgent].map(([agent, own]) => [agent, own.length])),
+    letters,
   };
   return { flow, nodes, partitions, halts, unreached };
 }

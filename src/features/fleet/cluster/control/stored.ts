@@ -2,17 +2,21 @@
  * Reads what the partitions of a clustered fleet have committed, straight from PostgreSQL. It needs no node, so it also works
  * while the fleet is stopped.
  */
+import { DEAD_TABLE, type DeadLetter, HOST_ACTOR } from '../../../../core/contracts/host.ts';
 import type { Json } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
 import { decisionsAmong, type RecordedDecision } from '../../../../platform/host-decisions.ts';
-import type { StoredRecord } from '../../../../core/ports/index.ts';
+import type { RecordQuery, StoredRecord } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
 import { type Database, readLedger } from '../../../../runtime/postgres/index.ts';
+import { readRecords } from '../../../../runtime/postgres/records.ts';
 import type { Account } from '../../../flow/core/budgets.ts';
 import { partitionHost, PARTITIONS_MAX } from '../../names.ts';
 import type { ClusterClient } from '../client.ts';
 import { readStoredAccounts } from '../regions/progress.ts';
+
+const COUNT_PAGE = 500;
 
 type Link = Pick<ClusterClient, 'database' | 'fleet' | 'cipher' | 'stores'>;
 
@@ -63,6 +67,31 @@ export async function readPartitions(
     );
     return [{ name, database: own[0]!.database, id: own[0]!.id, asOf: Number(own[0]!.at), records }];
   });
+}
+
+/** Reads some of a partition's own records, such as dead letters, and returns their values. */
+export async function queryHostRecords(link: Link, { database, id }: StoredPartition, query: RecordQuery): Promise<Json[]> {
+  const records = await readRecords(database, id, { room: HOST_ACTOR, ...query });
+  const cipher = await link.cipher();
+  return records.map(({ value }) => JSON.parse(cipher?.decrypt(value) ?? value) as Json);
+}
+
+/** Counts a partition's dead letters by `audience`. The database does that, unless they are encrypted. */
+export async function countDeadLetters(link: Link, partition: StoredPartition): Promise<ReadonlyMap<string, number>> {
+  const rows = await partition.database.query<{ audience: string | null; count: string }>(
+    `SELECT substring(left(value, 512) FROM '^[{]"at":[^,]*,"audience":"([^"]*)"') AS audience, count(*) AS count
+     FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3 GROUP BY 1`,
+    [partition.id, HOST_ACTOR, DEAD_TABLE],
+  );
+  if (rows.every(({ audience }) => audience !== null)) return new Map(rows.map((row) => [row.audience!, Number(row.count)]));
+  const counts = new Map<string, number>();
+  for (let position = {}; ;) {
+    const query = { table: DEAD_TABLE, prefix: '', limit: COUNT_PAGE, ...position };
+    const page = (await queryHostRecords(link, partition, query)) as unknown as DeadLetter[]; // oxlint-disable-line no-await-in-loop -- page by page
+    for (const { audience } of page) counts.set(audience, (counts.get(audience) ?? 0) + 1);
+    if (page.length < COUNT_PAGE) return counts;
+    position = { after: page.at(-1)!.key };
+  }
 }
 
 /** One sentence for each region whose partitions `readPartitions` leaves out. */

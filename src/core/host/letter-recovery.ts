@@ -1,0 +1,97 @@
+/**
+ * The work on dead letters that a host does when it starts: it indexes the letters of an earlier release, and completes the retries
+ * and drops that operators requested while it was stopped. Both read the store in pages.
+ */
+import { host } from '../contracts/index.ts';
+import type { Millis } from '../kernel/index.ts';
+import type { StoreQuery } from '../ports/index.ts';
+import { type Batch, HOST_RECORD_VERSION } from './batch.ts';
+import { type DeadLetters, LETTERS, parseLetter } from './dead-letters.ts';
+import type { OnRecords } from './dedupe.ts';
+
+const PAGE = 200;
+
+type Drop = Exclude<host.DeadMark, 'retry'> & { readonly key: string };
+
+interface RecoveryParts {
+  readonly letters: DeadLetters;
+  read(query: StoreQuery, onRecords: OnRecords): void;
+  retry(letter: host.DeadLetter, now: Millis, batch: Batch): void;
+  /** Requests the records that an actor needs for a message. Returns false if it needs none. */
+  prefetch(actor: string, message: host.MessageRoute): boolean;
+}
+
+export class LetterRecovery {
+  readonly #parts: RecoveryParts;
+  readonly #retries: string[] = [];
+  readonly #drops: Drop[] = [];
+  #isRetrying = false;
+
+  constructor(parts: RecoveryParts) {
+    this.#parts = parts;
+  }
+
+  /** While this is true the inbox waits, so that the requested retries come before new messages. */
+  get isBusy(): boolean {
+    return this.#isRetrying || this.#parts.letters.isIndexing;
+  }
+
+  loadMark(key: string, mark: host.DeadMark): void {
+    this.#parts.letters.marked.add(key);
+    if (mark === 'retry') this.#retries.push(key);
+    else this.#drops.push({ key, ...mark });
+  }
+
+  /** Call when the host's records are loaded. `isNew` is true for a store that was never opened before. */
+  start(isNew: boolean): void {
+    const { letters } = this.#parts;
+    letters.index.sort();
+    letters.isIndexing = !isNew && !letters.index.exists;
+    if (letters.isIndexing) this.#index(undefined);
+    else this.#retryNext();
+    this.#dropNext();
+  }
+
+  #index(after: string | undefined): void {
+    const { letters } = this.#parts;
+    this.#parts.read({ ...LETTERS, prefix: '', limit: PAGE, ...(after === undefined ? {} : { after }) }, (records, _, batch) => {
+      for (const record of records) {
+        const letter = parseLetter(record);
+        letters.index.add(letter, record.value.length, batch);
+        if (letter.retry !== true || letters.marked.has(letter.key)) continue;
+        this.loadMark(letter.key, 'retry');
+        batch.put(host.HOST_ACTOR, HOST_RECORD_VERSION, host.DEAD_MARK_TABLE, letter.key, 'retry');
+      }
+      if (records.length === PAGE) return this.#index(records.at(-1)!.key);
+      letters.isIndexing = false;
+      letters.index.sort();
+      if (after !== undefined || records.length > 0) letters.index.markComplete(batch);
+      this.#retryNext();
+    });
+  }
+
+  /** A mark stays until its letter changes, so that the retry is repeated after a crash. */
+  #retryNext(): void {
+    const keys = this.#retries.splice(0, PAGE);
+    this.#isRetrying = keys.length > 0;
+    if (keys.length === 0) return;
+    this.#parts.read({ ...LETTERS, keys }, (records, now, batch) => {
+      const marked = records.map(parseLetter).filter(({ retry }) => retry === true);
+      const pending = new Set(marked.map(({ key }) => key));
+      for (const key of keys) if (!pending.has(key)) this.#parts.letters.unmark(key, batch);
+      for (const letter of marked) this.#parts.retry(letter, now, batch);
+      this.#retryNext();
+    });
+  }
+
+  /** Deletes the letters once more, so that whoever observes the commits sees it while the actors have their records in memory. */
+  #dropNext(drops: readonly Drop[] = this.#drops.splice(0, PAGE)): void {
+    if (drops.length === 0) return;
+    const waiting = new Set(drops.filter(({ room, message }) => this.#parts.prefetch(room, message)));
+    // Reads are answered in order, so this empty one waits for those above.
+    this.#parts.read({ ...LETTERS, keys: [] }, (_records, _now, batch) => {
+      for (const drop of drops) if (!waiting.has(drop)) this.#parts.letters.remove(drop.key, batch);
+      this.#dropNext(waiting.size > 0 ? [...waiting] : undefined);
+    });
+  }
+}

@@ -1,0 +1,107 @@
+/** `skein dlq list`. It reads the letters in pages, and for text output keeps only those that it shows. */
+import type { host } from '../../../core/contracts/index.ts';
+import { allStores, countDroppedInvalid, letterPages, type LetterStores } from '../../../operations/dead-letters.ts';
+import { type LetterFilter, visitLetters } from '../../../operations/letter-groups.ts';
+import { iso } from '../../shared/summary.ts';
+import type { Reply } from '../../shared/surface.ts';
+import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { letterOwnerName } from './dlq-groups.ts';
+
+const SHOWN_MAX = 200; // text output only; the JSON document lists all
+
+/** The matching letters of one owner. `run` is a run's number, or `host/...` for any other host. */
+interface Listing {
+  readonly run: string;
+  /** The newest ones, or all. */
+  letters: host.DeadLetter[];
+  readonly keys: string[];
+  readonly droppedInvalid: number;
+}
+
+/**
+ * `main` is the store that `--run` names, or else the newest run's, and may be null. `hosts` are the other stores. The JSON lists
+ * the letters of `main` if there is one, and otherwise those of all `hosts`.
+ */
+export async function listLetters(stores: LetterStores, filter: LetterFilter, isJson: boolean): Promise<Reply> {
+  const [{ unreadable }, isFiltered] = [stores, Object.keys(filter).length > 0];
+  const all = await readListings(stores, isFiltered ? filter : null, isJson ? Infinity : SHOWN_MAX);
+  const [main, hosts] = stores.main === null ? [null, all] : [all[0]!, all.slice(1)];
+  const letters =
+    main === null
+      ? hosts.flatMap(({ run, letters: own }) => own.map((one) => ({ run, ...withTimes(one) })))
+      : main.letters.map(withTimes);
+  const counts = hosts.map(({ run, keys }) => ({ run, count: keys.length }));
+  const more = hosts.length + unreadable.length === 0 ? {} : { hosts: counts, unreadable };
+  const shown = all.filter((one) => one.keys.length > 0 || (one === main && !isFiltered));
+  const dropped = all.flatMap(({ run, droppedInvalid: count }) => (count === 0 ? [] : [{ run, count }]));
+  return {
+    document: {
+      schema: 'skein.dead-letters.v1',
+      run: main?.run ?? null,
+      letters,
+      ...more,
+      ...(dropped.length > 0 && { dropped_invalid: dropped }),
+    },
+    text: (style) => [
+      ...(shown.length === 0 ? [isFiltered ? 'no dead letter matches' : 'there are no dead letters'] : []),
+      ...shown.flatMap((one) => listText(one, style)),
+      ...dropped.map(
+        ({ run, count }) => `${letterOwnerName(run)} has dropped ${plural(count, 'invalid record')} to make space for newer ones`,
+      ),
+      ...unreadable.map((line) => style.paint('alarm', clean(line))),
+    ],
+  };
+}
+
+export function withTimes(letter: host.DeadLetter): object {
+  const history = letter.history.map((one) => ({ ...one, at: iso(one.at) }));
+  return { ...letter, at: iso(letter.at), history };
+}
+
+/** One listing for each store, with its newest `keep` letters, oldest first. */
+async function readListings(stores: LetterStores, filter: LetterFilter | null, keep: number): Promise<Listing[]> {
+  const all = allStores(stores);
+  const dropped = await Promise.all(all.map(countDroppedInvalid));
+  const listings = all.map((store, i): Listing => ({ run: store.host, letters: [], keys: [], droppedInvalid: dropped[i]! }));
+  const trim = (listing: Listing): void => {
+    listing.letters = listing.letters.toSorted((a, b) => a.at - b.at).slice(-keep);
+  };
+  const add = (run: string, letter: host.DeadLetter): void => {
+    const listing = listings.find((one) => one.run === run)!;
+    listing.keys.push(letter.key);
+    if (listing.letters.push(letter) > 2 * keep) trim(listing);
+  };
+  if (filter !== null) await visitLetters(all, filter, ({ store, letter }) => add(store.host, letter));
+  else
+    for (const store of all)
+      // oxlint-disable-next-line no-await-in-loop -- page by page
+      for await (const page of letterPages(store)) for (const letter of page) add(store.host, letter);
+  for (const listing of listings) trim(listing);
+  return listings;
+}
+
+function listText({ run, letters, keys }: Listing, style: Style): string[] {
+  if (keys.length === 0) return [`${letterOwnerName(run)} has no dead letters`];
+  const rows = letters.map((letter): Cell[] => [
+    { text: clean(shortKey(letter, keys)) },
+    { text: letter.type === '' ? letter.kind : clean(letter.type), tone: 'dim' },
+    { text: letter.reason, tone: 'alarm' },
+    { text: plural(letter.triesTotal, 'attempt'), tone: 'dim' },
+    { text: iso(letter.at).slice(0, 16).replace('T', ' '), tone: 'dim' },
+    { text: clean(letter.detail), tone: 'dim' },
+  ]);
+  const more = keys.length > letters.length ? [`and ${keys.length - letters.length} older; --json lists all`] : [];
+  // `[5, 1]` are the columns to narrow, in that order, if the table is too wide.
+  return [`${letterOwnerName(run)}  ${plural(keys.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
+}
+
+/**
+ * Shortens a key to a unique suffix of at least 12 characters, which the other subcommands accept. A fixed length would be
+ * ambiguous: ids end in a counter that starts at 1 in every incarnation of every host, so many have the same ending.
+ */
+function shortKey({ key, kind }: host.DeadLetter, all: readonly string[]): string {
+  let suffix = key.slice(-12);
+  for (const other of all)
+    while (other.endsWith(suffix) && other !== key && suffix !== key) suffix = key.slice(-suffix.length - 1);
+  return kind === 'timer' || suffix.length > key.length - `${kind}/`.length ? key : `${kind}/...${suffix}`;
+}
