@@ -47,7 +47,7 @@ import { witnessPath } from '../runtime/embedded/places.ts';
 import { PolicyFiles } from '../runtime/embedded/policy/files.ts';
 import { SqliteQuery } from '../runtime/embedded/query.ts';
 import { createStateDirectory } from '../runtime/embedded/state-directory.ts';
-import { readDeadLetterEntry } from '../runtime/embedded/store/ledger-page.ts';
+import { deadLetterEntries } from '../runtime/embedded/store/ledger-page.ts';
 import { committedAt, readStore } from '../runtime/embedded/store/reading.ts';
 import { deriveMasterKey, SealedStore, SegmentKeys, decryptSegmentRecords } from '../runtime/embedded/store/sealed-store.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
@@ -279,7 +279,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       // `witnessed` reads a dead letter's ledger entry, so that the host can detect a letter that was tampered with. Only an
       // unencrypted local store gets it. Encryption already detects tampering, and encrypted entries cannot be read here.
       ...(keys === null && hostOptions.seal === undefined && backend === undefined
-        ? { witnessed: (letter) => readDeadLetterEntry(path, letter) as Json }
+        ? { witnessed: deadLetterEntries(path) as (letter: string) => Json }
         : {}),
       scopes,
       // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`

@@ -16,7 +16,7 @@ export const SLOW: readonly string[] = [
   'examples/support-desk/fleet.test.ts',
   'examples/quorum-vote/main.test.ts',
   'test/public-api/{entry-points,full-disk,hostile-values}.test.ts',
-  'test/features/fleet/{addressing,calls,client,failure-model,real-failures,flags,gather,memory,schedules,user-model,user-namespaces,external/*,partition/partitions}.test.ts',
+  'test/features/fleet/{addressing,calls,client,failure-model,many-dead-letters,real-failures,flags,gather,memory,schedules,user-model,user-namespaces,external/*,partition/partitions}.test.ts',
   'test/features/flow/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',

@@ -74,8 +74,8 @@ export interface HostOptions {
   /** On a full disk the host rejects messages and keeps trying to reopen its store, instead of stopping. */
   readonly waitsForSpace?: boolean;
   /**
-   * Returns the body of the latest ledger entry for a dead letter, or null. Before a retry, a letter that was loaded from the
-   * store is compared with that entry, because anyone who can write to the store could change the letter. If this option is
+   * Returns the body of a ledger entry for a dead letter, or null. If asked twice in a row, it returns the latest. Before a
+   * retry, the letter is compared with that entry, because anyone who can write to the store could change the letter. If this option is
    * absent, letters are trusted.
    */
   readonly witnessed?: (letter: string) => Json | null;

@@ -53,11 +53,15 @@ export function findMentions(
   return { inputs: inputs.flat(), entries: entries.flat(), cursor: isLast ? null : String(blocks[BLOCKS_PER_PAGE - 1]) };
 }
 
-/** Returns the ledger entries that mention `key`, oldest first. */
-export function entriesMentioning(database: DatabaseSync, key: string): readonly LedgerEntry[] {
-  const keys = new Set([key]);
-  const blocks = hasArchive(database) ? blocksWith(database, keys).filter((id) => isLedgerBlock(database, id)) : [];
-  return [...blocks.flatMap((id) => entriesIn(readSegments(database, id), keys)), ...entriesIn(recentSegments(database), keys)];
+/** Returns the ledger entries that contain `text`, oldest first, from every block that mentions `key` and from the recent rows. */
+export function entriesNear(database: DatabaseSync, key: string, text: string): readonly LedgerEntry[] {
+  const blocks = hasArchive(database) ? blocksWith(database, new Set([key])).filter((id) => isLedgerBlock(database, id)) : [];
+  const found: LedgerEntry[] = [];
+  for (const rows of [...blocks.map((id) => readSegments(database, id)), recentSegments(database)])
+    for (const row of rows)
+      for (const entry of row.pruned ? [] : segmentEntries(row, NO_OWNER))
+        if (entry.body !== null && asBuffer(entry.body).includes(text)) found.push(copyEntry(entry));
+  return found;
 }
 
 function isLedgerBlock(database: DatabaseSync, id: number): boolean {

@@ -7,7 +7,7 @@ import { LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
 import type { LedgerEntry } from '../../../core/ports/index.ts';
 import { readStoreLayout } from './database.ts';
 import { letterKey } from './history-index.ts';
-import { entriesMentioning } from './history-mentions.ts';
+import { entriesNear } from './history-mentions.ts';
 import { withSnapshot } from './reading.ts';
 import { copyEntry, storedEntries } from './segment.ts';
 
@@ -47,14 +47,27 @@ export function readLedger(path: string, linesMax: number): LedgerPage {
 }
 
 /**
- * Returns the body of the latest ledger entry that recorded the dead letter with the key `letter`, or null if there is none. Only
- * entries with a `sha256` field count. Throws `StoreError`.
+ * Returns a function that finds the body of the ledger entry that records a dead letter's hash, or null. It throws `StoreError`.
+ *
+ * A lookup decodes whole blocks of the ledger, so the entries of the other letters in them are kept for the next calls, which makes
+ * a bulk retry fast. Such an entry may not be its letter's latest. It is returned once, and a second call returns the latest.
  */
+export function deadLetterEntries(path: string): (letter: string) => LedgerLine['body'] {
+  let nearby = new Map<unknown, LedgerLine['body']>();
+  return (letter) => {
+    if (!nearby.has(letter)) {
+      const lines = withSnapshot(path, (database) => entriesNear(database, letterKey(letter), '"sha256":').flatMap(toLedgerLine));
+      nearby = new Map(lines.flatMap(({ body }) => (body?.['sha256'] === undefined ? [] : [[body['letter'], body] as const])));
+    }
+    const body = nearby.get(letter) ?? null;
+    nearby.delete(letter);
+    return body;
+  };
+}
+
+/** Returns the body of the latest ledger entry that records the hash of this dead letter, or null. Throws `StoreError`. */
 export function readDeadLetterEntry(path: string, letter: string): LedgerLine['body'] {
-  return withSnapshot(path, (database) => {
-    const lines = entriesMentioning(database, letterKey(letter)).flatMap(toLedgerLine);
-    return lines.findLast(({ body }) => body?.['letter'] === letter && body['sha256'] !== undefined)?.body ?? null;
-  });
+  return deadLetterEntries(path)(letter);
 }
 
 function toLedgerLine({ index, header, leaf, body }: LedgerEntry): LedgerLine[] {
