@@ -143,7 +143,8 @@ export class HostActor {
   retry(letter: host.DeadLetter, from: string | undefined, now: Millis, batch: Batch): Refusal | null {
     const { letters, nextId, witnessed } = this.#parts;
     // The first answer of `witnessed` may be an earlier entry of the letter, so a difference is checked twice.
-    const tampering = witnessed === undefined ? null : letters.findTampering(letter, witnessed) && letters.findTampering(letter, witnessed);
+    const tampering =
+      witnessed === undefined ? null : letters.findTampering(letter, witnessed) && letters.findTampering(letter, witnessed);
     if (tampering !== null) {
       // Unlike other refusals, this one is not added to the letter. Rewriting the letter would put the hash of the modified
       // content in the ledger.

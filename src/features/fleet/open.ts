@@ -37,6 +37,7 @@ function startWhenSpace(definition: FleetDefinition, how: OpenFleetOptions & { r
   const emitEvent = guarded(`onEvent of fleet ${definition.name}`, how.onEvent);
   return untilSpace(() => startInstance(definition, how), {
     owner: `the fleet ${definition.name}`,
+    home: how.home,
     signal: how.signal,
     onWait: (detail) =>
       emitEvent === undefined ? process.emitWarning(detail, 'SkeinWarning') : emitEvent({ kind: 'disk-full', detail }),

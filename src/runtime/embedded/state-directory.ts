@@ -1,5 +1,5 @@
 /** Creates Skein's state directory, with private permissions and a `.gitignore`, so that git never shows it. */
-import { chmodSync, mkdirSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdirSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 
 /** Creates the state directory. An existing directory not named `.skein` belongs to the user, and is left unchanged. */
@@ -10,7 +10,14 @@ export function createStateDirectory(directory: string): void {
   try {
     writeFileSync(join(directory, '.gitignore'), '*\n', { flag: 'wx' });
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'EEXIST') return;
+    // A full disk leaves an empty file. Undo the creation, so that the next attempt writes the file instead of finding it.
+    if (code === 'ENOSPC' || code === 'EDQUOT') {
+      rmSync(join(directory, '.gitignore'), { force: true });
+      if (made) rmdirSync(directory);
+    }
+    throw error;
   }
 }
 

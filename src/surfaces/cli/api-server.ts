@@ -2,6 +2,7 @@
 import { basename, dirname, resolve } from 'node:path';
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../platform/index.ts';
+import { isDiskFull } from '../../platform/disk-space.ts';
 import { refuse } from '../../platform/problem.ts';
 import { type ApiServer, openAccess, serveApi, type ServeOptions } from '../http/index.ts';
 import { type Parsed, usage } from '../shared/flags.ts';
@@ -35,6 +36,7 @@ export async function startApiServer(
     });
     return { ok: true, value: await serveApi({ ...options, surface: { ...surface, cwd }, hasRuns, cluster, access }) };
   } catch (error) {
+    if (command === 'up' && isDiskFull(error, home)) throw error; // the caller waits for space
     if (error instanceof SkeinError && error.code === 'missing-package')
       return refuse('missing', error.message, [], `skein help ${command}`);
     if (error instanceof SkeinError) return usage(error.message, `skein help ${command}`);

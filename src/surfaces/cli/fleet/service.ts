@@ -3,6 +3,7 @@ import { fleetProbes } from '../../../features/fleet/monitoring/health.ts';
 import type { ClusterOptions, FleetDefinition } from '../../../features/fleet/index.ts';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { createStateDirectory, type Outcome, startTraceExport } from '../../../platform/index.ts';
+import { untilSpace } from '../../../platform/disk-space.ts';
 import type { ApiServer } from '../../http/index.ts';
 import type { Address } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -47,7 +48,8 @@ export async function runFleets(
   const resource = { 'service.name': definition.name, 'service.instance.id': cluster.node };
   const flushTraces = await startTraceExport(resource, (detail) => log({ kind: 'tracing', detail }));
   const supervisors = fleets.map((fleet) => new Supervisor({ ...fleet, cluster, drainMs }));
-  const served = address === null ? null : await serve({ ...address, home }, supervisors[0]!, flags, surface);
+  const wait = { owner: `the fleet ${definition.name}`, home, onWait: (detail: string) => log({ kind: 'disk-full', detail }) };
+  const served = address && (await untilSpace(() => serve({ ...address, home }, supervisors[0]!, flags, surface), wait));
   if (served?.ok === false) return fail(surface, json, served.problem);
   if (served !== null) process.env['SKEIN_PUBLIC_URL'] ||= new URL(served.value.url).origin; // callback URLs are built from it
   const running = new Set(supervisors);

@@ -13,7 +13,7 @@ import {
 } from '../../../operations/index.ts';
 import { Page, PAGE, PageCollector, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
-import { DEAD_LETTERS, readStores } from './dead-letters.ts';
+import { DEAD_LETTERS, DroppedInvalid, readDroppedInvalid, readStores } from './dead-letters.ts';
 import { Unreadable } from './inbox-sources.ts';
 import { FILTER, LetterAddress, MessageRow } from './message-search-schemas.ts';
 
@@ -96,7 +96,10 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     role: 'viewer',
     live: 2000,
     query: PagedFilter,
-    response: Type.Object({ ...Page(MessageRow).properties, total, unreadable: Unreadable }, { title: 'DeadLetterMessageList' }),
+    response: Type.Object(
+      { ...Page(MessageRow).properties, total, droppedInvalid: DroppedInvalid, unreadable: Unreadable },
+      { title: 'DeadLetterMessageList' },
+    ),
     async handle({ context, query }) {
       const [filter, { items: stores, unreadable }] = [parseFilter(query), await readStores(context, null)];
       const page = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
@@ -106,6 +109,7 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
         items: Array.from(items, ({ store, message }) => ({ fleet: store.fleet, ...message })),
         next,
         total: page.total,
+        ...(await readDroppedInvalid(stores.filter(({ fleet }) => (filter.fleet ?? fleet) === fleet))),
         unreadable,
       };
     },

@@ -79,6 +79,15 @@ export const DEAD_LETTERS = new CachedSource<LetterEntry>('the dead letters', 10
   readEntries(context, null, reading),
 );
 
+export const DroppedInvalid = Type.Optional(
+  Type.Integer({ description: 'How many invalid records were ever dropped to make space for newer ones, if any' }),
+);
+
+export async function readDroppedInvalid(stores: readonly LetterStore[]): Promise<{ readonly droppedInvalid?: number }> {
+  const droppedInvalid = (await Promise.all(stores.map(countDroppedInvalid))).reduce((sum, count) => sum + count, 0);
+  return droppedInvalid === 0 ? {} : { droppedInvalid };
+}
+
 const params = Type.Object({ host: Host, key: Text });
 
 export const DEAD_LETTER_ROUTES: readonly Route[] = [
@@ -92,9 +101,7 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
     query: Type.Object({ ...PAGE, host: Type.Optional(Host) }),
     response: Type.Object({
       ...Page(LetterSummary).properties,
-      droppedInvalid: Type.Optional(
-        Type.Integer({ description: 'How many invalid records were ever dropped to make space for newer ones, if any' }),
-      ),
+      droppedInvalid: DroppedInvalid,
       unreadable: Unreadable,
     }),
     async handle({ context, query }) {
@@ -103,11 +110,10 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
       const entries = query.host === undefined ? await DEAD_LETTERS.read(context) : fresh;
       const { items, next } = paginate(entries.items, query, ({ at, host, key }) => [at, host, key]);
       const stores = await readStores(context, query.host ?? null);
-      const dropped = (await Promise.all(stores.items.map(countDroppedInvalid))).reduce((sum, count) => sum + count, 0);
       return {
         items: (await summarizeEntries(stores.items, items)).filter((one) => one !== undefined),
         next,
-        ...(dropped > 0 && { droppedInvalid: dropped }),
+        ...(await readDroppedInvalid(stores.items)),
         unreadable: [...new Set([...entries.unreadable, ...stores.unreadable])],
       };
     },

@@ -32,6 +32,7 @@ export function DeadLetterView(): View {
   const filter = useFilter('fleet', 'cause');
   const letters = usePaged(endpoint('/dead-letters/messages', filter), { pace: 'live' });
   const total = letters.data?.total ?? 0;
+  const dropped = letters.data?.droppedInvalid ?? 0;
   const empty = <Empty title={Object.keys(filter).length > 0 ? 'No dead letter matches' : 'No dead letters'} />;
   return (
     <>
@@ -45,6 +46,7 @@ export function DeadLetterView(): View {
       </PageHeader>
       <FilterBar filter={filter} />
       {notices(letters.data?.unreadable)}
+      {dropped > 0 && notices([`Invalid records that were dropped to make space for newer ones: ${formatInteger(dropped)}`])}
       <DeadLetterGroups filter={filter} empty={empty} />
       <MessageTable paged={letters} empty={null} showsFleet />
     </>

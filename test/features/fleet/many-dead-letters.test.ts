@@ -1,0 +1,155 @@
+// More dead letters than stay in memory: none is lost, and each continues at its failed step.
+import { readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { INVALID_RECORDS_MAX } from '../../../src/core/host/letter-index.ts';
+import { InvalidRecord } from '../../../src/features/fleet/compose.ts';
+import { HOT_INPUTS_MAX } from '../../../src/features/flow/core/index.ts';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
+import { countDeadLetters, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
+import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
+import { openPartitions } from './partition/partitions.ts';
+import { newHome, opened } from './running-fleets.ts';
+
+const fields = Type.Object({ key: Type.String(), part: Type.Optional(Type.String()) });
+const [Job, Part] = ['job', 'part'].map((name) => defineContract(name, fields, { orderingKey: 'key' }));
+const Child = defineContract('child', Type.String());
+const FILLER = HOT_INPUTS_MAX + 300;
+
+function shop(options = {}) {
+  const state = { isDown: true, log: [] };
+  const finish = (name) => {
+    if (state.isDown) throw new NonRetryableError('the depot is closed');
+    state.log.push(name);
+  };
+  const job = agent('job', { offers: [Job], breaker: false, concurrency: 64 }, async ({ key, part }, ctx) => {
+    if (key.startsWith('filler')) return finish(key);
+    await ctx.step('charge', () => state.log.push(`charge ${key}`));
+    const child = key === 'parent' ? await ctx.start(Child, 'x') : null;
+    if (part !== undefined) await ctx.call(Part, { key: part });
+    await ctx.step('ship', () => finish(`ship ${key}`));
+    return child === null ? 'done' : ctx.result(child.id);
+  });
+  const callee = agent('part', { offers: [Part], breaker: false }, async (_, ctx) => {
+    await ctx.step('reserve', () => state.log.push('reserve'));
+    finish('pack');
+  });
+  const agents = [job, callee, agent('child', { offers: [Child] }, () => 'of the child')];
+  return { state, definition: fleet({ name: 'shop', agents, ...options }) };
+}
+
+/** Polls slowly, because each check reads whole tables. */
+async function until(condition) {
+  while (!(await condition())) await sleep(300);
+}
+
+async function fail(app, data, options) {
+  const { id } = await app.send(Job, data, options);
+  await expect(app.result(id)).rejects.toMatchObject({ code: 'message-failed' });
+  return id;
+}
+
+async function sendMany(app, count, send) {
+  for (let start = 0; start < count; start += 250)
+    await Promise.all(Array.from({ length: Math.min(250, count - start) }, (_, i) => send(start + i)));
+  await app.settled();
+}
+
+async function allLetters(app) {
+  const all = [...(await app.deadLetters())];
+  for (let full = 100; all.length === full; full += 100) all.push(...(await app.deadLetters(all.at(-1).key)));
+  return all;
+}
+
+const letterOf = (letters, id) => letters.find(({ resume }) => resume?.message === id).key;
+
+function storeOf(home) {
+  const stores = readdirSync(join(home, 'hosts')).map((host) => join(home, 'hosts', host, 'store.db'));
+  const store = stores.find((path) => readStore(path, []).realm === 'flow');
+  const keys = (table, id = '', room = 'flow') =>
+    readStore(store, [[room, table]]).records.flatMap(({ key }) => (key.includes(id) ? [key] : []));
+  return { store, keys };
+}
+
+describe('dead letters whose progress has left memory', { timeout: 600_000 }, () => {
+  it('are retried, dropped and erased, while the fleet runs and while it is stopped', async () => {
+    const [home, { state, definition }] = [newHome(), shop({ keepResultsMs: 1000 })];
+    let app = await opened(definition, { home });
+    const ids = {};
+    for (const key of ['live', 'stopped', 'dropped', 'dropped-stopped', 'parent']) ids[key] = await fail(app, { key });
+    ids.caller = await fail(app, { key: 'caller', part: 'p' });
+    ids.erased = await fail(app, { key: 'erased' }, { user: 'ada' });
+    await sendMany(app, FILLER, (i) => app.send(Job, { key: `filler ${i}` }));
+    const { store, keys } = storeOf(home);
+    await until(() => Object.values(ids).every((id) => keys('retained-cold', id).length > 0));
+    expect(keys('retained').length).toBeLessThan(FILLER);
+    const letters = await allLetters(app);
+    expect(new Set(letters.map(({ key }) => key)).size).toBe(FILLER + 8);
+    expect([...countDeadLetters(store).values()].toSorted((a, b) => a - b)).toEqual([1, FILLER + 7]);
+    // The results of all fillers expire, but not that of the child, which its parent will ask for.
+    await until(() => keys('result').length <= 1);
+    expect(keys('result')).toHaveLength(1);
+
+    Object.assign(state, { isDown: false, log: [] });
+    for (const name of ['live', 'caller', 'parent']) {
+      await app.retry(letterOf(letters, ids[name]));
+      await app.settled();
+    }
+    expect(state.log).toEqual(['ship live', 'pack', 'ship caller', 'ship parent']);
+    expect(await app.forgetUser('ada')).toMatchObject({ unreached: [] });
+    const settle = (name, action) =>
+      retryOrDropLetters({ run: 'shop', store }, [letterOf(letters, ids[name]), 'own/none'], { action });
+    expect(await settle('dropped', 'drop')).toMatchObject([{ value: 'dropped' }, { ok: false }]);
+    await app.close();
+
+    expect(await settle('stopped', 'retry')).toMatchObject([{ value: 'noted' }, { ok: false }]);
+    expect(await settle('dropped-stopped', 'drop')).toMatchObject([{ value: 'dropped' }, { ok: false }]);
+    state.log = [];
+    app = await opened(definition, { home });
+    await app.settled();
+    expect(state.log).toEqual(['ship stopped']);
+    expect(await allLetters(app)).toHaveLength(FILLER);
+    const tables = ['step', 'retained', 'retained-cold', 'retained-cold-key'];
+    await until(() => Object.values(ids).every((id) => tables.every((table) => keys(table, id).length === 0)));
+    expect(keys('dead-mark', '', 'host')).toEqual([]);
+  });
+
+  it('continue a call to another partition after both have changed hands', async () => {
+    const { state, definition } = shop();
+    const app = await openPartitions(definition, { count: 2 });
+    const id = await fail(app, { key: app.keyIn(0), part: app.keyIn(1) });
+    await sendMany(app, 2 * FILLER + 200, (i) => app.send(Job, { key: `filler ${i}` }));
+    await until(async () => (await app.records('retained-cold')).filter(({ key }) => key.startsWith(id)).length === 2);
+    for (const number of [0, 1]) await app.stop(number).then(() => app.start(number));
+    const letters = await allLetters(app);
+    expect(letters).toHaveLength(2 * FILLER + 202);
+    Object.assign(state, { isDown: false, log: [] });
+    await app.retry(letterOf(letters, id));
+    await app.settled();
+    expect([await app.result(id), state.log]).toEqual(['done', ['pack', `ship ${app.keyIn(0)}`]]);
+    expect(await allLetters(app)).toHaveLength(2 * FILLER + 200);
+  });
+});
+
+describe('invalid records', { timeout: 600_000 }, () => {
+  it('displace only older invalid records, also across a restart, and are counted', async () => {
+    const [home, { definition }] = [newHome(), shop({ sources: [{ contract: Job, fleet: 'other' }] })];
+    let app = await opened(definition, { home, topics: false });
+    const report = (problem) => app.send(InvalidRecord, { type: Job.type, problem, text: '' });
+    const id = await fail(app, { key: 'paid' });
+    await report('the source has a gap: outputs 1 to 2 were deleted before they were read');
+    await sendMany(app, 3, (i) => report(`old record ${i} is invalid: it is empty`));
+    await app.close();
+    app = await opened(definition, { home, topics: false });
+    await sendMany(app, INVALID_RECORDS_MAX, (i) => report(`new record ${i} is invalid: it is empty`));
+    const letters = await allLetters(app);
+    const count = (text) => letters.filter(({ detail }) => detail.includes(text)).length;
+    expect([count('old record'), count('new record'), count('has a gap')]).toEqual([0, INVALID_RECORDS_MAX, 1]);
+    expect(letterOf(letters, id)).toMatch(/^own\//);
+    const { store, keys } = storeOf(home);
+    expect(queryHostRecords(store, { table: 'dead-index', keys: ['state'] })).toEqual([{ invalidDropped: 3 }]);
+    expect(await app.metrics()).toMatch(/^skein_host_dropped_invalid_records_total\S* 3$/m);
+    await until(() => keys('retained').length + keys('retained-cold').length === INVALID_RECORDS_MAX + 2);
+  });
+});
