@@ -29,6 +29,7 @@ import type {
   StoredWrite,
   Telemetry,
 } from '../core/ports/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
 import '../runtime/embedded/schema-library.ts';
@@ -314,7 +315,12 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       },
     });
     const calls: HostCalls = new HostCalls(host, address, () => clock.now());
-    await new Promise<void>((resolve, reject) => host.open((error) => (error === null ? resolve() : reject(error))));
+    const isNewFile = backend === undefined && !existsSync(path);
+    const failure = await new Promise<Error | null>((resolve) => host.open(resolve));
+    // A full disk can leave a new store without its tables, which the next attempt would take for a truncated store.
+    if (isNewFile && failure instanceof StoreError && failure.code === 'full')
+      for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
+    if (failure !== null) throw failure;
     automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran
     cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
     ({ incarnation } = host);
