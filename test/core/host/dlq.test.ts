@@ -9,6 +9,7 @@ import { canonicalJson, type Id } from '../../../src/core/kernel/index.ts';
 import type { Commit } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
 import { readJournal, SqliteStore, verifyLedger } from '../../../src/runtime/embedded/index.ts';
+import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
 import type { Fleet } from '../../../src/index.ts';
 import { fleetOf, skein } from '../../surfaces/cli/fake.ts';
 import { Order, SmallWorld } from './world.ts';
@@ -37,13 +38,14 @@ function poisoned(): { world: SmallWorld; letter: own.DeadLetter } {
   return { world, letter: b.letters()[0]! };
 }
 
-async function stored(letter: own.DeadLetter): Promise<{ run: string; store: string }> {
+async function stored(...letters: own.DeadLetter[]): Promise<{ run: string; store: string }> {
   const path = join(directory, 'runs', '1', 'store.db');
   mkdirSync(dirname(path), { recursive: true });
   const store = new SqliteStore({ path, realm: 'test', host: B });
   await new Promise((resolve) => store.open(resolve));
-  const write = { room: own.HOST_ACTOR, table: own.DEAD_TABLE, key: letter.key, version: 1, value: canonicalJson(letter) };
-  const commit: Commit = { sequence: 1, writes: [write], entries: [] };
+  const record = { room: own.HOST_ACTOR, table: own.DEAD_TABLE, version: 1 };
+  const writes = letters.map((letter) => ({ ...record, key: letter.key, value: canonicalJson(letter) }));
+  const commit: Commit = { sequence: 1, writes, entries: [] };
   await new Promise((resolve) => store.commit(commit, resolve));
   await new Promise<void>((resolve) => store.close(resolve));
   return { run: '1', store: path };
@@ -56,8 +58,18 @@ it('a retry while nobody holds the store is noted, and the host hands it in thro
   const [noted] = readDeadLetterRecords(at.store);
   expect(noted).toEqual({ ...letter, retry: true });
   const b = world.hosts.get(B)!;
+  for (const record of readStore(at.store).records) b.records.set(`host/${record.table}/${record.key}`, record);
+  b.crash(1);
+  world.pass(100);
+  expect([b.handled, b.letters()]).toEqual([[letter.key.slice('in/'.length)], []]);
+});
+
+it('a retry that an earlier release noted in the letter alone is handed in too', () => {
+  const { world, letter } = poisoned();
+  const b = world.hosts.get(B)!;
   const record = b.records.get(`host/dead/${letter.key}`)!;
-  b.records.set(`host/dead/${letter.key}`, { ...record, value: canonicalJson(noted) });
+  b.records.set(`host/dead/${letter.key}`, { ...record, value: canonicalJson({ ...letter, retry: true }) });
+  expect(b.records.delete('host/dead-index/state')).toBe(true);
   b.crash(1);
   world.pass(100);
   expect([b.handled, b.letters()]).toEqual([[letter.key.slice('in/'.length)], []]);
@@ -122,7 +134,8 @@ it('the verb finds each letter by what its list shows, also where keys end alike
   const { letter } = poisoned();
   // The first message of two hosts, and of another life of one of them.
   const keys = [`${B}00000001`, `${B}00000002`, 'aaaaaaaaaaaa00000001'].map((life) => `in/${life}000000000001`);
-  const world = fleetOf({ deadLetters: async () => ({ ok: true, value: keys.map((key) => ({ ...letter, key })) }) });
+  await stored(...keys.map((key) => ({ ...letter, key })));
+  const world = fleetOf({ home: directory });
   const call = (...words: string[]) => skein(['dlq', ...words, '--run', '1'], { world, env: { NO_COLOR: '1' } }).done;
   const ends = Array.from((await call()).out.matchAll(/in\/\.\.\.(\w+)/g), ([, end]) => end!);
   const shown = await Promise.all(ends.map((end) => call('show', end)));
