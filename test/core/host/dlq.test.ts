@@ -139,5 +139,5 @@ it('the verb finds each letter by what its list shows, also where keys end alike
   const call = (...words: string[]) => skein(['dlq', ...words, '--run', '1'], { world, env: { NO_COLOR: '1' } }).done;
   const ends = Array.from((await call()).out.matchAll(/in\/\.\.\.(\w+)/g), ([, end]) => end!);
   const shown = await Promise.all(ends.map((end) => call('show', end)));
-  expect(shown.map(({ out }) => out)).toEqual(keys.map((key) => expect.stringContaining(key)));
+  expect(shown.map(({ out }) => out)).toEqual(keys.toSorted().map((key) => expect.stringContaining(key)));
 });
