@@ -16,6 +16,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `subtree-roots`: pruned ledger entries whose hashes are collapsed.
  * - `expiry`: the requests that delete idle states and old entries of the user index.
  * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`.
+ * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
  */
 export const FEATURES = [
   'user-addresses',
@@ -24,6 +25,7 @@ export const FEATURES = [
   'subtree-roots',
   'expiry',
   'compressed-journal',
+  'cold-letters',
 ] as const;
 
 /** The fields of its row that a node writes itself. */
