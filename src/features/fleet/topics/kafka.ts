@@ -1,18 +1,7 @@
-/**
- * The Kafka adapter for a fleet's sources (inputs from outside) and sinks (published outputs): reads a topic in a consumer group,
- * and publishes outputs to a topic. A `Session` is one connection, which the caller replaces when it ends. A gap is a range of
- * records that were deleted before they were read. Partitions in this file are Kafka's.
- */
+/** Loads and configures the Kafka client, for sources and sinks. */
 import type * as Kafka from '@platformatic/kafka';
 import { SkeinError } from '../../../core/kernel/index.ts';
-import type { Deliver, KafkaTopic, Publish, ReportGap, Session, TopicRecord } from './types.ts';
-
-const BATCH_MAX = 1_024;
-const FETCH_BYTES_MAX = 1_048_576;
-const PRODUCE_BYTES_MAX = 500_000; // a broker accepts batches of 1 MB by default
-const [READ_UNCOMMITTED, READ_COMMITTED] = [0, 1];
-/** Kafka's special timestamps for listing the first and the end offset of a partition. */
-const [EARLIEST, LATEST] = [-2n, -1n];
+import type { KafkaTopic } from './types.ts';
 
 export function loadKafka(): Promise<typeof Kafka> {
   return import('@platformatic/kafka').catch((cause: unknown) => {
@@ -22,110 +11,13 @@ export function loadKafka(): Promise<typeof Kafka> {
   });
 }
 
-export async function readKafka(source: KafkaTopic, session: Session, deliver: Deliver, reportGap: ReportGap): Promise<void> {
-  const { Consumer } = await loadKafka();
-  const { name } = session;
-  // With `groupInstanceId` the consumer is a static member of its group (KIP-345). It then replaces its crashed predecessor
-  // without waiting for Kafka's session timeout.
-  const consumer = new Consumer({ ...clientOptions(source, name), groupId: name, groupInstanceId: name });
-  let stream: Awaited<ReturnType<typeof consumer.consume>> | undefined = undefined;
-  consumer.on('error', session.fail);
-  session.defer(async () => {
-    stream?.destroy();
-    await consumer.close(true);
-  });
-  await commitValidOffsets(consumer, source.topic, reportGap);
-  stream = await consumer.consume({
-    topics: [source.topic],
-    mode: 'committed',
-    fallbackMode: 'fail', // a deleted offset fails this session, and the next one reports the gap
-    autocommit: false,
-    isolationLevel: READ_COMMITTED,
-    maxBytes: FETCH_BYTES_MAX,
-    maxWaitTime: 500,
-  });
-  session.onHealthy();
-  let batch: Kafka.Message[] = [];
-  for await (const message of stream) {
-    if (batch.push(message) < BATCH_MAX && stream.readableLength > 0) continue;
-    // If everything fetched has been consumed, commit the fetch position instead of the last record's offset plus one. A
-    // transaction ends with an invisible marker that takes up an offset. If the committed offset were before the marker, its
-    // later deletion would look like a gap.
-    const fetched = stream.readableLength === 0 && !stream.destroyed ? stream.offsetsToFetch : null;
-    const offsets = [...new Map(batch.map((one) => [one.partition, one])).values()].map(({ topic, partition, offset }) => {
-      const next = fetched?.get(`${topic}:${partition}`) ?? offset;
-      return { topic, partition, offset: next > offset ? next : offset + 1n, leaderEpoch: -1 };
-    });
-    await deliver(batch.map(toRecord));
-    await consumer.commit({ offsets });
-    batch = [];
-  }
-}
-
-export async function kafkaPublisher(sink: KafkaTopic, session: Session): Promise<Publish> {
-  const { Producer, stringSerializers } = await loadKafka();
-  const { topic } = sink;
-  const producer = new Producer({ ...clientOptions(sink, session.name), serializers: stringSerializers, acks: -1 });
-  session.defer(() => producer.close());
-  await producer.metadata({ topics: [topic] });
-  return async (records) => {
-    const messages = [];
-    let bytes = 0;
-    for (const { id, key, value, headers } of records) {
-      const size = Buffer.byteLength(key + value);
-      if (bytes > 0 && bytes + size > PRODUCE_BYTES_MAX) {
-        await producer.send({ messages: messages.splice(0) });
-        bytes = 0;
-      }
-      messages.push({ topic, key, value, headers: { ...headers, 'skein-id': id } });
-      bytes += size;
-    }
-    await producer.send({ messages });
-  };
-}
-
-/**
- * Moves each partition without a valid offset to its earliest record, and reports any gap. An idle partition needs an offset too,
- * so that a later gap can be detected.
- */
-async function commitValidOffsets(consumer: Kafka.Consumer, topic: string, reportGap: ReportGap): Promise<void> {
-  const list = async (timestamp: bigint): Promise<bigint[]> =>
-    (await consumer.listOffsets({ topics: [topic], timestamp, isolationLevel: READ_UNCOMMITTED })).get(topic)!;
-  consumer.topics.track(topic);
-  await consumer.joinGroup({});
-  const topics = consumer.assignments ?? [];
-  const committed = (await consumer.listCommittedOffsets({ topics })).get(topic)!;
-  const [starts, ends, offsets] = [await list(EARLIEST), await list(LATEST), [] as Kafka.CommitOptionsPartition[]];
-  for (const partition of topics.flatMap(({ partitions }) => partitions)) {
-    const [next, start, end] = [committed[partition]!, starts[partition]!, ends[partition]!];
-    if (next >= start && next <= end) continue;
-    if (next > end) await reportGap(`partition ${partition} was truncated below offset ${next}, and is read again`);
-    // A negative offset means that none was ever committed, which is no gap.
-    else if (next >= 0n)
-      await reportGap(`partition ${partition}, offsets ${next} to ${start - 1n} were deleted before they were read`);
-    offsets.push({ topic, partition, offset: start, leaderEpoch: -1 });
-  }
-  if (offsets.length > 0) await consumer.commit({ offsets });
-}
-
 /** The client's options. It retries only a few times, so that an outage is reported. */
-function clientOptions({ kafka: { brokers, ...security } }: KafkaTopic, clientId: string): Kafka.BaseOptions {
+export function clientOptions({ kafka: { brokers, ...security } }: KafkaTopic, clientId: string): Kafka.BaseOptions {
   return {
     ...(security as Pick<Kafka.BaseOptions, 'tls' | 'sasl'>),
     clientId,
     bootstrapBrokers: [...brokers],
     retries: 3,
     retryDelay: 250,
-  };
-}
-
-function toRecord({ partition, offset, timestamp, value, headers }: Kafka.Message): TopicRecord {
-  const header = (name: string): string | undefined => [...headers].find(([key]) => String(key) === name)?.[1]?.toString();
-  return {
-    // Includes the time, because a recreated topic repeats its offsets.
-    id: header('skein-id') || `${partition}/${offset}/${timestamp}`,
-    position: `partition ${partition}, offset ${offset}`,
-    value: value ?? new Uint8Array(),
-    traceparent: header('traceparent'),
   };
 }

@@ -12,7 +12,9 @@ import { describeActiveHalts } from '../monitoring/metrics.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { RunningFleet } from '../types.ts';
 import { loadKafka } from './kafka.ts';
-import { runSink, runSource, type Transfer } from './transfer.ts';
+import { runSink } from './sink.ts';
+import { runSource } from './source.ts';
+import type { Transfer } from './transfer.ts';
 import type { Source } from './types.ts';
 
 const POLL_MS = 250;
