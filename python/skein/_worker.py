@@ -4,10 +4,8 @@ import asyncio
 import inspect
 import json
 import os
-import re
 import sys
 import threading
-import warnings
 from collections.abc import Awaitable, Callable
 from typing import Any, TextIO
 
@@ -15,8 +13,6 @@ from ._async_context import AsyncContext
 from ._attempt import Attempt
 from ._context import Context
 from ._values import Line
-
-_LONG_NUMBER = re.compile(r"\d{16}")
 
 
 def serve(handler: Callable[[Any, Context], object] | Callable[[Any, AsyncContext], Awaitable[object]]) -> None:
@@ -56,8 +52,6 @@ class _Worker:
 
     def _write(self, line: Line) -> None:
         text = json.dumps(line, allow_nan=False)
-        if _LONG_NUMBER.search(text):
-            json.loads(text, parse_int=_warn_if_rounded)
         with self._lock:
             print(text, file=self._output, flush=True)
         if line["type"] in ("done", "error"):
@@ -72,11 +66,6 @@ def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
         # A task has called sys.exit(). Without its loop the worker would accept messages and never handle them.
         print(f"the worker's event loop was stopped by {error!r}", file=sys.stderr, flush=True)
     os._exit(1)
-
-
-def _warn_if_rounded(digits: str) -> None:
-    if abs(int(digits)) > 2**53:
-        warnings.warn("the fleet rounds integers beyond 2**53: send them as strings", RuntimeWarning, stacklevel=1)
 
 
 def _take_standard_output() -> TextIO:

@@ -22,6 +22,7 @@ export { boundedKey, SCOPED_KEY_PREFIX, sha256, sha256Hex, splitScopedKey } from
 export { naturalExp, naturalLog } from './math.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json } from './canonical.ts';
 export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, jsonPointer, setField } from './copy.ts';
+export { findInexactNumber, parseExactJson } from './exact-json.ts';
 export { isJson } from './is-json.ts';
 export {
   CancelledError,

@@ -12,7 +12,7 @@
  * has only 32-bit integers and no lists, so counters and durations are sent as decimal strings, and lists as JSON strings. An
  * absent attribute means null, empty or the field's default.
  */
-import { type Id, isId, type Json, type Millis, type Priority, utf8 } from '../kernel/index.ts';
+import { type Id, isId, type Json, type Millis, type Priority, utf8, findInexactNumber, fromUtf8 } from '../kernel/index.ts';
 import { findJsonLimitProblem, parseForeignJson } from './untrusted-json.ts';
 import type { Coordination, Envelope } from './envelope.ts';
 import { recoverForeignEvent, foreignEventIds } from './foreign-event.ts';
@@ -173,7 +173,8 @@ export function readCloudEvent(bytes: Uint8Array, now: Millis): Result<Envelope>
   if (typeof event !== 'object' || event === null || Array.isArray(event)) return refused('a CloudEvent must be a JSON object');
   const attributes = new AttributeReader(event as Readonly<Record<string, Json>>);
   const envelope = readEnvelope(attributes, now);
-  const problem = attributes.problem ?? attributes.findUnreadAttribute() ?? findUnrepresentable(envelope);
+  const problem =
+    attributes.problem ?? attributes.findUnreadAttribute() ?? findUnrepresentable(envelope) ?? findInexactNumber(fromUtf8(bytes));
   return problem === null ? { ok: true, value: envelope } : refused(`invalid CloudEvent: ${problem}`);
 }
 

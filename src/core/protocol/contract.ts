@@ -41,7 +41,7 @@ export interface ContractTerms {
   readonly risk: 'open' | 'gated';
   /** The payload field by which messages are kept in order. Default: null. */
   readonly orderingKey: string | null;
-  /** The payload field that identifies duplicates if the sender gives no idempotency key. Default: `id`, the message id. */
+  /** The payload field that identifies duplicates if the sender gives no idempotency key. Default: `id`, which means the message's id and never a field of the payload. A source has `idempotencyField` for that. */
   readonly idempotency: string;
   /** The shortest allowed time to live, in ms. Default: 1. */
   readonly ttlMin: Millis;

@@ -104,6 +104,7 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   run_tasks: 'Tasks by state',
   run_tokens_total: 'Tokens used, by agent',
   run_unknown_costs_total: 'Attempts whose cost is unknown',
+  source_skipped_records_total: 'Records that a source skipped: tombstones, and those for which decode returned undefined',
   warden_restarts_total: 'Restarts of the process supervisor',
   work_stale_outcomes_total: 'Outcomes of replaced activities that were ignored',
 };

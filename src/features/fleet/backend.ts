@@ -4,6 +4,7 @@
  */
 import type { Metrics } from '../../runtime/embedded/index.ts';
 import type { Drained, Flow } from '../flow/index.ts';
+import type { PositionChange } from './core/index.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
 import type { OutputLog } from './subscriptions.ts';
@@ -38,6 +39,10 @@ export interface StartedFleet {
     Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | 'createUserToken' | keyof UserMethods>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  /** Resolves once the positions of a source are durable. */
+  readonly savePositions: (change: PositionChange) => Promise<unknown>;
+  /** In a cluster: whether a node runs a release whose sources keep their positions at the broker. */
+  readonly hasOlderSources?: () => boolean;
   /** In a cluster: whether this node holds the first partition. */
   readonly isLeader?: () => boolean;
   /** Waits up to `timeoutMs` for running handlers to finish, and aborts the context's `stopping` controller. */

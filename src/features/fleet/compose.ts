@@ -2,7 +2,7 @@
  * Translates a fleet definition into the options of a flow, the engine that runs it: the user's agents, the built-in system
  * agents, and the extra methods of a handler's context (memory, calls, mesh, feature flags). Does no I/O.
  */
-import { canonicalJson } from '../../core/kernel/index.ts';
+import { canonicalJson, parseExactJson } from '../../core/kernel/index.ts';
 import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
@@ -45,15 +45,15 @@ export function findShardSupport(agents: FleetDefinition['agents']): ShardSuppor
 
 /**
  * A record from a source (a Kafka topic or NATS subject) that does not match its contract. `text` is empty if the record was not
- * kept.
+ * kept as JSON. `record` then has its key, headers and bytes, if those were kept.
  */
-export const InvalidRecord: Contract<{ type: string; problem: string; text: string }> = defineContract(
+export const InvalidRecord: Contract<{ type: string; problem: string; text: string; record?: string }> = defineContract(
   'skein.event.invalid-record.v1',
-  Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String() }),
+  Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String(), record: Type.Optional(Type.String()) }),
 );
 
 /**
- * The system agent that turns an invalid record into a dead letter. If the contract is later changed to accept the record,
+ * The system agent that turns an invalid record into a dead letter. If the contract or `decode` is later changed to accept it,
  * retrying the dead letter delivers it.
  */
 function sourceAgent(sources: FleetDefinition['sources']): Agent {
@@ -61,9 +61,11 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
   return defineAgent(
     'skein-source',
     { inputs: [InvalidRecord], outputs: [...contracts.values()], breaker: false },
-    ({ type, problem, text }, ctx) => {
+    async ({ type, problem, text, record }, ctx) => {
       try {
-        ctx.emit(contracts.get(type)!, JSON.parse(text));
+        const data =
+          record === undefined ? parseExactJson(text) : await (await import('./topics/decode.ts')).decodePacked(sources, record);
+        if (data !== undefined) ctx.emit(contracts.get(type)!, data);
       } catch {
         throw new NonRetryableError(problem);
       }

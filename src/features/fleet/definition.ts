@@ -14,6 +14,7 @@ import { FLEET_BRAND } from './brand.ts';
 import { composeFleet, findShardSupport } from './compose.ts';
 import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules/schedules.ts';
+import type { Source } from './topics/types.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
 // A fleet offers its contracts to other processes as one shard, and a shard has at most this many capabilities.
@@ -42,8 +43,8 @@ export function fleet(options: FleetOptions): FleetDefinition {
       (value) => typeof value === 'string' || value instanceof URL,
     ),
     schedules: is.listOf(aSchedule, 0, 256),
-    sources: is.listOf(aTopic('kafka', 'nats', 'fleet'), 0, 64),
-    sinks: is.listOf(aTopic('kafka', 'nats'), 0, 64),
+    sources: is.listOf(aTopic('source'), 0, 64),
+    sinks: is.listOf(aTopic('sink'), 0, 64),
     flags: is.listOf(aFlag, 0, 256),
     budget: DEFINITION_RULES.budget,
     slo: DEFINITION_RULES.slo,
@@ -133,8 +134,9 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
 
-/** The validation rule for a source or sink, which must be of one of these kinds. */
-function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
+/** The validation rule for a source or sink. */
+function aTopic(role: 'source' | 'sink'): OptionRule {
+  const kinds = role === 'source' ? (['kafka', 'nats', 'fleet'] as const) : (['kafka', 'nats'] as const);
   const shape = is.shape<Record<string, unknown>>;
   const common = {
     contract: is.required(aContract),
@@ -142,16 +144,27 @@ function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
   };
   const kafka = is.required(shape({ brokers: is.required(is.listOf(is.text, 1)), tls: is.object, sasl: is.object }));
   const nats = is.required((value, name) => (typeof value === 'string' ? is.text : is.object)(value, name));
+  const named = is.oneOf('earliest', 'latest');
+  const from = is.rule(
+    '"earliest", "latest" or a valid Date after 1970',
+    (value) => named(value, 'from') === null || (value instanceof Date && value.getTime() >= 0),
+  );
+  const reading = role === 'source' ? { from, decode: is.function, idempotencyField: is.text } : {};
   const rules = {
-    kafka: { kafka, topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')) },
-    nats: { nats, subject: is.required(is.matching(/^\S+$/, 'a NATS subject')) },
-    fleet: { fleet: is.required(aFleetName) },
+    kafka: { ...reading, kafka, topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')) },
+    nats: { ...reading, nats, subject: is.required(is.matching(/^\S+$/, 'a NATS subject')) },
+    fleet: { fleet: is.required(aFleetName), from: named, idempotencyField: is.text },
   };
   return (value, name) => {
     const kind = kinds.find((one) => one in Object(value));
-    return kind === undefined
-      ? `"${name}" must have one of ${kinds.join(', ')}`
-      : shape({ ...common, ...rules[kind] })(value, name);
+    if (kind === undefined) return `"${name}" must have one of ${kinds.join(', ')}`;
+    const problem = shape({ ...common, ...rules[kind] })(value, name);
+    const { contract, idempotencyField: field } = value as Source;
+    if (problem !== null || field === undefined) return problem;
+    const { properties } = contract.schema as { readonly properties?: object };
+    return properties === undefined || Object.hasOwn(properties, field)
+      ? null
+      : `"${name}.idempotencyField" must be a field of ${contract.type}, which has no "${field}"`;
   };
 }
 

@@ -17,7 +17,7 @@ import type { RecallStore } from './memory/context-methods.ts';
 import type { RemoteCalls } from './calls/remote-calls.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
-import type { FleetTopic, JetStreamTopic, KafkaTopic, Sink, Source } from './topics/types.ts';
+import type { FleetTopic, JetStreamTopic, KafkaTopic, Sink, Source, SourceOptions } from './topics/types.ts';
 import type { UserTokenMethods } from './users/token-types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
@@ -56,7 +56,7 @@ export interface FleetOptions<
   /** The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256. */
   readonly flags?: readonly FeatureFlag[];
   /** Topics, and outputs of other fleets, whose records become inputs. At most 64. */
-  readonly sources?: readonly (KafkaTopic | JetStreamTopic | FleetTopic)[];
+  readonly sources?: readonly (((KafkaTopic | JetStreamTopic) & SourceOptions) | FleetTopic)[];
   /** Topics that outputs are published to. Each output is delivered at least once. At most 64 topics. */
   readonly sinks?: readonly (KafkaTopic | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */

@@ -16,7 +16,7 @@ import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-
 import { NAME_UNITS_MAX } from '../../core/protocol/limits.ts';
 import { userHash } from '../../core/protocol/user-key.ts';
 import { type AttributeChanges, changeAttributes, someAttributes } from './attributes.ts';
-import { type InputOptions, encodeInputOptions } from './core/input-options.ts';
+import { type InputOptions, encodeInputOptions, type Origin } from './core/input-options.ts';
 
 const ID_CHARS_MAX = 200;
 const PRIORITY_MAX = 1_000_000;
@@ -65,6 +65,8 @@ export interface SendOptions extends DeliveryOptions {
   readonly user?: string;
   /** @internal Refuses data that names another user than `user`. */
   readonly isUserFixed?: true | undefined;
+  /** @internal The record of a source that the message is made from. */
+  readonly origin?: Origin;
 }
 
 /**
@@ -103,6 +105,15 @@ const RULES = {
   person: is.string,
   user: is.text,
   isUserFixed: is.boolean,
+  origin: is.rule(
+    'the position of a record',
+    (value) =>
+      Array.isArray(value) &&
+      value.length === 4 &&
+      typeof value[0] === 'string' &&
+      /^\w{16}\/\d{1,9}$/.test(value[0]) &&
+      value.slice(1).every(Number.isSafeInteger),
+  ),
   onConflict: is.oneOf('throw', 'first'),
 };
 
@@ -146,7 +157,10 @@ export function deriveMessageId(name: string, partition = 0, user?: string): Id 
   return (sha256Hex(`${scope}message ${name}`).slice(0, 30) + partition.toString(16).padStart(2, '0')) as Id;
 }
 
-function inputOptions(owner: string, { id, attributes, delayMs, at, priority, user }: SendOptions): InputOptions | undefined {
+function inputOptions(
+  owner: string,
+  { id, attributes, delayMs, at, priority, user, origin }: SendOptions,
+): InputOptions | undefined {
   if (delayMs !== undefined && at !== undefined) throw new InvalidOptionError(`${owner}: pass either "delayMs" or "at"`);
   const fields = Object.entries({
     name: id,
@@ -155,6 +169,7 @@ function inputOptions(owner: string, { id, attributes, delayMs, at, priority, us
     at: at === undefined ? at : Math.ceil(Number(at)),
     priority: priority === 0 ? undefined : priority,
     user,
+    origin,
   }).filter(([, value]) => value !== undefined);
   if (fields.length === 0) return undefined;
   const options: InputOptions = Object.fromEntries(fields);

@@ -6,6 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
+import { findInexactNumber } from '../../core/kernel/index.ts';
 import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Caller } from './fleet-tasks.ts';
 
@@ -16,6 +17,7 @@ type RpcError = { readonly code: number; readonly message: string };
 const BODY_BYTES_MAX = 2 ** 20;
 const PARSE_ERROR = -32_700;
 const INVALID_REQUEST = -32_600;
+const INVALID_PARAMS = -32_602;
 const INTERNAL_ERROR = -32_603;
 
 /** The JSON-RPC body for an HTTP error that occurs before the call is parsed. */
@@ -57,6 +59,8 @@ export function jsonRpcEndpoint(sdk: Sdk, handler: A2ARequestHandler): (http: Ht
     const call = parseJsonOrNull(body) as Record<string, unknown> | null;
     if (call === null || typeof call !== 'object')
       return http.json(errorResponse(null, { code: PARSE_ERROR, message: 'the request is not a JSON object' }));
+    const inexact = findInexactNumber(body);
+    if (inexact !== null) return http.json(errorResponse(call['id'], { code: INVALID_PARAMS, message: inexact }));
     try {
       const context = sdk.defaultServerCallContextBuilder({
         extensions: sdk.Extensions.parseServiceParameter(http.req.header(sdk.HTTP_EXTENSION_HEADER)),

@@ -11,6 +11,7 @@ import { ProblemError } from '../../platform/problem.ts';
 import { Calls, parseJsonOrNull, encodeTasks } from '../shared/calls.ts';
 import { CHECK_SETTINGS } from '../shared/flags.ts';
 import { problemDocument } from '../shared/surface.ts';
+import { exactToolCalls } from './exact-input.ts';
 import { registerFleetTools } from './fleet-tools.ts';
 import { RUN_TOOL, type Tool, TOOLS, type ToolContext } from './tools.ts';
 
@@ -44,12 +45,14 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
     return { ok: false, problem: { kind: 'missing', what, details: [], next: 'npm install @modelcontextprotocol/server@2' } };
   }
   if (attempt !== null) return { ok: true, value: await serveMemoryTools(attempt) };
-  const { McpServer, fromJsonSchema, serveStdio } = sdk;
+  const { McpServer, fromJsonSchema, serveStdio, StdioServerTransport } = sdk;
   const calls = new Calls(surface.cwd);
   // `recall` and `learn` run one at a time, because both may open the same memory.
   let last: Promise<unknown> = Promise.resolve();
   const serialized = (call: () => Promise<unknown>): Promise<unknown> => (last = last.catch(() => {}).then(call));
-  const server = serveStdio(() => {
+  const requests = process.stdin.pipe(exactToolCalls((line) => process.stdout.write(line)));
+  process.stdin.once('error', (error) => requests.destroy(error));
+  const createServer = (): InstanceType<typeof McpServer> => {
     const mcp = new McpServer({ name: 'skein', version: surface.versions.skein }, { instructions: INSTRUCTIONS });
     for (const tool of runFlags === null ? TOOLS : [...TOOLS, RUN_TOOL]) {
       mcp.registerTool(
@@ -72,10 +75,12 @@ export async function serveMcp(options: McpOptions): Promise<Outcome<{ close(): 
     }
     if (fleet !== undefined) registerFleetTools(mcp, sdk, fleet);
     return mcp;
-  });
+  };
+  const server = serveStdio(createServer, { transport: new StdioServerTransport(requests) });
   const close = async (): Promise<void> => {
     await Promise.allSettled([calls.end(), last]);
     await server.close();
+    process.stdin.unpipe(requests);
   };
   return { ok: true, value: { close } };
 }

@@ -101,7 +101,6 @@ export {
 } from './terminal.ts';
 export { formatAuthority, hasToken } from './token.ts';
 export { resolveHome, locationFromFlags, openState, isHomeNamed } from './home.ts';
-export { parseExactJson } from './exact-json.ts';
 export { contractShortName, typeNamed } from './contract-names.ts';
 export { hint } from './nearest.ts';
 export {

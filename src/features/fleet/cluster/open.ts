@@ -33,6 +33,7 @@ import { MESH_LEDGER } from './mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh-link.ts';
 import { nodeReadiness } from './readiness.ts';
 import { startRegions } from './regions/start.ts';
+import { everyNodeSupports } from './roster.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
@@ -140,6 +141,8 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         },
         log,
         flags,
+        savePositions: partitions.savePositions,
+        hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
         isLeader: () => node.holds(partitionHost(name, 0)),
         async drain(timeoutMs) {
           stopping.abort();

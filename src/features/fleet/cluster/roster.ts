@@ -13,8 +13,9 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `user-addresses`: idempotency keys and chosen ids per end user.
  * - `encrypted-history`: ledger entries that were encrypted after they were written.
  * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
+ * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
  */
-export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata'] as const;
+export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata', 'source-positions'] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;

@@ -20,6 +20,7 @@ import { encryptedFields } from '../cluster/security/fields.ts';
 import { isKeySource } from '../../../runtime/embedded/crypto/master-key.ts';
 import { CommandServer } from '../client/command-server.ts';
 import { localProbe } from '../compose.ts';
+import { SavePositions } from '../core/index.ts';
 import { findFleet } from '../client/connection.ts';
 import { hostFlags } from '../flags/store.ts';
 import { FleetHost } from './fleet-host.ts';
@@ -132,6 +133,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         },
         log: host.log,
         flags,
+        savePositions: (change) => flow.host.say(SavePositions, change),
         drain: (timeoutMs) => host.drain(flow, { timeoutMs }),
       };
     },

@@ -1,13 +1,13 @@
 /**
  * Opens the host that runs the agents (the flow) of a fleet or of one of its partitions. It adds the actors for subscription
- * cursors and feature flags, and reports outputs, approvals and alerts as events.
+ * cursors, source positions and feature flags, and reports outputs, approvals and alerts as events.
  */
 import { pickTraceContext } from '../../../core/ports/trace-context.ts';
 import type { FlowClient } from '../../flow/client.ts';
 import { guarded } from '../../flow/description.ts';
 import type { Drained, DrainOptions, Flow } from '../../flow/index.ts';
 import { type HostInternals, openFlowWith } from '../../flow/open.ts';
-import { CursorActor, FlagActor } from '../core/index.ts';
+import { CursorActor, FlagActor, PositionActor } from '../core/index.ts';
 import { LocalOutputLog } from './output-log.ts';
 import type { ComposedFleet, FleetEvent } from '../types.ts';
 
@@ -68,7 +68,7 @@ export class FleetHost {
         ...internals,
         onEvent,
         onOpened: this.#client.resolve,
-        rooms: [() => new CursorActor(), () => new FlagActor(), ...(internals.rooms ?? [])],
+        rooms: [() => new CursorActor(), () => new FlagActor(), () => new PositionActor(), ...(internals.rooms ?? [])],
       },
     );
     this.#flow.resolve(flow);

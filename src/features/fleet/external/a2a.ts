@@ -4,7 +4,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
-import { checkOptions, is, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
+import { checkOptions, is, errorMessage, sha256Hex, findInexactNumber, parseExactJson } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import {
@@ -212,6 +212,7 @@ function connect(sdk: Sdk, base: URL, extraHeaders: Headers, attemptSignal: Abor
     // transport answers 404 for an unknown task.
     const isProtocolError = init.method !== undefined && [400, 404].includes(response.status) && body.includes('"error"');
     if (!response.ok && !isProtocolError) throw await responseError(url, answered, signal);
+    if (response.ok && init.method !== undefined) refuseInexactData(body.toString());
     return new Response(body.length === 0 ? null : new Uint8Array(body), { status: response.status, headers: response.headers });
   };
   const options = { fetchImpl, legacyCompat: { enabled: true } };
@@ -236,11 +237,29 @@ function interpretAnswer({ data, text }: Content, ctx: AgentContext): unknown {
   if (data !== undefined || text === '') return data;
   const candidates: unknown[] = [text, { text }];
   try {
-    candidates.unshift(JSON.parse(text));
+    candidates.unshift(parseExactJson(text));
   } catch {
-    // it is plain text
+    // it is plain text, or has a number that only text keeps exact
   }
   const outputs = declaredOutputs(ctx);
   const expected = expectedResultSchema(ctx) ?? (outputs.length === 1 ? outputs[0]! : null);
-  return candidates.find((candidate) => expected?.check(candidate)) ?? candidates[0];
+  const accepted = candidates.find((candidate) => expected?.check(candidate));
+  if (accepted === undefined && expected !== null) refuseInexact(text);
+  return accepted ?? candidates[0];
+}
+
+function refuseInexact(json: string): void {
+  const problem = findInexactNumber(json);
+  if (problem !== null) throw new NonRetryableError(`the answer of an A2A agent is invalid: ${problem}`);
+}
+
+/** Checks the data parts of a response before the SDK rounds them. Numbers elsewhere, as in metadata, are not used. */
+function refuseInexactData(body: string): void {
+  if (findInexactNumber(body) === null) return;
+  const { rawJSON } = JSON as unknown as { readonly rawJSON: (text: string) => unknown };
+  JSON.parse(body, (key, value: unknown, { source = '' }: { readonly source?: string } = {}) => {
+    const exact = typeof value === 'number' ? rawJSON(source) : value;
+    if (key === 'data') refuseInexact(JSON.stringify(exact));
+    return exact;
+  });
 }

@@ -8,6 +8,7 @@ import {
   InvalidOptionError,
   errorMessage,
   PayloadTooLargeError,
+  parseExactJson,
 } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-context.ts';
@@ -78,7 +79,7 @@ export function parseAnswer(label: string, bytes: Uint8Array): unknown {
   let text = '';
   try {
     text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
-    return text.trim() === '' ? undefined : JSON.parse(text);
+    return text.trim() === '' ? undefined : parseExactJson(text);
   } catch (error) {
     throw new NonRetryableError(`${label} did not answer with JSON (${errorMessage(error)}): ${excerpt(text)}`);
   }

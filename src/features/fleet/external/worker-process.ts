@@ -2,7 +2,7 @@
  * Manages one external worker process, which handles several messages at once over a JSON-lines protocol. It splits the output
  * into lines, routes each to its attempt, and kills the process if it violates the protocol or ignores a cancellation.
  */
-import { errorMessage, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
+import { errorMessage, PAYLOAD_BYTES_MAX, findInexactNumber } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
 import { NonRetryableError } from '../../flow/open.ts';
@@ -113,7 +113,9 @@ export class WorkerProcess {
       clearTimeout(this.#cancelled.get(id)?.timer);
       if (this.#cancelled.delete(id)) this.#checkIdle();
     }
-    attempt?.receive(line);
+    const inexact = type === 'error' ? null : findInexactNumber(text);
+    if (inexact === null) attempt?.receive(line);
+    else attempt?.fail(new NonRetryableError(`${this.#label} wrote an invalid "${type}" line: ${inexact}`));
     if (attempt?.hasAbortedSteps !== true) this.#lingering.delete(id);
   }
 

@@ -10,6 +10,7 @@ import {
   type Json,
   type OptionRule,
   type OptionRules,
+  parseExactJson,
 } from '../../../core/kernel/index.ts';
 import { someLabels } from '../../flow/member-rules.ts';
 import type { ConflictType, Frame } from '../../mesh/core/index.ts';
@@ -123,7 +124,7 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
 
 /** Throws an error that says what is wrong with the line. */
 export function parseClientLine(text: string): ClientLine {
-  const line: unknown = JSON.parse(text);
+  const line = parseExactJson(text);
   const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
   if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
     throw new InvalidDataError(

@@ -7,7 +7,7 @@ import type { Input } from '../../flow/input.ts';
 import type { Advance, TransferBatch } from '../../flow/core/index.ts';
 import type { OnBehalf, RetryOptions } from '../../flow/index.ts';
 import type { AccessRequest } from '../../flow/message-access.ts';
-import type { FlagChange } from '../core/index.ts';
+import type { FlagChange, PositionChange } from '../core/index.ts';
 import type { JobRequest } from '../users/jobs.ts';
 import type { PartitionTask } from '../users/types.ts';
 import type { WireError } from '../client/wire.ts';
@@ -45,9 +45,10 @@ export type PartitionRequest =
    * to the blob.
    */
   | { readonly op: 'blob'; readonly value: Json }
-  // The remaining requests go to the first partition, which stores the feature flags, the log of the fleet's outputs and its
+  // The remaining requests go to the first partition, which stores the feature flags, the sources' positions, the log of the fleet's outputs and its
   // subscribers' cursors.
   | { readonly op: 'flag'; readonly change: FlagChange; readonly token: string }
+  | { readonly op: 'positions'; readonly change: PositionChange }
   | { readonly op: 'outputs'; readonly after: number; readonly limit: number }
   | { readonly op: 'start'; readonly name: string; readonly from?: 'earliest' | 'latest' }
   | { readonly op: 'read'; readonly after: number; readonly wait: boolean }

@@ -23,6 +23,7 @@ import type { Flow, Receipt } from '../../flow/index.ts';
 import { readState } from '../../flow/state-text.ts';
 import { decodeValue } from '../../flow/values.ts';
 import { localMessageAccess } from '../../flow/open.ts';
+import { SavePositions } from '../core/index.ts';
 import { hostFlags } from '../flags/store.ts';
 import { AccessServer } from '../client/remote-access.ts';
 import type { OutputLog } from '../subscriptions.ts';
@@ -122,6 +123,8 @@ export class PartitionServer {
         return client.retry(request.letter, request.options, request.key);
       case 'flag':
         return client.guard(() => hostFlags(Promise.resolve(flow)).change(request.change, request.token));
+      case 'positions':
+        return client.guard(() => flow.host.say(SavePositions, request.change));
       case 'ask':
         return client.guard(() => flow.host.ask(request.room, request.question));
       case 'state':

@@ -13,6 +13,7 @@ import type { Flow } from '../../flow/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import { everyNodeSupports } from '../cluster/roster.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
+import type { PositionChange } from '../core/index.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
 import { partitionCount, partitionHost } from '../names.ts';
@@ -72,6 +73,7 @@ export interface Partitions {
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
   readonly otherFleets: Holders['others'];
@@ -222,6 +224,7 @@ export async function startPartitions(
     local: { host, status },
     log: router.log,
     flags,
+    savePositions: (change) => link.request(0, { op: 'positions', change }),
     users: () =>
       link.all.map((number) => ({
         name: `the partition ${partitionHost(fleet, number)}`,

@@ -1,82 +1,127 @@
 /**
- * Moves records from a source (a Kafka topic, a NATS subject or another fleet) into a fleet. A gap is a range of records that were
- * deleted before they were read.
+ * Moves records from a source (a Kafka topic, a NATS subject or another fleet) into a fleet. The adapters find the records after
+ * the stored position. This file turns each into a message or an invalid record. A gap is a range of records that were deleted
+ * before they were read.
  */
-import { isUtf8 } from 'node:buffer';
-import { InvalidDataError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
-import type { FlowOutput } from '../../flow/index.ts';
+import { InvalidDataError, errorMessage, getField, sha256Hex } from '../../../core/kernel/index.ts';
+import type { SendOptions } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
+import { unlessAborted } from '../client/abort.ts';
 import { encryptedFields } from '../cluster/security/fields.ts';
 import { InvalidRecord } from '../compose.ts';
-import { connectInHome } from '../client/connection.ts';
-import { CURSOR_ACTOR } from '../core/index.ts';
 import { userFields } from '../users/methods.ts';
+import { decodeRecord, hasDecoder, packRecord, placeOf, recordText } from './decode.ts';
+import { readFleet } from './fleet-source.ts';
 import { readJetStream } from './jetstream-source.ts';
 import { readKafka } from './kafka-source.ts';
-import { readPages, type Transfer } from './transfer.ts';
-import type { Deliver, Positions, ReportGap, Source, TopicRecord } from './types.ts';
+import { type Position, Positions } from './positions.ts';
+import type { Transfer } from './transfer.ts';
+import type { RawRecord, ReportGap, Source, TopicRecord } from './types.ts';
 
-const CONNECT_MS = 2_000;
-/** The text of a larger invalid record is not kept in its dead letter. */
+/** A larger invalid record is not kept in its dead letter. */
 const KEPT_BYTES_MAX = 1_048_576;
+const LAG_TIMEOUT_MS = 2_000;
 
-export async function runSource(source: Source, transfer: Transfer): Promise<void> {
-  const [deliver, reportGap] = [createDeliverer(source, transfer), gapReporter(source, transfer)];
-  if ('kafka' in source) return readKafka(source, transfer, deliver, reportGap);
-  if ('nats' in source) return readJetStream(source, transfer, deliver, reportGap, storedPositions(transfer));
-  const [{ home, store, nats, security }, { fleet }] = [transfer.how, source];
-  const { connection } =
-    store === undefined
-      ? { connection: await connectInHome(home, fleet, CONNECT_MS, CONNECT_MS) }
-      : await (
-          await import('../cluster/fleet-connection.ts')
-        ).connectToNodes({ store, nats, security, fleet, home }, CONNECT_MS, CONNECT_MS);
-  const toRecord = ({ number, message: { id, data, traceparent } }: FlowOutput): TopicRecord => ({
-    id,
-    position: `output ${number}`,
-    value: Buffer.from(JSON.stringify(data)),
-    traceparent,
-  });
-  return readPages(connection.outputLog(connection.fleet.outputs), source, transfer, reportGap, (page) =>
-    deliver(page.map(toRecord)),
-  );
+/** One connection of a source, as its adapter sees it. */
+export interface SourceSession extends Transfer {
+  readonly positions: Positions;
+  /** Makes the records durable, and then stores the positions after them. */
+  readonly deliver: (records: readonly TopicRecord[], after: readonly Position[]) => Promise<void>;
+  readonly reportGap: ReportGap;
+  /** Registers how to count the records that wait at the broker. */
+  readonly measureLag: (measure: () => Promise<number>) => void;
 }
 
-function createDeliverer({ contract }: Source, { name, label, definition, fleet, unhalted }: Transfer): Deliver {
-  // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its text is left out if any contract of the
+/** A source, across its connections. */
+export class SourceRunner {
+  readonly #source: Source;
+  readonly #onSkipped: () => void;
+  #lag: { readonly measure: () => Promise<number>; readonly signal: AbortSignal } | null = null;
+
+  constructor(source: Source, onSkipped: () => void) {
+    this.#source = source;
+    this.#onSkipped = onSkipped;
+  }
+
+  /** Asks the broker, so the lag also grows while the source waits. It is null without a connection or a timely answer. */
+  async progress(): Promise<{ lag: number | null }> {
+    if (this.#lag === null || this.#lag.signal.aborted) return { lag: null };
+    return { lag: await unlessAborted(this.#lag.measure(), AbortSignal.timeout(LAG_TIMEOUT_MS)).catch(() => null) };
+  }
+
+  async run(transfer: Transfer): Promise<void> {
+    const source = this.#source;
+    // A stream has one sequence for all its subjects, so its position still holds if the source's subject changes.
+    const positions = await Positions.load(transfer.fleet, `${transfer.name} ${'nats' in source ? 'nats' : placeOf(source)}`);
+    const prepare = createSender(source, transfer, positions);
+    const session: SourceSession = {
+      ...transfer,
+      positions,
+      reportGap: gapReporter(source, transfer),
+      measureLag: (measure) => void (transfer.signal.aborted || (this.#lag = { measure, signal: transfer.signal })),
+      deliver: async (records, after) => {
+        await transfer.unhalted();
+        const sends: (Send | null)[] = [];
+        for (const record of records) sends.push(await prepare(record));
+        // Decoding may have taken a while. The sends then start in one turn of the event loop, which keeps their order.
+        if (hasDecoder(source)) await transfer.unhalted();
+        await Promise.all(sends.flatMap((send) => (send === null ? [] : [send()])));
+        await positions.save(after);
+        for (const send of sends) if (send === null) this.#onSkipped();
+        transfer.onHealthy();
+      },
+    };
+    if ('kafka' in source) return readKafka(source, session);
+    return 'nats' in source ? readJetStream(source, session) : readFleet(source, session);
+  }
+}
+
+type Send = () => Promise<unknown>;
+
+/** Returns a function that decodes a record, and resolves with the function that sends it, or with null if it is skipped. */
+function createSender(
+  source: Source,
+  { name, label, definition, fleet }: Transfer,
+  positions: Positions,
+): (record: TopicRecord) => Promise<Send | null> {
+  const { contract } = source;
+  const field = source.idempotencyField ?? (contract.idempotency === 'id' ? null : contract.idempotency);
+  // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its content is left out if any contract of the
   // fleet has a user field or encrypted fields. Erasure and encryption could not find those fields in a record that does not
   // match its contract.
-  const mayStoreText = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
-  const send = async ({ id, position, value, traceparent = '' }: TopicRecord): Promise<unknown> => {
-    const [key, text] = [`${name}/${id}`, isUtf8(value) ? new TextDecoder().decode(value) : ''];
+  const mayStore = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
+  return async ({ id, position, traceparent = '', raw }) => {
+    const key = `${name}/${id}`;
+    const options: SendOptions = { traceparent, origin: positions.origin(raw.partition, raw.offset) };
     const reject = (error: unknown): Promise<unknown> => {
-      const why = mayStoreText ? errorMessage(error).toWellFormed() : `expected JSON that matches ${contract.type}`;
-      const kept = mayStoreText && value.length <= KEPT_BYTES_MAX ? text : '';
-      const problem = `${label}, ${position} is invalid: ${text === '' ? 'it is empty or not UTF-8' : why}`;
-      return fleet.methods.send(
-        InvalidRecord,
-        { type: contract.type, problem, text: kept },
-        { key: `invalid/${key}`, traceparent },
-      );
+      const why = mayStore ? errorMessage(error).toWellFormed() : `expected a record that matches ${contract.type}`;
+      const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
+      const invalid = { type: contract.type, problem: `${label}, ${position} is invalid: ${why}`, text: '', ...copy };
+      return fleet.methods.send(InvalidRecord, invalid, { ...options, key: `invalid/${key}` });
     };
     let data: unknown;
+    let identity: unknown;
     try {
-      data = JSON.parse(text);
-      acceptPayload(data, contract.type, contract);
+      data = await decodeRecord(source, raw);
+      if (data === undefined) return null;
+      const accepted = acceptPayload(data, contract.type, contract);
+      identity = field === null ? undefined : getField(accepted, field);
     } catch (error) {
-      return reject(error);
+      // The record is not at fault if a service that `decode` needs is down.
+      if ((Object(error) as { readonly retryable?: unknown }).retryable === true) throw error;
+      return () => reject(error);
     }
-    return (
+    return () =>
       fleet.methods
-        // The record's id is the idempotency key, unless the contract has an idempotency field of its own.
-        .send(contract, data, { key: contract.idempotency === 'id' ? key : undefined, traceparent })
-        .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)))
-    );
+        .send(contract, data, { ...options, key: identity === undefined ? key : `${contract.type}/${JSON.stringify(identity)}` })
+        .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)));
   };
-  return async (records) => {
-    await unhalted();
-    await Promise.all(records.map(send));
-  };
+}
+
+/** Plain JSON stays readable as `text`. A record that needs `decode` or has an inexact number is kept whole. */
+function copyForRetry(source: Source, raw: RawRecord, error: unknown): { text: string } | { record: string } {
+  const text = hasDecoder(source) || error instanceof RangeError ? '' : recordText(raw);
+  return text === '' ? { record: packRecord(source, raw) } : { text };
 }
 
 /** Returns a function that reports a gap as a dead letter, by sending an `InvalidRecord` without text. */
@@ -90,14 +135,5 @@ function gapReporter({ contract }: Source, { name, label, fleet, unhalted, warn 
       { key: `gap/${name}/${sha256Hex(what)}` },
     );
     warn(problem);
-  };
-}
-
-/** Stores how far a JetStream source has checked for gaps. It reuses the cursors of the fleet's subscriptions as storage. */
-function storedPositions({ name, fleet }: Transfer): Positions {
-  const cursor = (key: string): string => `skein-source-${sha256Hex(`${name} ${key}`).slice(0, 24)}`;
-  return {
-    get: (key) => fleet.methods.host.ask(CURSOR_ACTOR, cursor(key)) as Promise<number | null>,
-    advance: (key, position) => fleet.log.acknowledge(cursor(key), position),
   };
 }

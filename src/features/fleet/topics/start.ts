@@ -11,9 +11,10 @@ import type { BackendContext, StartedFleet } from '../backend.ts';
 import { describeActiveHalts } from '../monitoring/metrics.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { RunningFleet } from '../types.ts';
+import { placeOf } from './decode.ts';
 import { loadKafka } from './kafka.ts';
 import { runSink } from './sink.ts';
-import { runSource } from './source.ts';
+import { SourceRunner } from './source.ts';
 import type { Transfer } from './transfer.ts';
 import type { Source } from './types.ts';
 
@@ -28,6 +29,8 @@ interface Connector {
   readonly name: string;
   readonly label: string;
   readonly run: (transfer: Transfer) => Promise<void>;
+  /** The number of records that wait to be transferred, or null if that is unknown. */
+  readonly progress?: () => Promise<{ lag: number | null }>;
   problem?: string | undefined;
 }
 
@@ -37,7 +40,12 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
   if ([...sources, ...sinks].some((one) => 'kafka' in one)) await loadKafka();
   if ([...sources, ...sinks].some((one) => 'nats' in one)) await NatsClient.checkInstalled();
   const connectors: Connector[] = [
-    ...sources.map((one) => ({ ...identify(name, 'source', one), run: (how: Transfer) => runSource(one, how) })),
+    ...sources.map((one) => {
+      const identity = identify(name, 'source', one);
+      const skipped = `skein_source_skipped_records_total{source="${identity.name}"}`;
+      const runner = new SourceRunner(one, () => context.telemetry.measure(skipped, 1));
+      return { ...identity, run: (how: Transfer) => runner.run(how), progress: () => runner.progress() };
+    }),
     ...sinks.map((one) => ({ ...identify(name, 'sink', one), run: (how: Transfer) => runSink(one, how) })),
   ];
   const duplicate = connectors.find((one, i) => connectors.findIndex((other) => other.name === one.name) < i);
@@ -54,7 +62,7 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
 }
 
 function identify(fleet: string, role: string, topic: Source): Pick<Connector, 'name' | 'label'> {
-  const place = 'kafka' in topic ? `kafka:${topic.topic}` : 'nats' in topic ? `nats:${topic.subject}` : `fleet:${topic.fleet}`;
+  const place = placeOf(topic);
   const hash = sha256Hex(`${role} ${place} ${topic.contract.type.replace(/\.v\d+$/, '')}`).slice(0, 12);
   return { name: topic.name ?? `skein-${fleet}-${hash}`, label: `the ${role} ${place}` };
 }

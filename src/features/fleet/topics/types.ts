@@ -13,7 +13,7 @@ export interface KafkaTopic {
   readonly kafka: { readonly brokers: readonly string[]; readonly tls?: object; readonly sasl?: object };
   /** The topic's name. */
   readonly topic: string;
-  /** The name of the consumer group, or of a sink's cursor. Default: derived from the fleet, the topic and the contract. */
+  /** Identifies the position, and names a source's consumer group. Default: derived from the fleet, the topic and the contract. */
   readonly name?: string;
 }
 
@@ -25,9 +25,54 @@ export interface JetStreamTopic {
   readonly nats: string | NatsPlace;
   /** The subject. That of a source may have wildcards. */
   readonly subject: string;
-  /** The name of the durable consumer, or of a sink's cursor. Default: derived from the fleet, the subject and the contract. */
+  /** Identifies the position, and names a source's durable consumer, which may already exist. Default: derived from the fleet, the subject and the contract. */
   readonly name?: string;
 }
+
+/** A record of a topic or stream, as `decode` receives it. */
+export interface SourceRecord {
+  /** The Kafka topic, or the message's own NATS subject. */
+  readonly topic: string;
+  /** The Kafka partition. 0 in JetStream. */
+  readonly partition: number;
+  /** The Kafka offset, or the sequence number in the stream. */
+  readonly offset: number;
+  /** In milliseconds since the epoch. */
+  readonly timestamp: number;
+  /** Null if the record has no key, and always in JetStream. */
+  readonly key: Uint8Array | null;
+  /** A repeated header has its last value. */
+  readonly headers: Readonly<Record<string, Uint8Array>>;
+  /** Null for a tombstone, which marks the deletion of a key. */
+  readonly value: Uint8Array | null;
+  /** Parses the value as JSON. Unlike `JSON.parse`, it throws for an integer that would be rounded. */
+  readonly json: () => unknown;
+}
+
+export type RawRecord = Omit<SourceRecord, 'json'>;
+export type Decoder = (record: SourceRecord) => unknown;
+
+/** What a Kafka or JetStream source accepts besides its topic. */
+export interface SourceOptions {
+  /** Where a new source starts. A source that has a position continues there. Default: `earliest`. */
+  readonly from?: 'earliest' | 'latest' | Date;
+  /**
+   * Returns the contract's data or a promise of it, or undefined to skip the record. If it throws, the record is invalid, unless
+   * the error has `retryable: true`: then the source tries again later. Default: parses JSON, and skips tombstones.
+   *
+   * @example
+   * decode: (record) => (record.value === null ? { deleted: new TextDecoder().decode(record.key!) } : record.json())
+   */
+  readonly decode?: (record: SourceRecord) => unknown;
+  /**
+   * The field of the data by which repeats are dropped for a day. Unlike the contract's `idempotency`, it can name a field `id`.
+   * Default: the contract's.
+   */
+  readonly idempotencyField?: string;
+}
+
+export type KafkaSource = KafkaTopic & SourceOptions;
+export type JetStreamSource = JetStreamTopic & SourceOptions;
 
 /** An output of another fleet in the same state directory or, in a cluster, the same database. */
 export interface FleetTopic {
@@ -37,18 +82,22 @@ export interface FleetTopic {
   readonly fleet: string;
   /** The name of the subscription. Default: derived from both fleets and the contract. */
   readonly name?: string;
+  /** Where a new source starts. Default: `earliest`. */
+  readonly from?: 'earliest' | 'latest';
+  /** As in `SourceOptions`. */
+  readonly idempotencyField?: string;
 }
 
 export type Sink = KafkaTopic | JetStreamTopic;
-export type Source = Sink | FleetTopic;
+export type Source = KafkaSource | JetStreamSource | FleetTopic;
 
 export interface TopicRecord {
   /** The same for every delivery of the record. */
   readonly id: string;
   /** Where an operator can find the record, such as its partition and offset. */
   readonly position: string;
-  readonly value: Uint8Array;
   readonly traceparent: string | undefined;
+  readonly raw: RawRecord;
 }
 
 /** One connection of a source or sink. After an error it is replaced, and continues at the stored position. */
@@ -63,15 +112,6 @@ export interface Session {
 
 /** Resolves once the loss of unread records is durably reported. `what` names them. */
 export type ReportGap = (what: string) => Promise<void>;
-
-/** The read positions of sources, which the fleet stores. They never decrease. */
-export interface Positions {
-  get(key: string): Promise<number | null>;
-  advance(key: string, position: number): Promise<void>;
-}
-
-/** Resolves once every record is durable. */
-export type Deliver = (records: readonly TopicRecord[]) => Promise<void>;
 
 /** Resolves once the broker has stored every record. */
 export type Publish = (

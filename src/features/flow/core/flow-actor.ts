@@ -41,6 +41,7 @@ import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './ite
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
 import { RESULT_READ } from './message-requests.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
+import { ORIGIN_TABLE, Origins } from './origins.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE } from './rate.ts';
 import { makeReceipt } from './receipt.ts';
@@ -130,6 +131,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   readonly #work: Workload;
   readonly #runs: Runs;
   readonly #erasure: Erasure;
+  readonly #origins = new Origins();
 
   constructor(options: FlowActorOptions) {
     const problems = findPlanProblems(options);
@@ -159,6 +161,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === SERIES_TABLE) work.series.load(key, value);
       else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
       else if (table === RATE_TABLE) rates.set(key, value);
+      else if (table === ORIGIN_TABLE) this.#origins.load(key, value);
       else if (table === RANGE_TABLE) work.archive.load(value);
       else if (table === STATEFUL_TABLE) runs.states.load(key);
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
@@ -418,8 +421,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
+    const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(openReceipt(first));
+    if (isRead) return out.answer(id);
     // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);

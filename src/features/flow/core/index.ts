@@ -174,3 +174,4 @@ export {
   type StreamEntry,
   VIEW_TABLE,
 } from './views.ts';
+export type { Origin } from './input-options.ts';

@@ -6,6 +6,12 @@
 /** Values by which `find` selects messages. */
 export type Attributes = Readonly<Record<string, string | number | boolean>>;
 
+/**
+ * The record of a source that an input was made from. `log` names the source and its partition, `epoch` counts the times that the
+ * offsets have started over, and `position` is the first offset that the source would read again after a crash.
+ */
+export type Origin = readonly [log: string, epoch: number, position: number, offset: number];
+
 export interface InputOptions {
   /** The id that the sender chose. The message's own id is derived from it. */
   readonly name?: string;
@@ -19,6 +25,7 @@ export interface InputOptions {
   /** For a request of `ctx.gather`: the agent that asks (`from`), and the only agent that receives it (`to`). */
   readonly from?: string;
   readonly to?: string;
+  readonly origin?: Origin;
 }
 
 /** The options travel in the envelope's subject, so that they are committed with the message and share its idempotency key. */

@@ -1,5 +1,5 @@
 /** Reads and validates what a chat's page posts. */
-import { copyJson, errorMessage } from '../../../core/kernel/index.ts';
+import { copyJson, errorMessage, parseExactJson } from '../../../core/kernel/index.ts';
 
 /** By default `useChat` posts the whole history, with its files and tool outputs. */
 const BODY_BYTES_MAX = 64 * 2 ** 20;
@@ -23,9 +23,9 @@ export async function readBody(request: Request): Promise<Fields> {
   const bytes = await readBytes(request, BODY_BYTES_MAX);
   if (bytes === null) throw new BadRequest(`the body has more than ${BODY_BYTES_MAX} bytes; send only the last message`, 413);
   try {
-    return bytes.length === 0 ? {} : asObject(JSON.parse(bytes.toString()));
-  } catch {
-    throw new BadRequest('the body is not valid JSON');
+    return bytes.length === 0 ? {} : asObject(parseExactJson(bytes.toString()));
+  } catch (error) {
+    throw new BadRequest(error instanceof RangeError ? error.message : 'the body is not valid JSON');
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * `skein proof`: exports the history of one message as a proof that an auditor can verify, or checks such a proof with `--check`.
  */
-import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { copyJson, type Json, errorMessage, SkeinError, parseExactJson } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
 import { matchesAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';
@@ -46,7 +46,7 @@ function readExpectedAnswer(flags: Parsed): Json | undefined {
   const text = flags.text('answer');
   if (text === null) return undefined;
   try {
-    return copyJson(JSON.parse(text), 'the value');
+    return copyJson(parseExactJson(text), 'the value');
   } catch (error) {
     throw failure('usage', `--answer is not JSON: ${errorMessage(error)}`, `write a string as '"yes"'`);
   }

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
 import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
-import { errorMessage } from '../../../core/kernel/index.ts';
+import { errorMessage, parseExactJson } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 
@@ -53,7 +53,7 @@ async function readInputs(
     .entries()) {
     if (line.trim() === '') continue;
     try {
-      const { type, data } = JSON.parse(line) as { readonly type?: unknown; readonly data?: unknown };
+      const { type, data } = parseExactJson(line) as { readonly type?: unknown; readonly data?: unknown };
       const contract =
         type === undefined && inputs.length === 1 ? inputs[0] : accepted.find((one) => one.type === type || one.name === type);
       if (contract === undefined) throw new Error(`"type" must be one of ${accepted.map((one) => one.type).join(', ')}`);

@@ -1,0 +1,65 @@
+/** The actor that stores how far each source of a fleet has read. In a cluster it runs in the first partition. */
+import type { Millis } from '../../../core/kernel/index.ts';
+import type { Context, Effects, Actor, ActorInput, StoredRecord } from '../../../core/ports/index.ts';
+import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+
+export const POSITION_ACTOR = 'positions';
+
+/** How far a source has read one partition of a topic. A stream and another fleet's outputs have only the partition 0. */
+export type SourcePosition = {
+  readonly partition: number;
+  /** Identifies the topic or stream, and changes when that is deleted and created again. */
+  readonly log: string;
+  /** Counts the times that the offsets have started over, because the log was recreated or truncated. */
+  readonly epoch: number;
+  /** The first offset that has not been read. */
+  readonly next: number;
+  /** The latest timestamp of the records that were read, in milliseconds. */
+  readonly time: number;
+  /** Whether a node of Skein 0.3.0 may have read on from here. Such a node does not update this position. */
+  readonly isShared: boolean;
+};
+
+export interface PositionChange {
+  readonly source: string;
+  readonly positions: readonly SourcePosition[];
+}
+
+const Count = Type.Integer({ minimum: 0 });
+export const SavePositions: Contract<PositionChange> = defineContract(
+  'skein.intent.save-positions.v1',
+  Type.Object({
+    source: Type.String(),
+    positions: Type.Array(
+      Type.Object({ partition: Count, log: Type.String(), epoch: Count, next: Count, time: Count, isShared: Type.Boolean() }),
+    ),
+  }),
+);
+
+/** Answers a query for a source with its positions. A position never moves back within an epoch, so a late save is harmless. */
+export class PositionActor implements Actor<ActorInput, string, readonly SourcePosition[]> {
+  readonly name: string = POSITION_ACTOR;
+  readonly recordVersion = 1;
+  readonly contracts: readonly Contract[] = [SavePositions];
+  readonly #positions = new Map<string, SourcePosition>();
+
+  load(records: Iterable<StoredRecord>, _now: Millis, _out: Effects): void {
+    for (const { key, value } of records) this.#positions.set(key, value as SourcePosition);
+  }
+
+  handle(input: ActorInput, _context: Context, out: Effects): void {
+    if (input.kind !== 'message') return;
+    const { source, positions } = input.envelope.data as PositionChange;
+    for (const position of positions) {
+      const key = `${source}/${position.partition}`;
+      const before = this.#positions.get(key);
+      if (before !== undefined && (position.epoch - before.epoch || position.next - before.next) < 0) continue;
+      this.#positions.set(key, position);
+      out.put('position', key, position);
+    }
+  }
+
+  query(source: string): readonly SourcePosition[] {
+    return [...this.#positions].flatMap(([key, position]) => (key.startsWith(`${source}/`) ? [position] : []));
+  }
+}

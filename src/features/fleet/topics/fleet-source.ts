@@ -1,0 +1,59 @@
+/** Reads the outputs of another fleet. That fleet's subscription cursor follows the position that this fleet stores. */
+import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { FlowStatus } from '../../flow/core/index.ts';
+import type { FlowOutput } from '../../flow/index.ts';
+import { connectInHome } from '../client/connection.ts';
+import type { SourceSession } from './source.ts';
+import type { FleetTopic, TopicRecord } from './types.ts';
+
+const CONNECT_MS = 2_000;
+
+export async function readFleet({ fleet, contract, from }: FleetTopic, session: SourceSession): Promise<void> {
+  const { name, signal, positions } = session;
+  const { home, store, nats, security } = session.how;
+  const { connection } =
+    store === undefined
+      ? { connection: await connectInHome(home, fleet, CONNECT_MS, CONNECT_MS) }
+      : await (
+          await import('../cluster/fleet-connection.ts')
+        ).connectToNodes({ store, nats, security, fleet, home }, CONNECT_MS, CONNECT_MS);
+  const log = connection.outputLog();
+  if (!log.types.includes(contract.type))
+    throw new InvalidOptionError(`${contract.type} is not an output of the fleet ${fleet}; add it to "outputs" in fleet()`);
+  const stored = positions.get(0);
+  const cursor = await log.start(name, stored === undefined && from === 'latest' ? from : undefined);
+  // The cursor moves before the position does, so it is behind only if the other fleet has lost its recent data.
+  const wasReset = stored !== undefined && cursor + 1 < stored.next;
+  if (wasReset) await session.reportGap(`the fleet was restored or recreated, and is read again from output ${cursor + 1}`);
+  const next = stored === undefined || stored.isShared || wasReset ? cursor + 1 : stored.next;
+  let position = { partition: 0, log: fleet, epoch: (stored?.epoch ?? 0) + Number(wasReset), next, time: 0 };
+  session.measureLag(async () => {
+    const { outputs } = await connection.request<FlowStatus>({ op: 'status' });
+    return Math.max(0, outputs.last + 1 - position.next);
+  });
+  while (!signal.aborted) {
+    await positions.save([position]);
+    const page = await log.read(position.next - 1, true, signal);
+    if (page.length === 0) {
+      session.onHealthy();
+      // A restart of the other fleet is too short to end this session, and it may have been restored meanwhile.
+      if ((await log.start(name, undefined)) + 1 < position.next) return;
+      continue;
+    }
+    // `follows` is the number that must have been read for no expired output to be missed.
+    for (const [i, { number, follows = number - 1 }] of page.entries()) {
+      const first = i === 0 ? position.next : page[i - 1]!.number + 1;
+      if (first <= follows) await session.reportGap(`outputs ${first} to ${follows} were deleted before they were read`);
+    }
+    const after = { ...position, next: page.at(-1)!.number + 1 };
+    await session.deliver(page.filter(({ message }) => message.type === contract.type).map(toRecord), []);
+    await log.acknowledge(name, after.next - 1);
+    position = after;
+  }
+}
+
+function toRecord({ number, message: { id, type, time, data, traceparent } }: FlowOutput): TopicRecord {
+  const value = Buffer.from(JSON.stringify(data));
+  const raw = { topic: type, partition: 0, offset: number, timestamp: time, key: null, headers: {}, value };
+  return { id, position: `output ${number}`, traceparent, raw };
+}

@@ -1,0 +1,59 @@
+/**
+ * The stored positions of one source, for the length of one connection. A position is saved only after the records before it are
+ * durable, so it is never ahead of the fleet's data. For the records beyond it, the fleet keeps their `Origin`.
+ */
+import { sha256Hex } from '../../../core/kernel/index.ts';
+import type { Origin } from '../../flow/core/index.ts';
+import type { StartedFleet } from '../backend.ts';
+import { POSITION_ACTOR, type SourcePosition } from '../core/index.ts';
+
+const SAVE_MAX = 500; // keeps a message small, however many partitions a topic has
+
+export type Position = Omit<SourcePosition, 'isShared'>;
+
+export class Positions {
+  readonly #fleet: StartedFleet;
+  readonly #source: string;
+  readonly #stored: Map<number, SourcePosition>;
+
+  private constructor(fleet: StartedFleet, source: string, stored: readonly SourcePosition[]) {
+    this.#fleet = fleet;
+    this.#source = source;
+    this.#stored = new Map(stored.map((one) => [one.partition, one]));
+  }
+
+  static async load(fleet: StartedFleet, name: string): Promise<Positions> {
+    const source = sha256Hex(name).slice(0, 16);
+    return new Positions(fleet, source, (await fleet.methods.host.ask(POSITION_ACTOR, source)) as SourcePosition[]);
+  }
+
+  /** Whether the cluster has a node of Skein 0.3.0, which would continue at the broker's position if it took over. */
+  get isShared(): boolean {
+    return this.#fleet.hasOlderSources?.() ?? false;
+  }
+
+  get(partition: number): SourcePosition | undefined {
+    return this.#stored.get(partition);
+  }
+
+  origin(partition: number, offset: number): Origin {
+    const { epoch, next } = this.#stored.get(partition)!;
+    return [`${this.#source}/${partition}`, epoch, next, offset];
+  }
+
+  /** Stores those of the positions that have changed, and returns them. */
+  async save(positions: readonly Position[]): Promise<readonly Position[]> {
+    const { isShared } = this;
+    const changed = positions
+      .map((one) => ({ ...one, isShared }))
+      .filter(({ partition, log, epoch, next }) => {
+        const old = this.#stored.get(partition);
+        return old?.log !== log || old.epoch !== epoch || old.next !== next || old.isShared !== isShared;
+      });
+    // From the end, because a source recognises its topic by the partition 0, which must therefore be saved last.
+    for (let end = changed.length; end > 0; end -= SAVE_MAX)
+      await this.#fleet.savePositions({ source: this.#source, positions: changed.slice(Math.max(0, end - SAVE_MAX), end) });
+    for (const one of changed) this.#stored.set(one.partition, one);
+    return changed;
+  }
+}

@@ -1,0 +1,378 @@
+import { cpSync, rmSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { partitionDirectory } from '../../src/features/fleet/names.ts';
+import { agent, defineContract, fleet, Type } from '../../src/index.ts';
+import { NatsClient } from '../../src/runtime/nats/index.ts';
+import { hasKafka, startKafka } from '../fixtures/kafka.ts';
+import { NatsServer } from '../runtime/nats/server.ts';
+import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
+
+const LONG = 180_000;
+const Item = defineContract('item', Type.Object({ n: Type.Integer(), id: Type.Optional(Type.String()) }));
+const text = (bytes) => new TextDecoder().decode(bytes);
+const range = (length) => Array.from({ length }, (_, n) => n);
+const sorted = (numbers) => numbers.toSorted((a, b) => a - b);
+const json = (numbers) => numbers.map((n) => JSON.stringify({ n }));
+const letters = async (running) => (await running.deadLetters()).map((one) => JSON.stringify(one));
+const problems = async (running) => (await running.readiness()).reasons.join();
+let names = 0;
+
+function newProject() {
+  const project = new TestCluster({});
+  onTestFinished(() => project.close());
+  return project;
+}
+
+/** Opens a fleet whose `seen` lists what its handler has received. `where` is a state directory or a cluster. */
+async function read(source, where = newProject().homeOf('a'), { handle, ...options } = {}) {
+  const seen = [];
+  const see = agent('see', { inputs: [Item], ...options }, async ({ n }) => {
+    await handle?.(n);
+    seen.push(n);
+  });
+  const definition = fleet({ name: 'audit', agents: [see], sources: [{ contract: Item, ...source }] });
+  const running = await (typeof where === 'string'
+    ? definition.open({ home: where, onEvent: () => {} })
+    : where.open(definition));
+  onTestFinished(() => running.close());
+  /** Waits for these numbers, and returns all that were received. */
+  const receives = async (...numbers) => {
+    await until(() => numbers.every((n) => seen.includes(n)));
+    await running.settled();
+    return sorted(seen);
+  };
+  return { running, seen, receives };
+}
+
+/** The behaviour that both brokers share. A topic's `publish` keeps the order of its records. */
+function sharedCases(newTopic, servers) {
+  it(
+    'replays what came after a backup, and nothing else',
+    async () => {
+      const [topic, project] = [await newTopic(), newProject()];
+      const [home, restored] = [project.homeOf('a'), project.homeOf('b')];
+      await topic.publish(json([1]));
+      const first = await read(topic.source, home);
+      await first.receives(1);
+      await first.running.drain();
+      cpSync(home, restored, { recursive: true });
+      await topic.publish(json([2, 3]));
+      const second = await read(topic.source, home);
+      await second.receives(2, 3);
+      await until(async () => (await topic.acknowledged()) === 3);
+      await second.running.drain();
+      await topic.publish(json([4]));
+      const third = await read(topic.source, restored);
+      expect([await third.receives(4), await letters(third.running)]).toEqual([[2, 3, 4], []]);
+    },
+    LONG,
+  );
+
+  it.each(hasCluster ? ['embedded', 'in a cluster'] : ['embedded'])(
+    'doubles nothing of an unfinished batch after its idempotency keys have expired, %s',
+    async (mode) => {
+      const [topic, gate] = [await newTopic(), Promise.withResolvers()];
+      const where = mode === 'embedded' ? newProject().homeOf('a') : await servers.create({ partitions: 2, leaseMs: 30_000 });
+      await topic.publish(json(range(250)));
+      // The full queue stops the batch before its position is stored.
+      const first = await read(topic.source, where, { waitingMax: 64, handle: (n) => n >= 10 && gate.promise });
+      await until(async () => first.seen.length === 10 && (await first.running.status()).pressed);
+      await first.running.drain({ timeoutMs: 0 });
+      const { now } = Date;
+      const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 3 * 86_400_000);
+      onTestFinished(() => later.mockRestore());
+      const second = await read(topic.source, where);
+      expect([...sorted(first.seen), ...(await second.receives(249))]).toEqual(range(250));
+    },
+    LONG,
+  );
+
+  it(
+    'continues where the broker says, if the fleet has no position',
+    async () => {
+      const topic = await newTopic();
+      await topic.publish(json([1, 2]));
+      await topic.readAsOlderRelease(2);
+      await topic.publish(json([3]));
+      expect(await (await read(topic.source)).receives(3)).toEqual([3]);
+    },
+    LONG,
+  );
+
+  it.each(['latest', 'a date'])(
+    'starts from %s only the first time',
+    async (start) => {
+      const [topic, home] = [await newTopic(), newProject().homeOf('a')];
+      await topic.publish(json([1]));
+      const date = new Date(Date.now() + 2);
+      await until(() => Date.now() > date.getTime());
+      await topic.publish(json([2]));
+      const source = { ...topic.source, from: start === 'latest' ? start : date };
+      const first = await read(source, home);
+      await until(async () => (await topic.acknowledged()) !== null);
+      await topic.publish(json([3]));
+      expect(await first.receives(3)).toEqual(start === 'latest' ? [3] : [2, 3]);
+      await first.running.drain();
+      await topic.publish(json([4]));
+      expect(await (await read(source, home)).receives(4)).toEqual([4]);
+    },
+    LONG,
+  );
+
+  it(
+    'reports a deleted topic, and reads its successor from the start',
+    async () => {
+      const topic = await newTopic();
+      await topic.publish(json([1, 2]));
+      const { running, receives } = await read(topic.source);
+      await receives(1, 2);
+      await topic.remove();
+      await until(async () => /has failed.*(?:unknown topic|no stream)/i.test(await problems(running)));
+      await topic.create();
+      await topic.publish(json([3, 4, 5]));
+      expect(await receives(5)).toEqual([1, 2, 3, 4, 5]);
+      expect(await letters(running)).toEqual([expect.stringContaining('was deleted and created again')]);
+    },
+    LONG,
+  );
+
+  it(
+    'skips and counts a tombstone, and refuses an id that would be rounded until decode reads it',
+    async () => {
+      const [topic, home] = [await newTopic(), newProject().homeOf('a')];
+      await topic.tombstone();
+      await topic.publish(['{"n":1800000000000000101}', '{"n":1}']);
+      const first = await read(topic.source, home);
+      expect(await first.receives(1)).toEqual([1]);
+      expect(await letters(first.running)).toEqual([expect.stringContaining('1800000000000000101 would be rounded')]);
+      await until(async () => /^skein_source_skipped_records_total\{.*\} 1$/m.test(await first.running.metrics()));
+      await first.running.drain();
+      const second = await read({ ...topic.source, decode: ({ value }) => ({ n: Number(text(value).slice(-4, -1)) }) }, home);
+      await second.running.retry((await second.running.deadLetters())[0].key);
+      expect(await second.receives(101)).toEqual([101]);
+    },
+    LONG,
+  );
+
+  it(
+    'decodes tombstones and bytes, skips, and waits out a retryable error',
+    async () => {
+      const [topic, records] = [await newTopic(), []];
+      await topic.tombstone();
+      await topic.publish([Buffer.of(0xff, 7), Buffer.of(0xfe), Buffer.of(0xfd), '{"n":9}']);
+      let isDown = true;
+      const decode = async (record) => {
+        await Promise.resolve();
+        if (isDown) throw Object.assign(new Error('the registry is down'), { retryable: true });
+        records.push(record);
+        if (record.value === null) return { n: -1 };
+        if (record.value[0] === 0xfd) throw new Error('unknown schema');
+        return record.value[0] === 0xff ? { n: record.value[1] } : record.value[0] === 0xfe ? undefined : record.json();
+      };
+      const { running, receives } = await read({ ...topic.source, decode });
+      await until(async () => (await problems(running)).includes('the registry is down'));
+      isDown = false;
+      expect([await receives(9), await letters(running)]).toEqual([[-1, 7, 9], [expect.stringContaining('unknown schema')]]);
+      expect([records[0].key && text(records[0].key), text(records[0].headers['KV-Operation'])]).toEqual([topic.key, 'DEL']);
+    },
+    LONG,
+  );
+}
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
+  const servers = useCluster();
+  let [server, client] = [null, null];
+  beforeAll(async () => {
+    server = await NatsServer.start();
+    client = await NatsClient.open(server.url);
+  }, LONG);
+  afterAll(async () => {
+    await client?.close();
+    await server?.stop();
+  });
+
+  async function newStream(config = {}) {
+    const [name, { streams, consumers }] = [`s${(names += 1)}`, client.streams];
+    const consumer = () => consumers.info(name, 'reader').catch(() => null);
+    const addConsumer = (more) =>
+      consumers.add(name, { durable_name: 'reader', filter_subject: name, ack_policy: 'explicit', ...more });
+    const topic = {
+      source: { nats: server.url, subject: name, name: 'reader' },
+      key: null,
+      consumer,
+      addConsumer,
+      create: () => streams.add({ name, subjects: [name], ...config }),
+      remove: () => streams.delete(name),
+      acknowledged: async () => (await consumer())?.ack_floor.stream_seq ?? null,
+      async publish(values) {
+        for (const value of values) await client.records.publish(name, value);
+      },
+      async tombstone() {
+        const headers = (await import('@nats-io/transport-node')).headers();
+        headers.set('KV-Operation', 'DEL');
+        await client.records.publish(name, '', { headers });
+      },
+      async readAsOlderRelease(count) {
+        await addConsumer({ max_ack_pending: -1 });
+        const reader = await client.records.consumers.get(name, 'reader');
+        for (let i = 0; i < count; i++) await (await reader.next()).ackAck();
+      },
+    };
+    await topic.create();
+    return topic;
+  }
+
+  describe('of JetStream', () => {
+    sharedCases(newStream, servers);
+
+    it(
+      'binds to a consumer of an operator without changing it',
+      async () => {
+        const topic = await newStream();
+        await topic.publish(json([-1]));
+        const { config } = await topic.addConsumer({ deliver_policy: 'new', max_ack_pending: 5, max_batch: 3 });
+        await topic.publish(json(range(20)));
+        expect(await (await read(topic.source)).receives(19)).toEqual(range(20));
+        expect((await topic.consumer()).config).toEqual(config);
+      },
+      LONG,
+    );
+
+    it(
+      'refuses a consumer that would hide the records',
+      async () => {
+        const topic = await newStream();
+        await topic.addConsumer({ headers_only: true });
+        const { running } = await read(topic.source);
+        expect(await until(() => problems(running))).toContain('the consumer reader delivers only headers');
+      },
+      LONG,
+    );
+
+    it.each(['limits', 'workqueue'])(
+      'keeps its position when its consumer is deleted, with %s retention',
+      async (retention) => {
+        const topic = await newStream({ retention });
+        await topic.publish(json([1, 2]));
+        const { running, receives } = await read(topic.source);
+        await until(async () => (await topic.acknowledged()) === 2);
+        await client.streams.consumers.delete(topic.source.subject, 'reader');
+        await topic.publish(json([3]));
+        expect([await receives(3), await letters(running)]).toEqual([[1, 2, 3], []]);
+      },
+      LONG,
+    );
+
+    it(
+      'drops repeats by a field named id only if it is asked to',
+      async () => {
+        const topic = await newStream();
+        await topic.publish(['{"n":1,"id":"a"}', '{"n":1,"id":"a"}', '{"n":2}', '{"n":3}']);
+        expect(await (await read({ ...topic.source, idempotencyField: 'id' })).receives(3)).toEqual([1, 2, 3]);
+        expect(await (await read({ ...topic.source, name: 'other' })).receives(3)).toEqual([1, 1, 2, 3]);
+        await expect(read({ ...topic.source, idempotencyField: 'ID' })).rejects.toThrow('which has no "ID"');
+      },
+      LONG,
+    );
+  });
+
+  describe.skipIf(!hasKafka)('with Kafka', () => {
+    let [broker, admin] = [null, null];
+    beforeAll(async () => {
+      broker = await startKafka();
+      const { Admin } = await import('@platformatic/kafka');
+      admin = new Admin({ clientId: 'test', bootstrapBrokers: broker.brokers, retries: 100, retryDelay: 200 });
+      await admin.listConsumerGroupOffsets({ groups: ['any'] }); // makes the broker create its offsets topic
+    }, 300_000);
+    afterAll(async () => {
+      await admin?.close();
+      await broker?.stop();
+    });
+
+    async function newTopic() {
+      const name = `t${(names += 1)}`;
+      const topic = {
+        source: { kafka: { brokers: broker.brokers }, topic: name, name },
+        key: 'gone',
+        create: () => broker.createTopic(name),
+        remove: () => broker.deleteTopic(name),
+        publish: (values, partition = 0) =>
+          broker.produceTo(
+            name,
+            partition,
+            values.map((value) => ({ value: Buffer.from(value) })),
+          ),
+        tombstone: () =>
+          broker.produceTo(name, 0, [
+            { key: Buffer.from('gone'), headers: new Map([[Buffer.from('KV-Operation'), Buffer.from('DEL')]]) },
+          ]),
+        async acknowledged() {
+          const [{ topics }] = await admin.listConsumerGroupOffsets({ groups: [name] });
+          const first = topics[0]?.partitions.find(({ partitionIndex }) => partitionIndex === 0);
+          return first === undefined ? null : Number(first.committedOffset);
+        },
+        readAsOlderRelease: (count) =>
+          admin.alterConsumerGroupOffsets({
+            groupId: name,
+            topics: [{ name, partitionOffsets: [{ partition: 0, offset: BigInt(count) }] }],
+          }),
+      };
+      await topic.create();
+      return topic;
+    }
+
+    sharedCases(newTopic, servers);
+
+    it(
+      'reads an added partition from its first record, also if it started from the latest',
+      async () => {
+        const topic = await newTopic();
+        const { receives } = await read({ ...topic.source, from: 'latest' });
+        await until(async () => (await topic.acknowledged()) !== null);
+        await broker.addPartitions(topic.source.topic, 5);
+        await topic.publish(json([1, 2]), 4);
+        expect(await receives(2)).toEqual([1, 2]);
+      },
+      LONG,
+    );
+
+    it(
+      'reports a log that ends below its position',
+      async () => {
+        const topic = await newTopic();
+        await topic.publish(json([1]));
+        await topic.readAsOlderRelease(5);
+        const { running, receives } = await read(topic.source);
+        expect([await receives(1), await letters(running)]).toEqual([[1], [expect.stringContaining('truncated below offset 5')]]);
+      },
+      LONG,
+    );
+  });
+});
+
+it(
+  'a restored fleet reads again what another fleet has published since the backup',
+  async () => {
+    const project = newProject();
+    const [home, backup] = [project.homeOf('a'), project.homeOf('backup')];
+    const Order = defineContract('order', Item.schema);
+    const work = agent('work', { inputs: [Order], outputs: [Item] }, (data, ctx) => ctx.emit(Item, data));
+    const shop = await fleet({ name: 'shop', agents: [work], outputs: [Item] }).open({ home });
+    onTestFinished(() => shop.close());
+    const handle = async (n) => {
+      await shop.call(Order, { n });
+      const { running, receives } = await read({ fleet: 'shop' }, home);
+      const seen = await receives(n);
+      await running.drain();
+      return seen;
+    };
+    const directory = partitionDirectory(home, 'audit', 0);
+    await handle(1);
+    cpSync(directory, backup, { recursive: true });
+    expect(await handle(2)).toEqual([2]);
+    rmSync(directory, { recursive: true });
+    cpSync(backup, directory, { recursive: true });
+    expect(await handle(3)).toEqual([2, 3]);
+  },
+  LONG,
+);
