@@ -14,8 +14,9 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `encrypted-history`: ledger entries that were encrypted after they were written.
  * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
  * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
+ * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
  */
-export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata', 'cold-letters'] as const;
+export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata', 'cold-letters', 'source-positions'] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;
