@@ -31,3 +31,8 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations: { summary: The clocks of a node and PostgreSQL differ }
+      - alert: SkeinStoreGrowing
+        expr: max by (job) (skein_store_bytes) > 1e10 and max by (job) (skein_store_bytes) > 2 * max by (job) (skein_store_bytes offset 7d)
+        for: 1h
+        labels: { severity: ticket }
+        annotations: { summary: The store is above 10 GB and has doubled within a week }

@@ -10,7 +10,14 @@ export type {
   OpenFleetOptions,
   RunningFleet,
 } from './features/fleet/types.ts';
-export type { FleetTopic, JetStreamTopic, KafkaTopic, SourceOptions, SourceRecord } from './features/fleet/topics/types.ts';
+export type {
+  FleetTopic,
+  JetStreamTopic,
+  KafkaSinkOptions,
+  KafkaTopic,
+  SourceOptions,
+  SourceRecord,
+} from './features/fleet/topics/types.ts';
 export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client/connect.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
 export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';

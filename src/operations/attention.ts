@@ -2,6 +2,7 @@
  * Builds the list of problems that need an operator's attention, for `skein status` and the inbox: halts, pending approvals, dead
  * letters, exhausted budgets, and unhealthy hosts, nodes and partitions.
  */
+import type { ConnectorStatus } from '../features/fleet/index.ts';
 import type { FlowSnapshot } from '../features/flow/index.ts';
 import type { HaltRow, HostHealth, StoredHost } from '../platform/index.ts';
 import { liftCommand, formatHalt } from './halt-text.ts';
@@ -13,6 +14,7 @@ export interface Attention {
     | 'dead-letters'
     | 'budget'
     | 'breaker'
+    | 'connector'
     | 'alert'
     | 'failed'
     | 'unresponsive'
@@ -73,8 +75,11 @@ export function nodeAttention(node: NodeHealth & { readonly name: string; readon
   const item = (kind: Attention['kind'], what: string, next = ''): Attention => ({ kind, subject: `node ${name}`, what, next });
   if (!answered) return [item('unresponsive', `${state === 'dead' ? 'is dead' : 'did not answer'}: ${problems[0]}`)];
   return [
-    // Skip the problems that report a halt (such as `global is HALTED`) or an exhausted budget. Those get their own entries.
-    ...problems.filter((problem) => !/^\S+ is [A-Z]+$|^budget-exhausted:/.test(problem)).map((problem) => item('node', problem)),
+    // Skip the problems that report a halt (such as `global is HALTED`) or an exhausted budget, or a failing source or sink. Those get
+    // their own entries.
+    ...problems
+      .filter((problem) => !/^\S+ is [A-Z]+$|^(?:budget-exhausted|connector-failing):/.test(problem))
+      .map((problem) => item('node', problem)),
     ...localHalts.map((halt) =>
       item(
         'node',
@@ -90,6 +95,14 @@ export function partitionAttention(fleet: string, liveNodes: number, unowned: re
   return unowned.length === 0
     ? []
     : [{ kind: 'partition', subject: fleet, what: `no node holds ${unowned.join(', ')}`, next: '' }];
+}
+
+export function connectorAttention(fleet: string, connectors: readonly ConnectorStatus[]): Attention[] {
+  return connectors.flatMap(({ role, topic, lag, cause }): Attention[] => {
+    if (cause === null) return [];
+    const what = `the ${role} ${topic} is failing${lag === null ? '' : `, with a lag of ${lag}`}: ${cause}`;
+    return [{ kind: 'connector', subject: `host/flow/${fleet}`, what, next: 'fix the cause; it continues by itself' }];
+  });
 }
 
 export function haltAttention(halt: HaltRow): Attention {

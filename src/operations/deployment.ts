@@ -5,7 +5,7 @@
  * A method rejects with `ProblemError` for an expected failure, and with `SkeinError` if the storage cannot be reached.
  */
 import type { HaltAuthority } from '../core/protocol/index.ts';
-import type { ClusterClient, FleetOverview, FleetSource, StoredOutline } from '../features/fleet/index.ts';
+import type { ClusterClient, FleetOverview, FleetSource, FleetVitals, StoredOutline } from '../features/fleet/index.ts';
 import type { CanaryDecisionEffect, FlowSnapshot } from '../features/flow/index.ts';
 import type { HaltRequest, HaltRow, OperatorsReport, Outcome, PolicyFiles, Problem } from '../platform/index.ts';
 import type { RecordedDecision, ResumeReport } from '../platform/index.ts';
@@ -139,6 +139,7 @@ export interface StoredFleet {
   readonly source: FleetSource;
   readonly outline: StoredOutline;
   overview(): Promise<FleetOverview>;
+  vitals(isRunning: boolean): Promise<FleetVitals>;
 }
 
 export interface StoredPolicy {

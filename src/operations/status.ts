@@ -1,5 +1,5 @@
 /** The status of a deployment: what it runs, and what needs attention. */
-import type { ClusterStatus, NodeInfo } from '../features/fleet/index.ts';
+import type { ClusterStatus, FleetVitals, NodeInfo } from '../features/fleet/index.ts';
 import type { FlowSnapshot } from '../features/flow/index.ts';
 import type { ShardsReading } from '../features/shards/index.ts';
 import type { HaltRow } from '../platform/index.ts';
@@ -25,6 +25,8 @@ export interface HostsStatus extends Pick<ShardsReading, 'shards' | 'health'> {
   readonly flows: readonly FlowSnapshot[];
   /** The names of the flows that belong to fleets. A fleet's memory and shard are separate hosts. */
   readonly fleets: readonly string[];
+  /** By the name of each fleet. */
+  readonly vitals: ReadonlyMap<string, FleetVitals>;
   readonly memories: readonly { host: string | null; ledger: string; pid: number | null; encrypted: boolean }[];
   /** Every host, including those of the flows, shards and memories. */
   readonly hosts: readonly HostRow[];
@@ -47,6 +49,7 @@ export interface FleetStatus extends Omit<ClusterStatus, 'nodes'> {
   readonly attention: readonly Attention[];
   readonly nodes: readonly NodeRow[];
   readonly policy: string | null;
+  readonly vitals: FleetVitals;
 }
 
 export interface NodeRow extends Pick<NodeInfo, 'name' | 'state' | 'labels' | 'machine' | 'pid'>, NodeHealth {

@@ -19,15 +19,18 @@ const DASHBOARD = JSON.parse(readFileSync(new URL('../../deploy/grafana/skein.js
 const PATIENCE = { timeout: 180_000, interval: 500 };
 
 const Ticket = defineContract('ticket', Type.Object({}));
+const Closed = defineContract('closed', Type.Object({}));
 const Switch = defineContract('switch', Type.Object({}));
-const desk = fleet({
-  name: 'desk',
-  budget: { usd: 1000 },
-  agents: [
-    agent('triage', { inputs: [Ticket] }, (_, ctx) => ctx.spend({ usd: 0.001, tokens: 10 })),
-    agent('gateway', { actions: [Switch] }, { commit() {} }),
-  ],
-});
+const desk = (nats) =>
+  fleet({
+    name: 'desk',
+    sinks: [{ contract: Closed, nats, subject: 'has-no-stream' }],
+    budget: { usd: 1000 },
+    agents: [
+      agent('triage', { inputs: [Ticket], outputs: [Closed] }, (_, ctx) => ctx.spend({ usd: 0.001, tokens: 10 })),
+      agent('gateway', { actions: [Switch] }, { commit() {} }),
+    ],
+  });
 
 function closed<T extends { close(): unknown }>(opened: T): T {
   onTestFinished(async () => void (await opened.close()), 120_000);
@@ -79,7 +82,8 @@ describe.skipIf(!hasCluster || !hasPrometheus)('with PostgreSQL, NATS and Promet
     closed(await openMemory({ home }));
     closed(await openShard({ home, name: 'monitor' }));
     const api = closed(await startApi({ cwd: top, mounts: [monitoringMount(true)] }));
-    const node = await (await servers.create({ partitions: 1, leaseMs: 60_000 })).open(desk);
+    const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
+    const node = await cluster.open(desk(cluster.nats));
     const probes = closed(await serve(fleetProbes(node)));
     const mesh = closed(await openMesh({ agents: 60, hosts: 1 }));
     const model = closed(await serve((_, response) => response.end('{}')));

@@ -23,6 +23,9 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   cluster_partitions_acquired_total: 'Partitions that the node has opened',
   cluster_partitions_held: 'Partitions that the node has open',
   cluster_partitions_unowned: 'Partitions without a node, which needs attention if it stays above 0',
+  connector_failing: '1 while a source or sink fails and is retried',
+  connector_lag: 'Records that a source or sink has yet to pass. Absent if that is unknown',
+  connector_stalled_seconds: 'How long a source or sink has had a lag without moving a record',
   fleet_ended_works_total: 'Requests between shards that ended',
   fleet_foreign_orders_total: 'Local commands that came from another host and were ignored',
   fleet_late_offers_total: 'Offers that arrived after the work was assigned',
@@ -107,6 +110,8 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   run_tokens_total: 'Tokens used, by agent',
   run_unknown_costs_total: 'Attempts whose cost is unknown',
   source_skipped_records_total: 'Records that a source skipped: tombstones, and those for which decode returned undefined',
+  store_bytes: "The size of a fleet's files, or of Skein's tables in PostgreSQL",
+  store_free_bytes: 'The free space on the disk of an embedded fleet',
   warden_restarts_total: 'Restarts of the process supervisor',
   work_stale_outcomes_total: 'Outcomes of replaced activities that were ignored',
 };

@@ -7,6 +7,7 @@ import type { Drained, Flow } from '../flow/index.ts';
 import type { PositionChange } from './core/index.ts';
 import type { FlagStore } from './flags/store.ts';
 import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
+import type { ConnectorMonitor } from './monitoring/vitals.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
 import type { UserMethods } from './users/types.ts';
@@ -43,6 +44,10 @@ export interface StartedFleet {
   readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** In a cluster: whether a node runs a release whose sources keep their positions at the broker. */
   readonly hasOlderSources?: () => boolean;
+  /** In a cluster: whether a node runs a release without the agent `skein-sink`, and with another mapping of Kafka keys. */
+  readonly hasOlderSinks?: () => boolean;
+  /** Adds the sources and sinks to the fleet's status, metrics and alerts. */
+  readonly monitorConnectors: (monitor: ConnectorMonitor) => void;
   /** In a cluster: whether this node holds the first partition. */
   readonly isLeader?: () => boolean;
   /** Waits up to `timeoutMs` for running handlers to finish, and aborts the context's `stopping` controller. */

@@ -9,7 +9,7 @@ import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/ope
 import type { FlowPort } from '../flow/port.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
-import { agentAddress, partitionHost } from './names.ts';
+import { agentAddress, connectorName, partitionHost } from './names.ts';
 import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/context-methods.ts';
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
@@ -73,6 +73,37 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
   );
 }
 
+/** An output that the broker of the sink named `sink` has refused. Without `output`, it reports a gap. */
+export interface RefusedOutputData {
+  sink: string;
+  problem: string;
+  output?: { id: string; type: string; data: unknown; traceparent?: string };
+  partitioner?: 'kafka' | 'legacy';
+}
+
+export const RefusedOutput: Contract<RefusedOutputData> = defineContract(
+  'skein.event.refused-output.v1',
+  Type.Object({
+    sink: Type.String(),
+    problem: Type.String(),
+    output: Type.Optional(
+      Type.Object({ id: Type.String(), type: Type.String(), data: Type.Unknown(), traceparent: Type.Optional(Type.String()) }),
+    ),
+    partitioner: Type.Optional(Type.Union([Type.Literal('kafka'), Type.Literal('legacy')])),
+  }),
+);
+
+/**
+ * The system agent that offers a refused output to the broker again, and makes it a dead letter if it is still refused. So
+ * retrying the letter publishes it. During an outage it waits, as the sink does.
+ */
+function sinkAgent(parts: FleetParts, hasTopics: boolean): Agent {
+  return defineAgent('skein-sink', { inputs: [RefusedOutput], maxAttempts: Infinity, breaker: false }, async (refused, ctx) => {
+    if (!hasTopics) throw new NonRetryableError(refused.problem);
+    await (await import('./topics/sink.ts')).republish(parts, refused, ctx.signal);
+  });
+}
+
 export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
   const { memory, remote, flags, cluster, mesh, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
@@ -85,15 +116,18 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     callAgent(remote),
     toolAgent(),
     ...(parts.sources.length > 0 ? [sourceAgent(parts.sources)] : []),
+    ...(parts.sinks.length > 0 ? [sinkAgent(parts, services.hasTopics === true)] : []),
     meshAgent(mesh, partition),
     ...(broker === undefined ? [] : [broker]),
-    ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
+    ...(timetables.length > 0 ? [scheduleAgent(timetables, services.warn)] : []),
   ];
-  // Besides the user's inputs, the flow accepts the current time for its schedules, and invalid records from its sources.
+  // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, and the
+  // outputs that its sinks could not publish.
   const accepted = [
     ...inputs,
     ...(timetables.length > 0 ? [ClockReport] : []),
     ...(parts.sources.length > 0 ? [InvalidRecord] : []),
+    ...(parts.sinks.length > 0 ? [RefusedOutput] : []),
   ];
   return {
     options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
@@ -101,6 +135,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
       fleet: name,
       // Every agent may emit `Learn`, the message behind `ctx.learn`, without declaring it.
       systemOutputs: [Learn],
+      holdsOutputs: parts.sinks.length > 0,
+      sinks: parts.sinks.map((sink) => connectorName(name, 'sink', sink)),
       // The fleet's own policy applies in addition to the active one.
       ...(policy === undefined ? {} : { restriction: policy }),
       extendContext(ctx, agent, beforeCommit) {

@@ -151,7 +151,12 @@ function aTopic(role: 'source' | 'sink'): OptionRule {
   );
   const reading = role === 'source' ? { from, decode: is.function, idempotencyField: is.text } : {};
   const rules = {
-    kafka: { ...reading, kafka, topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')) },
+    kafka: {
+      ...reading,
+      ...(role === 'sink' && { partitioner: is.oneOf('kafka', 'legacy') }),
+      kafka,
+      topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')),
+    },
     nats: { ...reading, nats, subject: is.required(is.matching(/^\S+$/, 'a NATS subject')) },
     fleet: { fleet: is.required(aFleetName), from: named, idempotencyField: is.text },
   };

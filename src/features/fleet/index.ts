@@ -14,6 +14,7 @@ export type { ClusterOptions } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
+export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
 export { aFleetName, partitionDirectory } from './names.ts';
 export { type Caller, fleetMemories } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';

@@ -1,8 +1,9 @@
 /** The names under which a fleet's parts are stored and addressed. They are part of the stored format. */
 import { join } from 'node:path';
-import { InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
+import { InvalidOptionError, is, type OptionRule, sha256Hex } from '../../core/kernel/index.ts';
 import { locateHome } from '../../platform/home-location.ts';
 import { hostId } from '../../platform/host-address.ts';
+import type { Source } from './topics/types.ts';
 
 /** The realm of the host that stores an embedded fleet's coordinated actions. */
 export const OPERATION_REALM = 'actions';
@@ -86,4 +87,15 @@ export function handlerOperationId({ agent, message, partition }: OperationCalle
 export function operationCaller(id: string): OperationCaller | null {
   const [, agent, message, partition] = /^skein-handler\/([a-z\d-]+)\/([\da-f]{32})\/(\d+)\//.exec(id) ?? [];
   return agent === undefined ? null : { agent, message: message!, partition: Number(partition) };
+}
+
+/** Where a source reads from or a sink publishes to, such as `kafka:orders`. */
+export function placeOf(source: Source): string {
+  return 'kafka' in source ? `kafka:${source.topic}` : 'nats' in source ? `nats:${source.subject}` : `fleet:${source.fleet}`;
+}
+
+/** The name under which the position of a source or sink is stored. */
+export function connectorName(fleet: string, role: 'source' | 'sink', one: Source): string {
+  const hash = sha256Hex(`${role} ${placeOf(one)} ${one.contract.type.replace(/\.v\d+$/, '')}`).slice(0, 12);
+  return one.name ?? `skein-${fleet}-${hash}`;
 }

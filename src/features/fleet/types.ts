@@ -17,7 +17,7 @@ import type { RecallStore } from './memory/context-methods.ts';
 import type { RemoteCalls } from './calls/remote-calls.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
-import type { FleetTopic, JetStreamTopic, KafkaTopic, Sink, Source, SourceOptions } from './topics/types.ts';
+import type { FleetTopic, JetStreamTopic, KafkaSinkOptions, KafkaTopic, Sink, Source, SourceOptions } from './topics/types.ts';
 import type { UserTokenMethods } from './users/token-types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
@@ -58,7 +58,7 @@ export interface FleetOptions<
   /** Topics, and outputs of other fleets, whose records become inputs. At most 64. */
   readonly sources?: readonly (((KafkaTopic | JetStreamTopic) & SourceOptions) | FleetTopic)[];
   /** Topics that outputs are published to. Each output is delivered at least once. At most 64 topics. */
-  readonly sinks?: readonly (KafkaTopic | JetStreamTopic)[];
+  readonly sinks?: readonly ((KafkaTopic & KafkaSinkOptions) | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
 }
@@ -184,6 +184,10 @@ export interface FleetServices {
   readonly partition?: number;
   /** Default: actions and gathers fail. */
   readonly mesh?: HandlerMesh | undefined;
+  /** Whether handlers may connect to the fleet's sinks. Default: false. */
+  readonly hasTopics?: boolean;
+  /** Logs a warning. Default: none is logged. */
+  readonly warn?: (detail: string) => void;
 }
 
 /**
@@ -218,5 +222,6 @@ export interface ShardSupport {
 
 export interface ComposedFleet {
   readonly options: Omit<FlowOptions, 'home'>;
-  readonly internals: FlowInternals;
+  /** `sinks` has the names of the sinks' cursors. */
+  readonly internals: FlowInternals & { readonly sinks: readonly string[] };
 }

@@ -52,6 +52,8 @@ export interface FlowInternals {
   readonly extendContext?: FlowServices['extendContext'];
   /** Contracts that every agent may emit without listing them. */
   readonly systemOutputs?: readonly Contract[] | undefined;
+  /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
+  readonly holdsOutputs?: boolean | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
@@ -175,6 +177,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     slo: slo?.p95 ?? null,
     budget: budget === undefined ? undefined : (acceptPayload(budget, 'the budget') as Budget),
     keepOutputs,
+    holdsOutputs: options.holdsOutputs,
     keepResultsMs,
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,

@@ -37,10 +37,18 @@ export async function openLogs({ home, runs }: Directory, subject: string | null
 }
 
 export async function openStoredFleet(home: string, name: string): Promise<StoredFleet | null> {
-  const { embeddedOverview, embeddedSource, readOutline } = await import('../../features/fleet/index.ts');
+  const { embeddedOverview, embeddedSource, embeddedVitals, readOutline } = await import('../../features/fleet/index.ts');
   const source = embeddedSource(home, name);
   const outline = source && (await readOutline(source));
-  return source && outline && { source, outline, overview: () => embeddedOverview(home, source, outline) };
+  return (
+    source &&
+    outline && {
+      source,
+      outline,
+      overview: () => embeddedOverview(home, source, outline),
+      vitals: (isRunning) => embeddedVitals(home, name, isRunning),
+    }
+  );
 }
 
 export function openApprovals({ home, moved }: Directory): StoredApprovals {

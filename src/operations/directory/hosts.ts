@@ -4,6 +4,7 @@
  */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { embeddedSource, readOutline } from '../../features/fleet/inspect/source.ts';
+import { embeddedVitals } from '../../features/fleet/monitoring/vitals.ts';
 import { readFlows } from '../../features/flow/inspect.ts';
 import { listMemories } from '../../features/memory/list-memories.ts';
 import { readShards } from '../../features/shards/inspect.ts';
@@ -12,7 +13,7 @@ import { countDeadLetters } from '../../platform/dead-letters.ts';
 import { fetchHostHealth, type StoredHost } from '../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { type Attention, flowAttention, haltAttention, hostAttention, deadLetterAttention } from '../attention.ts';
-import { hostState } from '../attention.ts';
+import { connectorAttention, hostState } from '../attention.ts';
 import { findHost } from '../host-names.ts';
 import type { HostRow, HostsStatus } from '../status.ts';
 
@@ -27,12 +28,19 @@ export async function inspectHosts(
   const flows = read.flows.filter(({ name }) => findHost(hosts, `flow/${name}`) !== null);
   const outlines = await Promise.all(flows.flatMap(({ name }) => embeddedSource(home, name) ?? []).map(readOutline));
   const shards = allShards.filter(({ address }) => hosts.some(({ realm, id }) => address === `host:${realm}/${id}`));
+  const fleets = outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : []));
+  const isRunning = (fleet: string): boolean =>
+    inspected.some(({ row }) => row.name === `host/flow/${fleet}` && row.state === 'running');
+  const vitals = await Promise.all(
+    fleets.map(async (name) => [name, await embeddedVitals(home, name, isRunning(name))] as const),
+  );
   return {
     home,
     halts,
     attention: [
       ...halts.map(haltAttention),
       ...flows.flatMap(flowAttention),
+      ...vitals.flatMap(([name, { connectors }]) => connectorAttention(name, connectors)),
       ...inspected.flatMap(({ attention }) => attention),
       ...[...new Set([...unreadable, ...read.unreadable])].map((what): Attention => ({
         kind: 'unreadable',
@@ -42,7 +50,8 @@ export async function inspectHosts(
       })),
     ],
     flows,
-    fleets: outlines.flatMap((outline) => (outline?.isFleet === true ? [outline.name] : [])),
+    fleets,
+    vitals: new Map(vitals),
     shards,
     health: shards.length === allShards.length ? health : [],
     memories: listMemories(home)
@@ -60,9 +69,10 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
     ...hostAttention(host, health),
     ...deadLetterAttention(name, deadLetters ?? 0, `skein dlq --run ${shellWord(displayName(name))}`),
   ];
-  // An exhausted budget has its own entry.
+  // An exhausted budget and a failing source or sink have their own entries.
   for (const { rule, detail, runbook } of health?.alerts ?? [])
-    if (rule !== 'budget-exhausted') attention.push({ kind: 'alert', subject: name, what: `${rule}: ${detail}`, next: runbook });
+    if (rule !== 'budget-exhausted' && rule !== 'connector-failing')
+      attention.push({ kind: 'alert', subject: name, what: `${rule}: ${detail}`, next: runbook });
   return {
     row: { name, state: hostState(host, health), pid, asOf: new Date(host.asOf).toISOString(), deadLetters },
     attention,

@@ -18,6 +18,7 @@ import {
 } from '../../features/fleet/cluster/control/stored.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
 import { clusterOverview } from '../../features/fleet/inspect/overview.ts';
+import { clusterVitals } from '../../features/fleet/monitoring/vitals.ts';
 import { clusterSource, readOutline } from '../../features/fleet/inspect/source.ts';
 import { approvingSigners } from '../../features/flow/approval-signature.ts';
 import { loadPayload } from '../../features/flow/payloads.ts';
@@ -55,7 +56,7 @@ export async function openStoredFleet(link: ClusterClient, name: string): Promis
   if (name !== link.fleet.name) return null;
   const source = await clusterSource(link);
   const outline = await readOutline(source);
-  return outline && { source, outline, overview: () => clusterOverview(link) };
+  return outline && { source, outline, overview: () => clusterOverview(link), vitals: () => clusterVitals(link) };
 }
 
 export async function openApprovals(cluster: Cluster, isShown: (id: string) => boolean): Promise<StoredApprovals> {

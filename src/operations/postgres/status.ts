@@ -3,8 +3,9 @@ import { ALERT_RULES } from '../../core/governance/alerts.ts';
 import { activePolicy } from '../../features/fleet/cluster/control/policy-mirror.ts';
 import { askNodes, readClusterStatus } from '../../features/fleet/cluster/control/status.ts';
 import type { ClusterClient } from '../../features/fleet/index.ts';
+import { clusterVitals } from '../../features/fleet/monitoring/vitals.ts';
 import { type Attention, flowAttention, haltAttention, deadLetterAttention, nodeAttention } from '../attention.ts';
-import { partitionAttention, type Health, parseNodeHealth } from '../attention.ts';
+import { connectorAttention, partitionAttention, type Health, parseNodeHealth } from '../attention.ts';
 import { FLOW_HOST } from '../host-names.ts';
 import { formatSamples, type Metrics, sampleLines } from '../metrics.ts';
 import type { FleetStatus, NodeRow } from '../status.ts';
@@ -12,7 +13,11 @@ import type { FleetStatus, NodeRow } from '../status.ts';
 export async function readStatus(link: ClusterClient): Promise<FleetStatus> {
   const read = await readClusterStatus(link);
   const { flow, partitions, halts, unreached } = read;
-  const [answers, policy] = await Promise.all([askNodes(link, read.nodes, 'health'), activePolicy(link.database)]);
+  const [answers, policy, vitals] = await Promise.all([
+    askNodes(link, read.nodes, 'health'),
+    activePolicy(link.database),
+    clusterVitals(link),
+  ]);
   const partitionsOwnedBy = (node: string | null): string[] => partitions.flatMap((one) => (one.node === node ? [one.name] : []));
   const nodes = answers.map(({ node: { name, state, labels, machine, pid, startedAt }, answer }): NodeRow => {
     const row = { name, state, labels, machine, pid, startedAt: new Date(startedAt).toISOString() };
@@ -31,8 +36,18 @@ export async function readStatus(link: ClusterClient): Promise<FleetStatus> {
     ...partitionAttention(flow.name, flow.nodes.length, partitionsOwnedBy(null)),
     ...deadLetterAttention(FLOW_HOST + flow.name, dead, 'skein dlq'),
     ...flowAttention(flow),
+    ...connectorAttention(flow.name, vitals.connectors),
   ];
-  return { ...read, kind: 'postgres', database: link.database.name, leaseMs: link.fleet.leaseMs, attention, nodes, policy };
+  return {
+    ...read,
+    kind: 'postgres',
+    database: link.database.name,
+    leaseMs: link.fleet.leaseMs,
+    attention,
+    nodes,
+    policy,
+    vitals,
+  };
 }
 
 /**

@@ -12,8 +12,8 @@ import type { Surface } from './surface.ts';
 
 export async function statusDocument(status: Status, surface: Surface): Promise<object> {
   if (status.kind === 'postgres') {
-    const { flow, database, leaseMs, attention, nodes, partitions, unreached, halts, policy } = status;
-    const fields = { database, leaseMs, attention, nodes, partitions, unreached, flows: [flowDocument(flow)] };
+    const { flow, database, leaseMs, attention, nodes, partitions, unreached, halts, policy, vitals } = status;
+    const fields = { database, leaseMs, attention, nodes, partitions, unreached, flows: [{ ...flowDocument(flow), ...vitals }] };
     return { schema: 'skein.cluster-status.v1', fleet: flow.name, ...fields, halts: halts.map(withIsoTime), policy };
   }
   const { runs, run, hosts } = status;
@@ -43,8 +43,9 @@ export function flowDocument({ name, pid, nodes, halt, asOf, status, letters }: 
   return { name, state, pid, ...(nodes && { nodes }), halt, as_of: iso(asOf), ...status, agents };
 }
 
-function hostFields({ home, attention, flows, shards, memories, hosts }: HostsStatus): object {
-  return { home, attention, flows: flows.map(flowDocument), shards, memories, hosts };
+function hostFields({ home, attention, flows, vitals, shards, memories, hosts }: HostsStatus): object {
+  const documents = flows.map((flow) => ({ ...flowDocument(flow), ...vitals.get(flow.name) }));
+  return { home, attention, flows: documents, shards, memories, hosts };
 }
 
 function withIsoTime(halt: HaltRow): object {

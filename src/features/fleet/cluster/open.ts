@@ -18,6 +18,8 @@ import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../client/command-server.ts';
 import { systemClock } from '../mesh/alarm.ts';
 import { renderFleetMetrics, storeFailures } from '../monitoring/metrics.ts';
+import { postgresStoreSize } from '../monitoring/store-size.ts';
+import type { ConnectorMonitor } from '../monitoring/vitals.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
 import { applicationMethods, serveTokens, tokenMethods } from '../users/methods.ts';
@@ -74,7 +76,10 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const limitedDefinition = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
       const memory = addPlugin(await startMemory(node, limitedDefinition, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
+      let monitor: ConnectorMonitor | null = null;
       const services = {
+        hasTopics: openOptions.topics !== false,
+        connectorGauges: () => monitor?.gauges() ?? [],
         memory,
         onEvent: openOptions.onEvent,
         telemetry,
@@ -123,11 +128,18 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
+      addPlugin({ close: node.serve({ connectors: async () => ({ ok: true, value: (await monitor?.read()) ?? [] }) }) });
+      const isLeader = (): boolean => node.holds(partitionHost(name, 0));
+      const storeSize = postgresStoreSize(async () => (await regions.stores()).databases);
       // `expose` serves these functions to `skein status` and `skein metrics`, and returns them.
       const health = control.expose({
-        metrics: async () =>
-          (await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +
-          formatPrometheus(node.metrics()),
+        async metrics() {
+          // One node reports the size, because all nodes share the store.
+          const [bytes] = await Promise.all([isLeader() ? storeSize.read() : null, monitor?.read()]);
+          const size = bytes === null ? [] : [{ metric: 'skein_store_bytes', labels: '', value: bytes }];
+          const own = await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0);
+          return own + formatPrometheus([...node.metrics(), ...size]);
+        },
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
@@ -143,7 +155,9 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         flags,
         savePositions: partitions.savePositions,
         hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
-        isLeader: () => node.holds(partitionHost(name, 0)),
+        hasOlderSinks: () => !everyNodeSupports(node.view, 'refused-outputs'),
+        monitorConnectors: (given) => void (monitor = given),
+        isLeader,
         async drain(timeoutMs) {
           stopping.abort();
           return { unfinished: await node.drain(timeoutMs) };

@@ -15,8 +15,16 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
  * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
  * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
+ * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
  */
-export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata', 'cold-letters', 'source-positions'] as const;
+export const FEATURES = [
+  'user-addresses',
+  'encrypted-history',
+  'memory-metadata',
+  'cold-letters',
+  'source-positions',
+  'refused-outputs',
+] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;

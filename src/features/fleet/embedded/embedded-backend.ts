@@ -27,6 +27,7 @@ import { FleetHost } from './fleet-host.ts';
 import { FleetMemory, limitedMemoryOptions } from '../memory/fleet-memory.ts';
 import { FleetShard } from './fleet-shard.ts';
 import { renderFleetMetrics, fleetReadiness, storeFailures } from '../monitoring/metrics.ts';
+import type { ConnectorMonitor, FleetVitals } from '../monitoring/vitals.ts';
 import { memoryHost, partitionDirectory } from '../names.ts';
 import { runTimetable } from '../schedules/schedule-timer.ts';
 import { keepIndexed } from '../search/background-index.ts';
@@ -104,14 +105,43 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       const served = backlog.then(async (one) => ({ ...(await host.flow), ...one.served, ...users, answerToken }));
       const server = new CommandServer(definition, directory, served, host.log, mesh, flags);
       const shards = { home, ...localProbe(async (use) => use((await host.flow).host)) };
-      const { options, internals } = definition.compose({ memory, remote: shard, flags, mesh, shards });
+      const { options, internals } = definition.compose({
+        memory,
+        remote: shard,
+        flags,
+        mesh,
+        shards,
+        warn,
+        hasTopics: openOptions.topics !== false,
+      });
+      const { embeddedStoreSize, freeDiskSpace } = await import('../monitoring/store-size.ts');
+      const [storeSize, freeSpace] = [embeddedStoreSize(home, name), freeDiskSpace(home, name)];
+      let monitor: ConnectorMonitor | null = null;
+      const vitals = async (): Promise<FleetVitals> => {
+        const [connectors = [], storeBytes] = await Promise.all([monitor?.read(), storeSize.read(), freeSpace.read()]);
+        return { connectors, storeBytes };
+      };
       await memory.openIfStored();
       const flow = await host.open(
         { ...options, home, onFailed },
-        { ...internals, telemetry, commands: () => ({ fleet: (request) => server.answer(request) }) },
+        {
+          ...internals,
+          telemetry,
+          commands: () => ({
+            fleet: (request) => server.answer(request),
+            vitals: async () => ({ ok: true, value: await vitals() }),
+          }),
+        },
         openOptions.onEvent,
       );
       opened = flow;
+      telemetry.gauges(function* () {
+        const [bytes, free] = [storeSize.peek(), freeSpace.peek()];
+        if (bytes !== null) yield ['skein_store_bytes', bytes];
+        if (free !== null) yield ['skein_store_free_bytes', free];
+        yield* monitor?.gauges() ?? [];
+      });
+      void vitals(); // so that the gauges have values from the start
       stopIndexing = keepIndexed(home, name, join(directory, 'store.db'));
       // In the background, delete the stored `ctx.learn` requests that will never be learned.
       void memory.pending.sweep({ host: flow.host, stopping: stopping.signal });
@@ -128,12 +158,19 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           ...applicationMethods(users, (await backlog).methods),
           ...tokenMethods(answerToken),
           memory: () => memory.open(),
-          metrics: () => renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0),
+          async metrics() {
+            await vitals();
+            return renderFleetMetrics(flow, telemetry, memory.metrics(), storeFailures(flow.host.alerts).length > 0);
+          },
           readiness: () => fleetReadiness(flow, home, name, stopping.signal.aborted),
         },
         log: host.log,
         flags,
         savePositions: (change) => flow.host.say(SavePositions, change),
+        monitorConnectors(given) {
+          monitor = given;
+          void given.read();
+        },
         drain: (timeoutMs) => host.drain(flow, { timeoutMs }),
       };
     },

@@ -39,6 +39,7 @@ export class FleetHost {
     onEvent: ((event: FleetEvent) => void) | undefined,
   ): Promise<Flow> {
     const report = guarded(`onEvent of fleet ${this.#fleet}`, onEvent);
+    this.log.holdFor(internals.sinks, options.keepOutputs);
     const flow = await openFlowWith(
       {
         ...options,

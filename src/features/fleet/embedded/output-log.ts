@@ -1,25 +1,38 @@
 /** Gives subscriptions access to the output log of a fleet that runs in this process, and stores their cursors. */
 import { OverloadedError } from '../../../core/kernel/index.ts';
+import { FLOW_ACTOR, KEEP_OUTPUTS, type OutputRelease } from '../../flow/core/index.ts';
 import type { Flow } from '../../flow/index.ts';
 import { CURSOR_ACTOR, type CursorMove, MoveCursor } from '../core/index.ts';
 import type { LoggedOutput, OutputLog, SubscribeOptions } from '../subscriptions.ts';
 
 const WAIT_MS = 1_000;
+/** Outputs are released in steps of this share of `keepOutputs`, because each release is a commit. */
+const RELEASE_SHARE = 0.01;
 
 export class LocalOutputLog implements OutputLog {
   readonly types: readonly string[];
   readonly #flow: Promise<Flow>;
   readonly #waiting = new Set<() => void>();
+  /** The last known cursor of each sink. */
+  readonly #sinks = new Map<string, number>();
+  #releaseStep = 0;
+  #released = 0;
 
   constructor(flow: Promise<Flow>, types: readonly string[]) {
     this.#flow = flow;
     this.types = types;
   }
 
+  /** Releases outputs for deletion as the slowest of these cursors passes them. Call it before the flow opens. */
+  holdFor(sinks: readonly string[], keepOutputs: number = KEEP_OUTPUTS): void {
+    for (const name of sinks) this.#sinks.set(name, 0);
+    this.#releaseStep = Math.ceil(keepOutputs * RELEASE_SHARE);
+  }
+
   async start(name: string, from: SubscribeOptions['from']): Promise<number> {
     const flow = await this.#flow;
     const stored = from === undefined ? ((await flow.host.ask(CURSOR_ACTOR, name)) as number | null) : null;
-    if (stored !== null) return stored;
+    if (stored !== null) return this.#release(name, stored).then(() => stored);
     const { first, last } = (await flow.status()).outputs;
     const after = from === 'latest' ? last : Math.max(0, first - 1);
     await this.#move({ name, after, how: 'set' });
@@ -60,5 +73,18 @@ export class LocalOutputLog implements OutputLog {
   async #move(move: CursorMove): Promise<void> {
     const answer = (await (await this.#flow).host.say(MoveCursor, move)) as { readonly refused?: string } | null;
     if (answer?.refused !== undefined) throw new OverloadedError(answer.refused);
+    await this.#release(move.name, move.after);
+  }
+
+  async #release(name: string, cursor: number): Promise<void> {
+    if (!this.#sinks.has(name)) return;
+    this.#sinks.set(name, cursor);
+    const through = Math.min(...this.#sinks.values());
+    if (through >= this.#released && through < this.#released + this.#releaseStep) return;
+    const release: OutputRelease = { do: 'release-outputs', key: '', through };
+    await (
+      await this.#flow
+    ).host.submit!(FLOW_ACTOR, [release]);
+    this.#released = through;
   }
 }

@@ -46,6 +46,9 @@ export interface PartitionServices {
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
   readonly mesh?: FleetServices['mesh'];
   readonly telemetry: Metrics;
+  readonly hasTopics?: boolean;
+  /** The first partition reports them, so that its host evaluates their alert rules. */
+  readonly connectorGauges?: Parameters<Metrics['gauges']>[0];
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
   /**
@@ -127,6 +130,8 @@ export async function startPartitions(
       shards,
       cluster: node.fleet.id,
       mesh: services.mesh,
+      hasTopics: services.hasTopics === true,
+      warn: (detail) => process.emitWarning(`the fleet ${fleet}: ${detail}`, 'SkeinWarning'),
       partition,
     });
   const hasUserAddresses = (): boolean => everyNodeSupports(node.view, 'user-addresses');
@@ -160,6 +165,7 @@ export async function startPartitions(
 
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
     const metrics = new Metrics();
+    if (number === 0 && services.connectorGauges !== undefined) metrics.gauges(services.connectorGauges);
     if (!lease.lost.aborted) partitionByMetrics.set(metrics, number);
     lease.lost.addEventListener('abort', () => partitionByMetrics.delete(metrics), { once: true });
     const own = memory.ofPartition(partitionHost(fleet, number));

@@ -26,8 +26,11 @@ export async function runTimetable(
     }
     const next = timetable.next(now);
     if (next === null) return;
-    // Stop sleeping early if the clock was set back by more than `CORRECTION_MS`.
-    while (Date.now() < next && Date.now() > now - CORRECTION_MS && !signal.aborted)
+    // Stop sleeping early if the clock was set back past a tick, so that the schedule says why it waits, or by more than
+    // `CORRECTION_MS`.
+    const isSetBack = (clock: number): boolean =>
+      clock < now && (clock <= now - CORRECTION_MS || (timetable.next(clock) ?? next) < next);
+    while (Date.now() < next && !isSetBack(Date.now()) && !signal.aborted)
       await sleep(Math.min(next - Date.now(), SLEEP_MS_MAX), undefined, { signal }).catch(() => {});
   }
 }

@@ -13,6 +13,8 @@ import { acceptPayload } from '../../flow/payloads.ts';
 /** A tick that is less late than this is sent regardless of `catchUp`. */
 const ON_TIME_MS = 60_000;
 const TICKS_PER_MESSAGE = 100;
+/** A smaller step back of the clock is not worth a warning. */
+const CLOCK_NOISE_MS = 1_000;
 /**
  * As in cron(8): if the clock is set back by more than this, it counts as a correction and the schedule follows the new time.
  * After a smaller step back, no tick is repeated.
@@ -105,7 +107,9 @@ export class Timetable {
   }
 }
 
-export function scheduleAgent(timetables: readonly Timetable[]): Agent {
+export function scheduleAgent(timetables: readonly Timetable[], warn?: (detail: string) => void): Agent {
+  /** By schedule: the stored time for which the last warning was logged. */
+  const warned = new Map<string, number>();
   const outputs = [...new Map(timetables.map(({ contract }) => [contract.type, contract])).values(), ClockReport];
   const options = { inputs: [ClockReport], outputs, state: { pattern: '', after: 0 } };
   return agent('skein-schedule', options, (report, ctx) => {
@@ -119,6 +123,15 @@ export function scheduleAgent(timetables: readonly Timetable[]): Agent {
     const reported = report.now - ctx.now > CORRECTION_MS ? ctx.now : report.now;
     const after = ctx.state.pattern === pattern && !isCorrected ? ctx.state.after : reported;
     const now = Math.max(reported, ctx.now, after);
+    const clock = Math.max(reported, ctx.now);
+    const isWaiting = after - clock > CLOCK_NOISE_MS && (timetable.next(clock) ?? Infinity) <= after;
+    if (isWaiting && warned.get(timetable.name) !== after) {
+      warned.set(timetable.name, after);
+      const [until, shown] = [new Date(after).toISOString(), new Date(clock).toISOString()];
+      warn?.(
+        `the schedule ${timetable.name} waits until ${until}, because the clock was once ahead: it now shows ${shown}, and the ticks in between were already due. To continue now and repeat them, give the schedule a new "name"`,
+      );
+    }
     const ticks = timetable.due(after, now);
     for (const tick of ticks) ctx.emit(timetable.contract, timetable.dataAt(tick));
     const hasMore = ticks.length === TICKS_PER_MESSAGE;

@@ -1,6 +1,7 @@
 /** Turns a source's record into the data of a message. Also packs a record into a dead letter, so that a retry can decode it. */
 import { isUtf8 } from 'node:buffer';
 import { parseExactJson } from '../../../core/kernel/index.ts';
+import { placeOf } from '../names.ts';
 import type { Decoder, RawRecord, Source } from './types.ts';
 
 type Packed = Omit<RawRecord, 'key' | 'value' | 'headers'> & {
@@ -52,11 +53,6 @@ export function decodePacked(sources: readonly Source[], text: string): Promise<
     value: value === null ? null : Buffer.from(value, 'base64'),
     headers: Object.fromEntries(headers.map(([header, bytes]) => [header, Buffer.from(bytes, 'base64')])),
   });
-}
-
-/** Where a source reads from, such as `kafka:orders`. */
-export function placeOf(source: Source): string {
-  return 'kafka' in source ? `kafka:${source.topic}` : 'nats' in source ? `nats:${source.subject}` : `fleet:${source.fleet}`;
 }
 
 function identity(source: Source): string {

@@ -4,7 +4,7 @@ import type { JetStreamTopic, Session } from './types.ts';
 
 export async function connect(
   { nats, subject }: JetStreamTopic,
-  session: Session,
+  session: Pick<Session, 'defer' | 'fail'>,
 ): Promise<{ client: NatsClient; stream: string }> {
   const client = await NatsClient.open(nats);
   session.defer(() => client.close());

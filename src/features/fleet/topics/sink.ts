@@ -1,21 +1,142 @@
-/** Publishes a fleet's output log to a sink. The cursor moves only after the broker has stored the outputs. */
+/**
+ * Publishes a fleet's output log to a sink. The cursor moves past an output once the broker has stored it, or has refused it for
+ * good and the fleet has taken it as a `RefusedOutput`. Any other failure ends the connection, and the output waits.
+ */
+import { getField, sha256Hex } from '../../../core/kernel/index.ts';
+import { FLOW_ACTOR, type FlowStatus } from '../../flow/core/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { StartedFleet } from '../backend.ts';
+import { RefusedOutput, type RefusedOutputData } from '../compose.ts';
+import { CURSOR_ACTOR } from '../core/index.ts';
+import { connectorName } from '../names.ts';
+import type { LoggedOutput } from '../subscriptions.ts';
+import type { FleetDefinition } from '../types.ts';
 import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
-import { readPages, type Transfer } from './transfer.ts';
-import type { ReportGap, Sink } from './types.ts';
+import { choosePartitioner } from './partitioner.ts';
+import type { Transfer } from './transfer.ts';
+import type { Partitioner, Publish, Session, Sink, SinkRecord } from './types.ts';
 
-export async function runSink(sink: Sink, transfer: Transfer): Promise<void> {
-  const publish = await ('kafka' in sink ? kafkaPublisher(sink, transfer) : jetStreamPublisher(sink, transfer));
-  const { orderingKey } = sink.contract;
-  const failOnGap: ReportGap = (what) =>
-    Promise.reject(new Error(`${what}: give the sink a new "name" to continue without them`));
-  await readPages(transfer.fleet.log, sink, transfer, failOnGap, async (page) => {
+/** A sink, across its connections. */
+export class SinkRunner {
+  readonly #sink: Sink;
+  readonly #name: string;
+  readonly #fleet: StartedFleet;
+  /** The ids of the finished outputs beyond the cursor. One partition of a topic may fail while the others store their records. */
+  readonly #finished = new Set<string>();
+  #partitioner: Partitioner | undefined;
+
+  constructor(sink: Sink, name: string, fleet: StartedFleet) {
+    this.#sink = sink;
+    this.#name = name;
+    this.#fleet = fleet;
+  }
+
+  /** Counts the outputs after the cursor, of any contract. It needs no connection, so the lag also grows during an outage. */
+  async progress(): Promise<{ lag: number }> {
+    const { host } = this.#fleet.methods;
+    const { first, last } = ((await host.ask(FLOW_ACTOR, { ask: 'status' })) as FlowStatus).outputs;
+    const cursor = (await host.ask(CURSOR_ACTOR, this.#name)) as number | null;
+    return { lag: Math.max(0, last - Math.max(cursor ?? 0, first - 1)) };
+  }
+
+  async run(transfer: Transfer): Promise<void> {
+    const [sink, { name, signal }, { log }] = [this.#sink, transfer, this.#fleet];
+    if ('kafka' in sink) this.#partitioner ??= await choosePartitioner(sink, transfer);
+    let cursor = await log.start(name, undefined);
+    const publish = await openPublisher(sink, transfer, this.#partitioner);
+    while (!signal.aborted) {
+      const page = await log.read(cursor, true, signal);
+      if (page.length > 0) await this.#publishPage(page, cursor, publish, transfer);
+      cursor = page.at(-1)?.number ?? cursor;
+      transfer.onHealthy();
+    }
+  }
+
+  async #publishPage(page: readonly LoggedOutput[], cursor: number, publish: Publish, transfer: Transfer): Promise<void> {
+    const [{ contract }, { name, label }] = [this.#sink, transfer];
     await transfer.unhalted();
-    const records = page.map(({ message: { id, type, data, traceparent } }) => {
-      const key = (orderingKey === null ? null : (data as Record<string, unknown>)[orderingKey]) ?? id;
-      const headers = { 'skein-type': type, ...(traceparent && { traceparent }) };
-      return { id, key: typeof key === 'string' ? key : JSON.stringify(key), value: JSON.stringify(data), headers };
-    });
-    await publish(records);
-  });
+    // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink, or in Skein 0.3.0.
+    for (const [i, { number, follows = number - 1 }] of page.entries()) {
+      const first = (page[i - 1]?.number ?? cursor) + 1;
+      if (first > follows) continue;
+      const problem = `${label} has a gap: outputs ${first} to ${follows} were deleted before they were published`;
+      await this.#storeLetter(`gap/${name}/${sha256Hex(problem)}`, { sink: name, problem }, transfer);
+    }
+    const isOpen = ({ message }: LoggedOutput): boolean => message.type === contract.type && !this.#finished.has(message.id);
+    const open = new Map(page.filter(isOpen).map((output) => [output.message.id as string, output]));
+    try {
+      await publish(
+        Array.from(open.values(), ({ message }) => toRecord(this.#sink, message)),
+        {
+          stored: ({ id }) => void this.#finished.add(id),
+          refused: async ({ id }, reason) => {
+            const { number, message } = open.get(id)!;
+            const { type, data, traceparent } = message;
+            const output = { id, type, data, ...(traceparent && { traceparent }) };
+            const problem = `${label} could not publish output ${number}: ${reason}`;
+            const letter = { sink: name, problem, output, ...(this.#partitioner && { partitioner: this.#partitioner }) };
+            await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
+            this.#finished.add(id);
+          },
+        },
+      );
+    } finally {
+      const firstOpen = page.findIndex(isOpen);
+      const passed = firstOpen < 0 ? page : page.slice(0, firstOpen);
+      if (passed.length > 0) await this.#fleet.log.acknowledge(name, passed.at(-1)!.number);
+      for (const { message } of passed) this.#finished.delete(message.id);
+    }
+  }
+
+  /** The letter belongs to the output's end user, so that an erasure finds it. */
+  async #storeLetter(
+    key: string,
+    letter: RefusedOutputData,
+    { warn }: Transfer,
+    output?: LoggedOutput['message'],
+  ): Promise<void> {
+    if (this.#fleet.hasOlderSinks?.() === true)
+      throw new Error(`${letter.problem}. This becomes a dead letter once every node of the cluster is upgraded`);
+    const { traceparent = '', user } = output ?? {};
+    await this.#fleet.methods.send(RefusedOutput, letter, { key, traceparent, ...(user !== undefined && { user }) });
+    warn(`${letter.problem}: see skein dlq --agent skein-sink`);
+  }
+}
+
+/** Offers a refused output to its sink again, on a connection of its own. Throws `NonRetryableError` unless the cause may pass. */
+export async function republish(
+  { name: fleet, sinks }: Pick<FleetDefinition, 'name' | 'sinks'>,
+  { sink: name, problem, output, partitioner }: RefusedOutputData,
+  aborted: AbortSignal,
+): Promise<void> {
+  if (output === undefined) throw new NonRetryableError(problem);
+  const sink = sinks.find((one) => connectorName(fleet, 'sink', one) === name);
+  if (sink === undefined) throw new NonRetryableError(`${problem}. The fleet no longer has the sink ${name}`);
+  const closers: (() => Promise<unknown>)[] = [];
+  const session = { name, defer: (close: () => Promise<unknown>) => void closers.push(close), fail() {} };
+  try {
+    const publish = await openPublisher(sink, session, ('kafka' in sink ? sink.partitioner : undefined) ?? partitioner);
+    aborted.throwIfAborted();
+    await publish([toRecord(sink, output)], { stored() {}, refused: () => Promise.reject(new NonRetryableError(problem)) });
+  } finally {
+    await Promise.allSettled(closers.map((close) => close()));
+  }
+}
+
+function openPublisher(
+  sink: Sink,
+  session: Pick<Session, 'name' | 'defer' | 'fail'>,
+  partitioner: Partitioner = 'kafka',
+): Promise<Publish> {
+  return 'kafka' in sink ? kafkaPublisher(sink, session, partitioner) : jetStreamPublisher(sink, session);
+}
+
+function toRecord(
+  { contract: { orderingKey } }: Sink,
+  { id, type, data, traceparent }: { id: string; type: string; data: unknown; traceparent?: string | undefined },
+): SinkRecord {
+  const key = (orderingKey === null ? null : getField(data, orderingKey)) ?? id;
+  const headers = { 'skein-type': type, ...(traceparent && { traceparent }), 'skein-id': id };
+  return { id, key: typeof key === 'string' ? key : JSON.stringify(key), value: JSON.stringify(data), headers };
 }

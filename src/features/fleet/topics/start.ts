@@ -4,35 +4,21 @@
  * partition (`isLeader`) runs them.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidOptionError, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, errorMessage } from '../../../core/kernel/index.ts';
 import { NatsClient } from '../../../runtime/nats/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { BackendContext, StartedFleet } from '../backend.ts';
 import { describeActiveHalts } from '../monitoring/metrics.ts';
 import { fleetHaltScopes } from '../names.ts';
 import type { RunningFleet } from '../types.ts';
-import { placeOf } from './decode.ts';
+import { Connector, identify, monitorConnectors } from './connector.ts';
 import { loadKafka } from './kafka.ts';
-import { runSink } from './sink.ts';
+import { SinkRunner } from './sink.ts';
 import { SourceRunner } from './source.ts';
 import type { Transfer } from './transfer.ts';
-import type { Source } from './types.ts';
 
 const POLL_MS = 250;
 const RETRY_MS_MAX = 5_000;
-
-/**
- * A source or sink. `name` identifies its stored position, `label` describes it in messages, and `problem` is its current
- * failure.
- */
-interface Connector {
-  readonly name: string;
-  readonly label: string;
-  readonly run: (transfer: Transfer) => Promise<void>;
-  /** The number of records that wait to be transferred, or null if that is unknown. */
-  readonly progress?: () => Promise<{ lag: number | null }>;
-  problem?: string | undefined;
-}
 
 /** Starts the sources and sinks, which run until the fleet stops. Returns a `readiness` method that includes their problems. */
 export async function startTopics(context: BackendContext, fleet: StartedFleet): Promise<Pick<RunningFleet, 'readiness'>> {
@@ -43,15 +29,20 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
     ...sources.map((one) => {
       const identity = identify(name, 'source', one);
       const skipped = `skein_source_skipped_records_total{source="${identity.name}"}`;
-      const runner = new SourceRunner(one, () => context.telemetry.measure(skipped, 1));
-      return { ...identity, run: (how: Transfer) => runner.run(how), progress: () => runner.progress() };
+      return new Connector(identity, new SourceRunner(one, () => context.telemetry.measure(skipped, 1)));
     }),
-    ...sinks.map((one) => ({ ...identify(name, 'sink', one), run: (how: Transfer) => runSink(one, how) })),
+    ...sinks.map((one) => {
+      const identity = identify(name, 'sink', one);
+      return new Connector(identity, new SinkRunner(one, identity.name, fleet));
+    }),
   ];
-  const duplicate = connectors.find((one, i) => connectors.findIndex((other) => other.name === one.name) < i);
+  const names = connectors.map(({ identity }) => identity.name);
+  const duplicate = connectors.find(({ identity }, i) => names.indexOf(identity.name) < i);
   if (duplicate !== undefined)
     throw new InvalidOptionError(`fleet ${name}: ${duplicate.label} has the name of another: give each its own "name"`);
   for (const connector of connectors) void keepConnected(connector, context, fleet);
+  const monitor = monitorConnectors(() => (fleet.isLeader?.() === false || context.stopping.signal.aborted ? [] : connectors));
+  fleet.monitorConnectors(monitor);
   return {
     async readiness() {
       const { status, reasons } = await fleet.methods.readiness();
@@ -61,27 +52,24 @@ export async function startTopics(context: BackendContext, fleet: StartedFleet):
   };
 }
 
-function identify(fleet: string, role: string, topic: Source): Pick<Connector, 'name' | 'label'> {
-  const place = placeOf(topic);
-  const hash = sha256Hex(`${role} ${place} ${topic.contract.type.replace(/\.v\d+$/, '')}`).slice(0, 12);
-  return { name: topic.name ?? `skein-${fleet}-${hash}`, label: `the ${role} ${place}` };
-}
-
 async function keepConnected(connector: Connector, context: BackendContext, fleet: StartedFleet): Promise<void> {
   const { signal } = context.stopping;
   let retryMs = POLL_MS;
   const onHealthy = (): void => {
-    if (connector.problem !== undefined) report(context, 'info', `${connector.label} has recovered`);
-    [connector.problem, retryMs] = [undefined, POLL_MS];
+    if (connector.cause !== null) report(context, 'info', `${connector.label} has recovered`);
+    [connector.cause, retryMs] = [null, POLL_MS];
+    connector.markProgress();
   };
   while (!signal.aborted) {
     try {
-      if (fleet.isLeader?.() === false) connector.problem = undefined;
-      else await runSession(connector, context, fleet, onHealthy);
+      if (fleet.isLeader?.() === false) {
+        connector.cause = null;
+        connector.markProgress();
+      } else await runSession(connector, context, fleet, onHealthy);
     } catch (error) {
-      const problem = `${connector.label} has failed, and is retried: ${describeError(error)}`;
-      if (problem !== connector.problem) report(context, 'warn', problem);
-      [connector.problem, retryMs] = [problem, Math.min(2 * retryMs, RETRY_MS_MAX)];
+      const before = connector.cause;
+      [connector.cause, retryMs] = [describeError(error), Math.min(2 * retryMs, RETRY_MS_MAX)];
+      if (connector.cause !== before) report(context, 'warn', connector.problem!);
     }
     await sleep(retryMs, undefined, { signal }).catch(() => {});
   }
@@ -92,19 +80,23 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
  * moment.
  */
 async function runSession(
-  { name, label, run }: Connector,
+  connector: Connector,
   context: BackendContext,
   fleet: StartedFleet,
   onHealthy: () => void,
 ): Promise<void> {
   const { definition, how, stopping } = context;
+  const [{ name }, { label, runner }] = [connector.identity, connector];
   const ended = new AbortController();
   const signal = AbortSignal.any([stopping.signal, ended.signal]);
-  const watch = setInterval(() => fleet.isLeader?.() === false && ended.abort(), POLL_MS);
+  const watch = fleet.isLeader && setInterval(() => fleet.isLeader!() || ended.abort(), POLL_MS);
   const scopes = fleetHaltScopes(definition.name);
   const waitWhileHalted = async (): Promise<void> => {
     signal.throwIfAborted();
-    while (describeActiveHalts(how.home, scopes).length > 0) await sleep(POLL_MS, undefined, { signal });
+    while (describeActiveHalts(how.home, scopes).length > 0) {
+      connector.markProgress();
+      await sleep(POLL_MS, undefined, { signal });
+    }
   };
   const defer: Transfer['defer'] = (close) => {
     const closeIgnoringErrors = (): void => void close().catch(() => {}); // the connection may be broken already
@@ -116,7 +108,7 @@ async function runSession(
     const { promise: failed, reject: fail } = Promise.withResolvers<never>();
     const warn = (detail: string): void => report(context, 'warn', detail);
     const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted: waitWhileHalted, defer, warn };
-    await unlessAborted(Promise.race([run(transfer), failed]), signal);
+    await unlessAborted(Promise.race([runner.run(transfer), failed]), signal);
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {

@@ -88,7 +88,18 @@ export interface FleetTopic {
   readonly idempotencyField?: string;
 }
 
-export type Sink = KafkaTopic | JetStreamTopic;
+/** What a Kafka sink accepts besides its topic. */
+export interface KafkaSinkOptions {
+  /**
+   * How keys map to partitions: as in Kafka's own producer (`kafka`), or as in Skein 0.3.0 (`legacy`). A change moves keys to
+   * other partitions. Default: what the sink has used so far, or `kafka` for a new one.
+   */
+  readonly partitioner?: 'kafka' | 'legacy';
+}
+
+export type Partitioner = NonNullable<KafkaSinkOptions['partitioner']>;
+export type KafkaSink = KafkaTopic & KafkaSinkOptions;
+export type Sink = KafkaSink | JetStreamTopic;
 export type Source = KafkaSource | JetStreamSource | FleetTopic;
 
 export interface TopicRecord {
@@ -113,7 +124,19 @@ export interface Session {
 /** Resolves once the loss of unread records is durably reported. `what` names them. */
 export type ReportGap = (what: string) => Promise<void>;
 
-/** Resolves once the broker has stored every record. */
-export type Publish = (
-  records: readonly { id: string; key: string; value: string; headers: Record<string, string> }[],
-) => Promise<void>;
+export interface SinkRecord {
+  /** The id of the output. */
+  readonly id: string;
+  readonly key: string;
+  readonly value: string;
+  readonly headers: Readonly<Record<string, string>>;
+}
+
+export interface Outcomes {
+  readonly stored: (record: SinkRecord) => void;
+  /** The broker would refuse this record again, but not the others. Those that follow it wait for the promise. */
+  readonly refused: (record: SinkRecord, reason: string) => Promise<void>;
+}
+
+/** Publishes records in the order of their key, and reports the outcome of each. If it rejects, those without one remain. */
+export type Publish = (records: readonly SinkRecord[], outcomes: Outcomes) => Promise<void>;

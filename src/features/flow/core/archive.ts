@@ -28,6 +28,7 @@ export const RELEASE_READ = '#release ';
 export const RANGE_TABLE = 'output-range';
 /** The key of the timer and of the read that delete what has expired. */
 export const EXPIRY = '#expiry';
+export const TRIM = '#trim';
 
 export const KEEP_OUTPUTS = 100_000;
 export const KEEP_RESULTS_MS: number = 24 * 60 * 60 * 1000; // as long as an idempotency key
@@ -50,6 +51,13 @@ export interface NumberedOutput {
 export interface OutputRange {
   readonly first: number;
   readonly last: number;
+}
+
+/** A request to the flow actor, which allows `keepOutputs` to delete the outputs up to the number `through`. */
+export interface OutputRelease {
+  readonly do: 'release-outputs';
+  readonly key: '';
+  readonly through: number;
 }
 
 /** How one agent finished an input. Its key is `<id>/<agent>`. */
@@ -81,10 +89,13 @@ export class Archive {
   readonly #keepOutputs: number;
   readonly #keepResultsMs: number;
   #range = NO_OUTPUTS;
+  /** Later outputs are not deleted. It is not stored, because the fleet may have other sinks after a restart. */
+  #released: number;
   /** Whether the expiry timer or its read is pending. It starts as true, because the actor sets the timer when it loads. */
   #isSweeping = true;
 
-  constructor(keepOutputs: number = KEEP_OUTPUTS, keepResultsMs: number = KEEP_RESULTS_MS) {
+  constructor(keepOutputs: number = KEEP_OUTPUTS, keepResultsMs: number = KEEP_RESULTS_MS, holdsOutputs = false) {
+    this.#released = holdsOutputs ? 0 : Infinity;
     this.#keepOutputs = keepOutputs;
     this.#keepResultsMs = keepResultsMs;
   }
@@ -109,6 +120,18 @@ export class Archive {
     const number = this.#range.last + 1;
     out.put(OUTPUT_TABLE, outputKey(number), { number, message } as unknown as Json);
     this.#trim(number, out);
+  }
+
+  releaseOutputs(through: number, now: Millis, out: ColdEffects): void {
+    this.#released = through;
+    this.trimReleased(now, out);
+  }
+
+  /** Deletes a page of the outputs that were held. Handles the timer `TRIM`, which it sets if more remain. */
+  trimReleased(now: Millis, out: ColdEffects): void {
+    const { last } = this.#range;
+    if (this.#lastExpired(last) >= this.#range.first) this.#trim(last, out);
+    if (this.#lastExpired(last) >= this.#range.first) out.timer(TRIM, now + 1);
   }
 
   putResult(id: Id, agent: string, result: ResultRecord, now: Millis, out: ColdEffects, parent?: string): void {
@@ -151,7 +174,7 @@ export class Archive {
   /** Handles the timer `EXPIRY`. The actor also sets that timer when it loads, because the limits may have been lowered. */
   sweep(now: Millis, out: ColdEffects): void {
     const { first, last } = this.#range;
-    if (last - first >= this.#keepOutputs) {
+    if (this.#lastExpired(last) >= first) {
       this.#trim(last, out);
       return out.timer(EXPIRY, now + 1);
     }
@@ -194,9 +217,13 @@ export class Archive {
     if (keepMs !== Infinity) out.timer(EXPIRY, Math.max(oldest + keepMs, now + Math.min(keepMs, SWEEP_EVERY_MS)));
   }
 
+  #lastExpired(last: number): number {
+    return Math.min(last - this.#keepOutputs, this.#released);
+  }
+
   #trim(last: number, out: ColdEffects): void {
     let { first } = this.#range;
-    const until = Math.min(last - this.#keepOutputs, first + DELETES_MAX);
+    const until = Math.min(this.#lastExpired(last), first + DELETES_MAX);
     for (; first <= until; first++) out.put(OUTPUT_TABLE, outputKey(first), null);
     this.#setRange(first, last, out);
   }

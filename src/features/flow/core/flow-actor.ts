@@ -27,7 +27,17 @@ import { unpackTrace } from '../../../core/ports/index.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
-import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RELEASE_READ, RESULT_AGE_TABLE, RESULT_HOLD_TABLE, RESULT_TABLE } from './archive.ts';
+import {
+  EXPIRY,
+  OUTPUT_TABLE,
+  type OutputRelease,
+  RANGE_TABLE,
+  RELEASE_READ,
+  RESULT_AGE_TABLE,
+  RESULT_HOLD_TABLE,
+  RESULT_TABLE,
+  TRIM,
+} from './archive.ts';
 import { Arrivals } from './arrivals.ts';
 import { BREAKER_TABLE } from './breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
@@ -259,8 +269,9 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     }
   }
 
-  #report(report: Report, context: Context, out: ColdEffects): void {
+  #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
     if (report.do === 'erase') this.#erasure.handle(report, context, out);
+    else if (report.do === 'release-outputs') this.#work.archive.releaseOutputs(report.through, context.now, out);
     else this.#runs.report(report, context, out);
   }
 
@@ -294,6 +305,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const { now } = context;
     if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
     if (timer === EXPIRY) return work.archive.sweep(now, out);
+    if (timer === TRIM) return work.archive.trimReleased(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);

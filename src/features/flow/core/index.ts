@@ -19,7 +19,15 @@ export {
   decisionEntry,
   findUndecidable,
 } from './approvals.ts';
-export { OUTPUT_TABLE, outputKey, RESULT_TABLE, type ResultRecord, type NumberedOutput } from './archive.ts';
+export {
+  KEEP_OUTPUTS,
+  OUTPUT_TABLE,
+  type OutputRelease,
+  outputKey,
+  RESULT_TABLE,
+  type ResultRecord,
+  type NumberedOutput,
+} from './archive.ts';
 export {
   type Charge,
   ChargeIntent,

@@ -69,6 +69,8 @@ export interface FlowActorOptions extends FlowPlan {
   readonly slo?: number | null;
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
+  /** Whether outputs are deleted only after an `OutputRelease`. */
+  readonly holdsOutputs?: boolean | undefined;
   readonly keepResultsMs?: number | undefined;
   /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly namesSenders?: boolean;
@@ -141,7 +143,7 @@ export class Workload implements Lifecycle {
       (id) => this.items.hasCausedBy(id) || this.waits.hasSignals(id) || this.partition?.spans.isOpen(id) === true,
     );
     this.calls = new Calls(this.items);
-    this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
+    this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
     for (const agent of agents)

@@ -1,14 +1,14 @@
 /** `skein status` for a cluster: its nodes, partitions, queues, halts, budgets and policy. */
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import type { FleetStatus, NodeRow } from '../../../operations/index.ts';
-import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
-import { attentionLines } from '../home/status.ts';
+import { attentionLines, connectorLines } from '../home/status.ts';
 
 type BudgetStatus = NonNullable<FleetStatus['flow']['status']['budget']>;
 
 export function clusterText(status: FleetStatus, style: Style): string[] {
-  const { flow, database, partitions, policy, attention, nodes } = status;
+  const { flow, database, partitions, policy, attention, nodes, vitals } = status;
   return [
     [
       `${style.paint('strong', `fleet ${flow.name}`)}  ${clean(database)}, ${plural(partitions.length, 'partition')}, ` +
@@ -18,7 +18,9 @@ export function clusterText(status: FleetStatus, style: Style): string[] {
     nodeLines(nodes, style),
     flowTable([flow], style, [flow.name]),
     agentTable(flow, style),
+    connectorLines(new Map([[flow.name, vitals]]), style),
     budgetLines(flow.status, style),
+    [`${style.paint('strong', 'store')}  ${bytes(vitals.storeBytes)}`],
   ].flatMap((lines, i) => (i === 0 || lines.length === 0 ? lines : ['', ...lines]));
 }
 

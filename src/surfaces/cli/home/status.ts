@@ -2,9 +2,10 @@
  * Renders the part of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's own memory and shard are
  * not listed separately.
  */
+import type { FleetVitals } from '../../../features/fleet/index.ts';
 import { FLOW_HOST, owningFleet } from '../../../operations/host-names.ts';
 import type { Attention, HostRow, HostsStatus } from '../../../operations/index.ts';
-import { type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
+import { bytes, type Cell, clean, type Style, symbol, table } from '../../shared/terminal.ts';
 import { agentTable, flowTable } from '../commands/flow.ts';
 import { shardLines } from '../shards/text.ts';
 
@@ -25,6 +26,11 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
     attentionLines(attention, fleets, style),
     flows.length === 0 ? [] : flowTable(flows, style, fleets),
     flows.length === 1 ? agentTable(flows[0]!, style) : [],
+    connectorLines(status.vitals, style),
+    section(
+      'stores',
+      Array.from(status.vitals, ([name, { storeBytes }]) => [{ text: name }, { text: bytes(storeBytes) }]),
+    ),
     shards.length === 0 ? [] : shardLines({ shards, health, unreadable: [] }, style),
     section(
       'memories',
@@ -56,6 +62,19 @@ export function attentionLines(attention: readonly Attention[], fleets: readonly
     ];
   });
   return [style.paint('strong', 'needs attention'), ...[...new Map(entries.map((one) => [one.join(), one])).values()].flat()];
+}
+
+/** The sources and sinks of these fleets. */
+export function connectorLines(vitals: ReadonlyMap<string, FleetVitals>, style: Style): string[] {
+  const rows = [...vitals].flatMap(([fleet, { connectors }]) =>
+    connectors.map(({ role, topic, lag, failing }): Cell[] => [
+      { text: clean(`${vitals.size > 1 ? `${fleet}: ` : ''}${role} ${topic}`) },
+      { text: String(lag ?? 'unknown') },
+      failing ? { text: 'failing', tone: 'alarm' } : { text: 'ok' },
+    ]),
+  );
+  const head = ['sources and sinks', 'lag', 'state'].map((text): Cell => ({ text, tone: 'dim' }));
+  return rows.length === 0 ? [] : table(style, [head, ...rows], [0], 0);
 }
 
 function hostCells(name: string, { state, pid, asOf }: HostRow): Cell[] {

@@ -89,6 +89,22 @@ export const FleetDetail = Type.Object(
         { title: 'FleetAgent' },
       ),
     ),
+    connectors: Type.Array(
+      Type.Object(
+        {
+          name: Text,
+          role: Type.Enum(['source', 'sink']),
+          topic: Text,
+          lag: Type.Union([Count, Type.Null()], { description: 'The records that it has yet to pass, or null if unknown' }),
+          failing: Type.Boolean(),
+          cause: MaybeText,
+          stalledSeconds: Type.Number({ description: 'How long it has had a lag without moving a record' }),
+        },
+        { title: 'FleetConnector' },
+      ),
+      { description: 'The sources and sinks, while the fleet runs them' },
+    ),
+    storeBytes: MaybeCount,
     nodes: Type.Array(
       Type.Object({ name: Text, state: Type.Enum(['up', 'draining', 'dead']), machine: Text, labels: Texts, startedAt: Count }),
     ),

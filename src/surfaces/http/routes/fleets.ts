@@ -61,13 +61,16 @@ export const FLEET_ROUTES: readonly Route[] = [
     id: 'getFleet',
     method: 'GET',
     path: '/fleets/:fleet',
-    summary: 'Read the agents, queues, budgets, canaries, nodes and partitions of a fleet or flow',
+    summary: 'Read the agents, queues, budgets, canaries, sources, sinks, nodes and partitions of a fleet or flow',
     role: 'viewer',
     live: 1000,
     params: Type.Object({ fleet: Type.String() }),
     response: FleetDetail,
-    handle: async ({ context, params }) =>
-      describeFleet(await requireFleet(await context.deployments.forFleet(params.fleet), params.fleet)),
+    async handle({ context, params }) {
+      const fleet = await requireFleet(await context.deployments.forFleet(params.fleet), params.fleet);
+      const described = await describeFleet(fleet);
+      return { ...described, ...(await fleet.vitals(described.state !== 'stopped')) };
+    },
   }),
   route({
     id: 'getFleetSeries',

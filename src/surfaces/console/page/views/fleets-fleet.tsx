@@ -54,8 +54,10 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
           counter('Completed', 'completed'),
           counter('Failed', 'failed', 'bad'),
           ...budgetStats(one.budget).map((stat) => ({ ...stat, href: messagesLink(name) })),
+          { label: 'Store', value: formatBytes(one.storeBytes) },
         ]}
       />
+      {one.connectors.length > 0 && renderConnectors(one)}
     </>
   );
   const isMissing = fleet.problem?.status === 404;
@@ -105,6 +107,27 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
     return { label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) };
   };
   return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', formatInteger)])];
+}
+
+function formatBytes(bytes: number | null): string {
+  if (bytes === null) return '–';
+  const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
+  return `${Number((bytes / 1000 ** power).toPrecision(3))} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
+}
+
+function renderConnectors({ connectors }: Fleet): View {
+  const columns: readonly Column<Fleet['connectors'][number]>[] = [
+    { title: 'Topic', cell: ({ topic }) => topic },
+    { title: 'Role', cell: ({ role }) => role },
+    { title: 'State', cell: ({ failing }) => (failing ? badge('failing', 'bad') : badge('ok', 'ok')) },
+    { title: 'Lag', kind: 'number', cell: ({ lag }) => count(lag) },
+    { title: 'Cause', kind: 'wide', cell: ({ cause }) => cause },
+  ];
+  return (
+    <Panel title="Sources and sinks">
+      <Table label="Sources and sinks" rows={connectors} columns={columns} />
+    </Panel>
+  );
 }
 
 function renderCluster({ nodes, partitions }: Fleet): View {
