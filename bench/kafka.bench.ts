@@ -43,7 +43,7 @@ export default async function kafkaBench({ rounds = 5, batches = 10 } = {}): Pro
   }
 }
 
-/** A source's time includes joining its consumer group. */
+/** A source's time includes connecting to the broker. */
 async function measure(orders: readonly { n: number }[][], sources: readonly KafkaTopic[]): Promise<number> {
   const home = mkdtempSync(join(tmpdir(), 'skein-bench-kafka-'));
   const [count, seen, all] = [orders.length * BATCH, new Set<number>(), Promise.withResolvers<void>()];

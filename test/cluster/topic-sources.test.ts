@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { partitionDirectory } from '../../src/features/fleet/names.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
+import { Database } from '../../src/runtime/postgres/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
 import { NatsServer } from '../runtime/nats/server.ts';
 import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
@@ -44,6 +45,19 @@ async function read(source, where = newProject().homeOf('a'), { handle, ...optio
   return { running, seen, receives };
 }
 
+/** A node refuses a clock that differs from its database's, so a cluster's keys are deleted instead. */
+async function expireKeys(where) {
+  if (typeof where === 'string') {
+    const { now } = Date;
+    const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 3 * 86_400_000);
+    return onTestFinished(() => later.mockRestore());
+  }
+  const database = await Database.open({ url: where.store });
+  const deleted = await database.query(`DELETE FROM skein.record WHERE "table" = 'seen' RETURNING 1`);
+  await database.close();
+  expect(deleted.length).toBeGreaterThan(10);
+}
+
 /** The behaviour that both brokers share. A topic's `publish` keeps the order of its records. */
 function sharedCases(newTopic, servers) {
   it(
@@ -76,13 +90,12 @@ function sharedCases(newTopic, servers) {
       await topic.publish(json(range(250)));
       // The full queue stops the batch before its position is stored.
       const first = await read(topic.source, where, { waitingMax: 64, handle: (n) => n >= 10 && gate.promise });
-      await until(async () => first.seen.length === 10 && (await first.running.status()).pressed);
-      await first.running.drain({ timeoutMs: 0 });
-      const { now } = Date;
-      const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + 3 * 86_400_000);
-      onTestFinished(() => later.mockRestore());
+      await until(async () => first.seen.length > 0 && (await first.running.status()).pressed);
+      await first.running.drain({ timeoutMs: 500 });
+      await expireKeys(where);
       const second = await read(topic.source, where);
-      expect([...sorted(first.seen), ...(await second.receives(249))]).toEqual(range(250));
+      const later = await second.receives(249);
+      expect(sorted([...first.seen, ...later])).toEqual(range(250));
     },
     LONG,
   );

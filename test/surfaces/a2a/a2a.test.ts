@@ -170,6 +170,7 @@ describe('skein a2a', () => {
     ['an oversized request', 'application/json', JSON.stringify({ text: 'x'.repeat(2 ** 20) }), 413, -32_600],
     ['an oversized request of unknown length', 'application/json', new Blob(['x'.repeat(2 ** 20 + 1)]), 413, -32_600],
     ['malformed JSON', 'application/json', '{"id":', 200, -32_700],
+    ['an integer that would be rounded', 'application/json', '{"id":1,"params":[9007199254740993]}', 200, -32_602],
     ['another content type', 'text/plain', '{}', 200, -32_005],
     [
       'an unknown method',

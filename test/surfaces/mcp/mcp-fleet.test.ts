@@ -52,6 +52,12 @@ describe('skein mcp --fleet', { timeout: 120_000 }, () => {
       expect(await mcp.raw(name, input)).toMatchObject({ isError: true, content: [{ text: expect.stringContaining(text) }] });
   });
 
+  it('refuses an integer that would be rounded', async () => {
+    await expect(mcp.raw('send_refund', { data: { amount: JSON.rawJSON('9007199254740993') } })).rejects.toThrow(
+      'would be rounded',
+    );
+  });
+
   it('is denied or held by the policy', async () => {
     expect(await mcp.refund(5000)).toMatchObject({ state: 'denied', error: expect.stringContaining('too-much') });
     const held = await mcp.refund(60);

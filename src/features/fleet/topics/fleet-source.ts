@@ -21,23 +21,24 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
   if (!log.types.includes(contract.type))
     throw new InvalidOptionError(`${contract.type} is not an output of the fleet ${fleet}; add it to "outputs" in fleet()`);
   const stored = positions.get(0);
-  const cursor = await log.start(name, stored === undefined && from === 'latest' ? from : undefined);
+  const range = async (): Promise<FlowStatus['outputs']> => (await connection.request<FlowStatus>({ op: 'status' })).outputs;
+  let cursor = await log.start(name, undefined);
+  // A subscription that has already read an output continues there.
+  if (stored === undefined && from === 'latest' && cursor === Math.max(0, (await range()).first - 1))
+    cursor = await log.start(name, from);
   // The cursor moves before the position does, so it is behind only if the other fleet has lost its recent data.
   const wasReset = stored !== undefined && cursor + 1 < stored.next;
   if (wasReset) await session.reportGap(`the fleet was restored or recreated, and is read again from output ${cursor + 1}`);
   const next = stored === undefined || stored.isShared || wasReset ? cursor + 1 : stored.next;
   let position = { partition: 0, log: fleet, epoch: (stored?.epoch ?? 0) + Number(wasReset), next, time: 0 };
-  session.measureLag(async () => {
-    const { outputs } = await connection.request<FlowStatus>({ op: 'status' });
-    return Math.max(0, outputs.last + 1 - position.next);
-  });
+  session.measureLag(async () => Math.max(0, (await range()).last + 1 - position.next));
   while (!signal.aborted) {
     await positions.save([position]);
     const page = await log.read(position.next - 1, true, signal);
+    // A quick restart of the other fleet does not end this session, and it may have been restored meanwhile.
+    if ((await log.start(name, undefined)) + 1 < position.next) return;
     if (page.length === 0) {
       session.onHealthy();
-      // A restart of the other fleet is too short to end this session, and it may have been restored meanwhile.
-      if ((await log.start(name, undefined)) + 1 < position.next) return;
       continue;
     }
     // `follows` is the number that must have been read for no expired output to be missed.

@@ -94,7 +94,7 @@ function createSender(
     const key = `${name}/${id}`;
     const options: SendOptions = { traceparent, origin: positions.origin(raw.partition, raw.offset) };
     const reject = (error: unknown): Promise<unknown> => {
-      const why = mayStore ? errorMessage(error).toWellFormed() : `expected a record that matches ${contract.type}`;
+      const why = mayStore ? errorMessage(error).toWellFormed() : describeWithoutData(source, error);
       const copy = mayStore && (raw.value?.length ?? 0) <= KEPT_BYTES_MAX ? copyForRetry(source, raw, error) : {};
       const invalid = { type: contract.type, problem: `${label}, ${position} is invalid: ${why}`, text: '', ...copy };
       return fleet.methods.send(InvalidRecord, invalid, { ...options, key: `invalid/${key}` });
@@ -116,6 +116,14 @@ function createSender(
         .send(contract, data, { ...options, key: identity === undefined ? key : `${contract.type}/${JSON.stringify(identity)}` })
         .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)));
   };
+}
+
+/** An error's own message may quote the record. */
+function describeWithoutData(source: Source, error: unknown): string {
+  if (hasDecoder(source)) return `expected decode to return data that matches ${source.contract.type}`;
+  return error instanceof RangeError
+    ? 'it has a number that would be rounded'
+    : `expected JSON that matches ${source.contract.type}`;
 }
 
 /** Plain JSON stays readable as `text`. A record that needs `decode` or has an inexact number is kept whole. */

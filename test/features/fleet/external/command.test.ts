@@ -44,6 +44,7 @@ describe('command()', { timeout: 60_000 }, () => {
     [sh('exit 65'), 1, 'exited with code 65'],
     [['skein-no-such-program'], 1, 'the program was not found'],
     [['echo', 'hello'], 1, 'did not answer with JSON'],
+    [['echo', '{"text":"","id":9007199254740993}'], 1, 'would be rounded'],
     [['echo', '{"text":1}'], 1, '/text'],
     [['true'], 1, 'gave no result'],
     [['yes'], 1, 'wrote more than 16777216 bytes'],

@@ -66,6 +66,22 @@ describe('http()', { timeout: 60_000 }, () => {
   });
 });
 
+it.each([
+  ['{"data":{"text":"a","id":9007199254740993}}', 'would be rounded'],
+  ['{"data":{"text":"a"},"metadata":{"at":9007199254740993}}', '"text":"a"'],
+])('a2a() refuses an integer that would be rounded only in the data of %s', { timeout: 60_000 }, async (part, outcome) => {
+  const url = await listen(async (request, response) => {
+    const supportedInterfaces = [{ url: `${url}/rpc`, protocolBinding: 'JSONRPC', protocolVersion: '1.0' }];
+    if (request.method === 'GET') return response.end(JSON.stringify({ name: 'test', version: '1', supportedInterfaces }));
+    const { id } = JSON.parse(await readText(request));
+    return response.end(
+      `{"jsonrpc":"2.0","id":${id},"result":{"message":{"messageId":"m","role":"ROLE_AGENT","parts":[${part}]}}}`,
+    );
+  });
+  const app = await serving(a2a(url));
+  expect(await app.call(Ask, { text: '' }).then(JSON.stringify, String)).toContain(outcome);
+});
+
 describe.each(['JSONRPC', 'HTTP+JSON'])("a2a() with the SDK's server over %s", { timeout: 60_000 }, (protocolBinding) => {
   /** `act` gets the text of the message, and functions that publish events. */
   async function server(act) {

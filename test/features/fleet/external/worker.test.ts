@@ -120,6 +120,7 @@ describe.skipIf(!hasPython)('a Python worker (needs python3)', { timeout: 60_000
 describe('a worker that breaks the protocol', { timeout: 60_000 }, () => {
   it.each([
     ['starting up', 2, 'must be JSON lines'],
+    ['{"type":"done","id":"1","result":9007199254740993}', 1, 'would be rounded'],
     ['{"type":"done","id":"7"}', 2, 'must be JSON lines'],
     ['{"type":"shout","id":"1"}', 1, 'unknown type "shout"'],
     ['{"type":"sleep","id":"1","ms":1}', 1, 'without an unused integer'],
