@@ -54,7 +54,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     return { cluster, running };
   }
 
-  it.each(['embedded', 'clustered'])('of an %s fleet passes refused outputs, whose retry publishes them', async (mode) => {
+  it.each(['embedded', 'clustered'])('(%s) passes refused outputs, whose retry publishes them', async (mode) => {
     const { nats, streams, add, keys } = await newServer();
     await add('out', { max_msg_size: 5000 });
     const { running } = await deploy(mode, shop([{ nats, subject: 'out' }]));
@@ -72,7 +72,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     expect(await details(running)).toEqual([expect.stringContaining('output 4')]);
   });
 
-  it.each(['embedded', 'clustered'])('of an %s fleet shows its outage, and keeps more than keepOutputs', async (mode) => {
+  it.each(['embedded', 'clustered'])('(%s) shows its outage, and keeps more than keepOutputs', async (mode) => {
     const { nats, add, keys } = await newServer();
     await add('fast');
     const sinks = ['late', 'fast'].map((subject) => ({ nats, subject, name: subject }));
@@ -138,7 +138,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     const running = await embed(shop([{ nats, subject: 'out' }], { agents: [answer] }), newProject().homeOf('a'));
     for (const user of ['u1', 'u2']) await running.call(Ask, { user });
     await until(async () => (await details(running)).length === 2);
-    await running.eraseUser('u1');
+    await running.forgetUser('u1');
     expect(await details(running)).toEqual([expect.stringContaining('output 2')]);
   });
 });

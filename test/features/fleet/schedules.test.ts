@@ -66,6 +66,15 @@ test('a schedule continues after a clock that was days ahead is corrected', asyn
   expect(await ticksAt([100, 101, 0, 2])).toEqual([100, 0, 1]);
 });
 
+test('a schedule that has to wait for a clock that was ahead says so once, and one that misses no tick is silent', async () => {
+  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  expect(await ticksAt([1, 2.25, 2, 0])).toEqual([1]);
+  expect(warn.mock.calls.map(([text]) => String(text)).filter((text) => text.includes('the schedule'))).toEqual([
+    expect.stringMatching(/clock\.event\.tick\.v1 waits until .*:45:.*, because the clock was once ahead/),
+  ]);
+});
+
 test('real time drives a schedule without a gap or a repeat across a restart', async ({ annotate }) => {
   await annotate('waits for two ticks of a second each');
   const { ticks, definition } = clock({ cron: '* * * * * *' });

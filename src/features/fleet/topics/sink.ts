@@ -22,8 +22,8 @@ export class SinkRunner {
   readonly #sink: Sink;
   readonly #name: string;
   readonly #fleet: StartedFleet;
-  /** The ids of the finished outputs beyond the cursor. One partition of a topic may fail while the others store their records. */
-  readonly #finished = new Set<string>();
+  /** The numbers of finished outputs, until the cursor passes them. One partition may fail while the others store their records. */
+  readonly #finished = new Set<number>();
   #partitioner: Partitioner | undefined;
 
   constructor(sink: Sink, name: string, fleet: StartedFleet) {
@@ -46,6 +46,7 @@ export class SinkRunner {
     let cursor = await log.start(name, undefined);
     const publish = await openPublisher(sink, transfer, this.#partitioner);
     while (!signal.aborted) {
+      for (const number of this.#finished) if (number <= cursor) this.#finished.delete(number);
       const page = await log.read(cursor, true, signal);
       if (page.length > 0) await this.#publishPage(page, cursor, publish, transfer);
       cursor = page.at(-1)?.number ?? cursor;
@@ -63,13 +64,13 @@ export class SinkRunner {
       const problem = `${label} has a gap: outputs ${first} to ${follows} were deleted before they were published`;
       await this.#storeLetter(`gap/${name}/${sha256Hex(problem)}`, { sink: name, problem }, transfer);
     }
-    const isOpen = ({ message }: LoggedOutput): boolean => message.type === contract.type && !this.#finished.has(message.id);
+    const isOpen = ({ number, message }: LoggedOutput): boolean => message.type === contract.type && !this.#finished.has(number);
     const open = new Map(page.filter(isOpen).map((output) => [output.message.id as string, output]));
     try {
       await publish(
         Array.from(open.values(), ({ message }) => toRecord(this.#sink, message)),
         {
-          stored: ({ id }) => void this.#finished.add(id),
+          stored: ({ id }) => void this.#finished.add(open.get(id)!.number),
           refused: async ({ id }, reason) => {
             const { number, message } = open.get(id)!;
             const { type, data, traceparent } = message;
@@ -77,7 +78,7 @@ export class SinkRunner {
             const problem = `${label} could not publish output ${number}: ${reason}`;
             const letter = { sink: name, problem, output, ...(this.#partitioner && { partitioner: this.#partitioner }) };
             await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
-            this.#finished.add(id);
+            this.#finished.add(number);
           },
         },
       );
@@ -85,7 +86,6 @@ export class SinkRunner {
       const firstOpen = page.findIndex(isOpen);
       const passed = firstOpen < 0 ? page : page.slice(0, firstOpen);
       if (passed.length > 0) await this.#fleet.log.acknowledge(name, passed.at(-1)!.number);
-      for (const { message } of passed) this.#finished.delete(message.id);
     }
   }
 
