@@ -40,7 +40,7 @@ export class Measurement {
     if (this.#pending !== null || startedAt - this.#endedAt < Math.max(ageMsMax, this.#restMs)) return;
     const store = (value: number | null): void => {
       [this.#value, this.#pending, this.#endedAt] = [value, null, performance.now()];
-      this.#restMs = this.#restFactor * (this.#endedAt - startedAt);
+      this.#restMs = value === null ? 0 : this.#restFactor * (this.#endedAt - startedAt);
     };
     this.#pending = this.#measure().then(store, () => store(null));
   }
