@@ -116,7 +116,7 @@ export {
   idempotencyKeyForName,
 } from './client.ts';
 export { calledId, warnOfConflict } from './key-conflict.ts';
-export { ambiguousId, findByChosenId, findRecipient, type IdLookup } from './chosen-ids.ts';
+export { ambiguousId, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
 export type { Input } from './input.ts';
@@ -170,17 +170,10 @@ export {
 } from './stream-events.ts';
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
-export { acceptSpend, aiUsage, asObserved, type ModelUsage, type TokenPrice } from './usage.ts';
+export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
 export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
-export {
-  failRunningStep,
-  noteStepInput,
-  tokensSpentInStep,
-  hasRefusedOperation,
-  runningStep,
-  spendSeparately,
-} from './step-runner.ts';
+export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';
 export type {
   ActCounts,
