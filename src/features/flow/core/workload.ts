@@ -33,6 +33,7 @@ import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, namesUsers, offerersByType, receivedTypes } from './plan.ts';
+import { ColdRetained } from './cold-retained.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
 import type { FlowMessage } from './run-payload.ts';
@@ -68,6 +69,8 @@ export interface FlowActorOptions extends FlowPlan {
   readonly slo?: number | null;
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
+  /** Whether outputs are deleted only after an `OutputRelease`. */
+  readonly holdsOutputs?: boolean | undefined;
   readonly keepResultsMs?: number | undefined;
   /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly namesSenders?: boolean;
@@ -91,6 +94,7 @@ export class Workload implements Lifecycle {
   readonly consumers: ReturnType<typeof consumersByAgent>;
   readonly items: Items;
   readonly waits: Waits;
+  readonly coldRetained: ColdRetained;
   readonly calls: Calls;
   readonly archive: Archive;
   readonly approvals: Approvals;
@@ -134,8 +138,12 @@ export class Workload implements Lifecycle {
       remote: this.partition?.spans,
       wallClock: options.wallClock,
     });
+    this.coldRetained = new ColdRetained(
+      this.recovery.retained,
+      (id) => this.items.hasCausedBy(id) || this.waits.hasSignals(id) || this.partition?.spans.isOpen(id) === true,
+    );
     this.calls = new Calls(this.items);
-    this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
+    this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
     for (const agent of agents)
