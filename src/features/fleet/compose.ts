@@ -2,14 +2,14 @@
  * Translates a fleet definition into the options of a flow, the engine that runs it: the user's agents, the built-in system
  * agents, and the extra methods of a handler's context (memory, calls, mesh, feature flags). Does no I/O.
  */
-import { canonicalJson } from '../../core/kernel/index.ts';
+import { canonicalJson, parseExactJson } from '../../core/kernel/index.ts';
 import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
 import type { FlowPort } from '../flow/port.ts';
 import { callbackMethod } from './calls/callback-url.ts';
 import { flagMethod } from './flags/read.ts';
-import { agentAddress, partitionHost } from './names.ts';
+import { agentAddress, connectorName, partitionHost } from './names.ts';
 import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/context-methods.ts';
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
@@ -45,15 +45,15 @@ export function findShardSupport(agents: FleetDefinition['agents']): ShardSuppor
 
 /**
  * A record from a source (a Kafka topic or NATS subject) that does not match its contract. `text` is empty if the record was not
- * kept.
+ * kept as JSON. `record` then has its key, headers and bytes, if those were kept.
  */
-export const InvalidRecord: Contract<{ type: string; problem: string; text: string }> = defineContract(
+export const InvalidRecord: Contract<{ type: string; problem: string; text: string; record?: string }> = defineContract(
   'skein.event.invalid-record.v1',
-  Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String() }),
+  Type.Object({ type: Type.String(), problem: Type.String(), text: Type.String(), record: Type.Optional(Type.String()) }),
 );
 
 /**
- * The system agent that turns an invalid record into a dead letter. If the contract is later changed to accept the record,
+ * The system agent that turns an invalid record into a dead letter. If the contract or `decode` is later changed to accept it,
  * retrying the dead letter delivers it.
  */
 function sourceAgent(sources: FleetDefinition['sources']): Agent {
@@ -61,14 +61,47 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
   return defineAgent(
     'skein-source',
     { inputs: [InvalidRecord], outputs: [...contracts.values()], breaker: false },
-    ({ type, problem, text }, ctx) => {
+    async ({ type, problem, text, record }, ctx) => {
       try {
-        ctx.emit(contracts.get(type)!, JSON.parse(text));
+        const data =
+          record === undefined ? parseExactJson(text) : await (await import('./topics/decode.ts')).decodePacked(sources, record);
+        if (data !== undefined) ctx.emit(contracts.get(type)!, data);
       } catch {
         throw new NonRetryableError(problem);
       }
     },
   );
+}
+
+/** An output that the broker of the sink named `sink` has refused. Without `output`, it reports a gap. */
+export interface RefusedOutputData {
+  sink: string;
+  problem: string;
+  output?: { id: string; type: string; data: unknown; traceparent?: string };
+  partitioner?: 'kafka' | 'legacy';
+}
+
+export const RefusedOutput: Contract<RefusedOutputData> = defineContract(
+  'skein.event.refused-output.v1',
+  Type.Object({
+    sink: Type.String(),
+    problem: Type.String(),
+    output: Type.Optional(
+      Type.Object({ id: Type.String(), type: Type.String(), data: Type.Unknown(), traceparent: Type.Optional(Type.String()) }),
+    ),
+    partitioner: Type.Optional(Type.Union([Type.Literal('kafka'), Type.Literal('legacy')])),
+  }),
+);
+
+/**
+ * The system agent that offers a refused output to the broker again, and makes it a dead letter if it is still refused. So
+ * retrying the letter publishes it. During an outage it waits, as the sink does.
+ */
+function sinkAgent(parts: FleetParts, hasTopics: boolean): Agent {
+  return defineAgent('skein-sink', { inputs: [RefusedOutput], maxAttempts: Infinity, breaker: false }, async (refused, ctx) => {
+    if (!hasTopics) throw new NonRetryableError(refused.problem);
+    await (await import('./topics/sink.ts')).republish(parts, refused, ctx.signal);
+  });
 }
 
 export function composeFleet(parts: FleetParts, services: FleetServices): ComposedFleet {
@@ -83,15 +116,18 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     callAgent(remote),
     toolAgent(),
     ...(parts.sources.length > 0 ? [sourceAgent(parts.sources)] : []),
+    ...(parts.sinks.length > 0 ? [sinkAgent(parts, services.hasTopics === true)] : []),
     meshAgent(mesh, partition),
     ...(broker === undefined ? [] : [broker]),
-    ...(timetables.length > 0 ? [scheduleAgent(timetables)] : []),
+    ...(timetables.length > 0 ? [scheduleAgent(timetables, services.warn)] : []),
   ];
-  // Besides the user's inputs, the flow accepts the current time for its schedules, and invalid records from its sources.
+  // Besides the user's inputs, the flow accepts the current time for its schedules, invalid records from its sources, and the
+  // outputs that its sinks could not publish.
   const accepted = [
     ...inputs,
     ...(timetables.length > 0 ? [ClockReport] : []),
     ...(parts.sources.length > 0 ? [InvalidRecord] : []),
+    ...(parts.sinks.length > 0 ? [RefusedOutput] : []),
   ];
   return {
     options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
@@ -100,6 +136,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
       idleStateMs: parts.idleStateMs,
       // Every agent may emit `Learn`, the message behind `ctx.learn`, without declaring it.
       systemOutputs: [Learn],
+      holdsOutputs: parts.sinks.length > 0,
+      sinks: parts.sinks.map((sink) => connectorName(name, 'sink', sink)),
       // The fleet's own policy applies in addition to the active one.
       ...(policy === undefined ? {} : { restriction: policy }),
       extendContext(ctx, agent, beforeCommit) {

@@ -54,6 +54,8 @@ export interface FlowInternals {
   readonly systemOutputs?: readonly Contract[] | undefined;
   /** The `idleStateMs` of the fleet's retention. */
   readonly idleStateMs?: number | undefined;
+  /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
+  readonly holdsOutputs?: boolean | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
@@ -177,6 +179,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     slo: slo?.p95 ?? null,
     budget: budget === undefined ? undefined : (acceptPayload(budget, 'the budget') as Budget),
     keepOutputs,
+    holdsOutputs: options.holdsOutputs,
     keepResultsMs,
     idleStateMs: options.idleStateMs,
     namesSenders: fleet !== undefined,

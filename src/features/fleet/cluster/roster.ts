@@ -17,6 +17,8 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `expiry`: the requests that delete idle states and old entries of the user index.
  * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`.
  * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
+ * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
+ * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
  */
 export const FEATURES = [
   'user-addresses',
@@ -26,6 +28,8 @@ export const FEATURES = [
   'expiry',
   'compressed-journal',
   'cold-letters',
+  'source-positions',
+  'refused-outputs',
 ] as const;
 
 /** The fields of its row that a node writes itself. */

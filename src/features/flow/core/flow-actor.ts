@@ -27,7 +27,17 @@ import { unpackTrace } from '../../../core/ports/index.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
-import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RELEASE_READ, RESULT_AGE_TABLE, RESULT_HOLD_TABLE, RESULT_TABLE } from './archive.ts';
+import {
+  EXPIRY,
+  OUTPUT_TABLE,
+  type OutputRelease,
+  RANGE_TABLE,
+  RELEASE_READ,
+  RESULT_AGE_TABLE,
+  RESULT_HOLD_TABLE,
+  RESULT_TABLE,
+  TRIM,
+} from './archive.ts';
 import { Arrivals } from './arrivals.ts';
 import { BREAKER_TABLE } from './breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
@@ -43,6 +53,7 @@ import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './ite
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
 import { RESULT_READ } from './message-requests.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
+import { ORIGIN_TABLE, Origins } from './origins.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE } from './rate.ts';
 import { makeReceipt } from './receipt.ts';
@@ -136,6 +147,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   readonly #runs: Runs;
   readonly #erasure: Erasure;
   readonly #expiry: Expiry;
+  readonly #origins = new Origins();
 
   constructor(options: FlowActorOptions) {
     const problems = findPlanProblems(options);
@@ -168,6 +180,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === SERIES_TABLE) work.series.load(key, value);
       else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
       else if (table === RATE_TABLE) rates.set(key, value);
+      else if (table === ORIGIN_TABLE) this.#origins.load(key, value);
       else if (table === RANGE_TABLE) work.archive.load(value);
       else if (table === STATEFUL_TABLE) runs.states.load(key);
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
@@ -262,9 +275,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     }
   }
 
-  #report(report: Report, context: Context, out: ColdEffects): void {
+  #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
     if (report.do === 'erase') this.#erasure.handle(report, context, out);
     else if (report.do === 'expire') this.#expiry.handle(report, context.now, out);
+    else if (report.do === 'release-outputs') this.#work.archive.releaseOutputs(report.through, context.now, out);
     else this.#runs.report(report, context, out);
   }
 
@@ -298,6 +312,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const { now } = context;
     if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
     if (timer === EXPIRY) return work.archive.sweep(now, out);
+    if (timer === TRIM) return work.archive.trimReleased(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
@@ -454,8 +469,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
+    const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(openReceipt(first));
+    if (isRead) return out.answer(id);
     // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);

@@ -69,6 +69,8 @@ export interface FlowActorOptions extends FlowPlan {
   readonly slo?: number | null;
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
+  /** Whether outputs are deleted only after an `OutputRelease`. */
+  readonly holdsOutputs?: boolean | undefined;
   readonly keepResultsMs?: number | undefined;
   /** How long a state is kept after its last message. Default: without a limit. */
   readonly idleStateMs?: number | undefined;
@@ -145,7 +147,7 @@ export class Workload implements Lifecycle {
       (id) => this.items.hasCausedBy(id) || this.waits.hasSignals(id) || this.partition?.spans.isOpen(id) === true,
     );
     this.calls = new Calls(this.items);
-    this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
+    this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
     for (const agent of agents)
