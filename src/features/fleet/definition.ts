@@ -1,7 +1,7 @@
 /** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
-import { retentionRule } from '../../runtime/embedded/store/retention.ts';
+import { RETENTION_RULES } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
 import type { Agent } from '../flow/open.ts';
 import { findPlanProblems } from '../flow/core/index.ts';
@@ -14,6 +14,7 @@ import { FLEET_BRAND } from './brand.ts';
 import { composeFleet, findShardSupport } from './compose.ts';
 import { aFleetName } from './names.ts';
 import { aSchedule, Timetable } from './schedules/schedules.ts';
+import type { Source } from './topics/types.ts';
 import type { FleetDefinition, FleetMemoryOptions, FleetOptions } from './types.ts';
 
 // A fleet offers its contracts to other processes as one shard, and a shard has at most this many capabilities.
@@ -42,15 +43,15 @@ export function fleet(options: FleetOptions): FleetDefinition {
       (value) => typeof value === 'string' || value instanceof URL,
     ),
     schedules: is.listOf(aSchedule, 0, 256),
-    sources: is.listOf(aTopic('kafka', 'nats', 'fleet'), 0, 64),
-    sinks: is.listOf(aTopic('kafka', 'nats'), 0, 64),
+    sources: is.listOf(aTopic('source'), 0, 64),
+    sinks: is.listOf(aTopic('sink'), 0, 64),
     flags: is.listOf(aFlag, 0, 256),
     budget: DEFINITION_RULES.budget,
     slo: DEFINITION_RULES.slo,
     keepOutputs: DEFINITION_RULES.keepOutputs,
     keepResultsMs: DEFINITION_RULES.keepResultsMs,
     strictReplay: DEFINITION_RULES.strictReplay,
-    retention: retentionRule,
+    retention: is.shape({ ...RETENTION_RULES, idleStateMs: is.number(1000, Number.MAX_SAFE_INTEGER) }),
     embeddings: anEmbeddings,
     memory: aFleetMemory,
     rules: is.listOf(is.object),
@@ -70,8 +71,12 @@ export function fleet(options: FleetOptions): FleetDefinition {
     policy,
     embeddings,
     memory,
-    ...shared
+    retention: wanted,
+    ...others
   } = options;
+  // The fleet's hosts take only the part of the retention that is about history.
+  const retention = wanted && { maxAgeMs: wanted.maxAgeMs, keepHashes: wanted.keepHashes === true };
+  const shared = { ...others, ...(retention && { retention }) };
   const owner = `fleet ${name}`;
   const shards = findShardSupport(given);
   // Agents defined with `shard()` may need helper agents (`companions`), which are added to the fleet.
@@ -106,12 +111,14 @@ export function fleet(options: FleetOptions): FleetDefinition {
     // A shard's `goals` are the feature flags that its `bid` function reads.
     flags: [...new Set([...flags, ...shards.flatMap(({ goals }) => goals)])],
     policy,
-    retention: shared.retention,
+    retention,
+    idleStateMs: wanted?.idleStateMs,
   };
   const definition: FleetDefinition = {
     ...parts,
     [FLEET_BRAND]: true,
-    memoryOptions: () => toMemoryOptions(memory, embeddings), // a function, so that logging the definition prints no key
+    // A function, so that logging the definition prints no key.
+    memoryOptions: () => ({ ...toMemoryOptions(memory, embeddings), ...(retention && { retention }) }),
     hasBudget: shared.budget !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),
@@ -133,8 +140,9 @@ const aFleetMemory = is.shape<FleetMemoryOptions>({
     is.object(value, name) ?? rulesProblem(value as Record<string, unknown>)?.replace(/^/, `"${name}": `) ?? null,
 });
 
-/** The validation rule for a source or sink, which must be of one of these kinds. */
-function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
+/** The validation rule for a source or sink. */
+function aTopic(role: 'source' | 'sink'): OptionRule {
+  const kinds = role === 'source' ? (['kafka', 'nats', 'fleet'] as const) : (['kafka', 'nats'] as const);
   const shape = is.shape<Record<string, unknown>>;
   const common = {
     contract: is.required(aContract),
@@ -142,16 +150,32 @@ function aTopic(...kinds: ('kafka' | 'nats' | 'fleet')[]): OptionRule {
   };
   const kafka = is.required(shape({ brokers: is.required(is.listOf(is.text, 1)), tls: is.object, sasl: is.object }));
   const nats = is.required((value, name) => (typeof value === 'string' ? is.text : is.object)(value, name));
+  const named = is.oneOf('earliest', 'latest');
+  const from = is.rule(
+    '"earliest", "latest" or a valid Date after 1970',
+    (value) => named(value, 'from') === null || (value instanceof Date && value.getTime() >= 0),
+  );
+  const reading = role === 'source' ? { from, decode: is.function, idempotencyField: is.text } : {};
   const rules = {
-    kafka: { kafka, topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')) },
-    nats: { nats, subject: is.required(is.matching(/^\S+$/, 'a NATS subject')) },
-    fleet: { fleet: is.required(aFleetName) },
+    kafka: {
+      ...reading,
+      ...(role === 'sink' && { partitioner: is.oneOf('kafka', 'legacy') }),
+      kafka,
+      topic: is.required(is.matching(/^[\w.-]{1,249}$/, 'the name of a Kafka topic')),
+    },
+    nats: { ...reading, nats, subject: is.required(is.matching(/^\S+$/, 'a NATS subject')) },
+    fleet: { fleet: is.required(aFleetName), from: named, idempotencyField: is.text },
   };
   return (value, name) => {
     const kind = kinds.find((one) => one in Object(value));
-    return kind === undefined
-      ? `"${name}" must have one of ${kinds.join(', ')}`
-      : shape({ ...common, ...rules[kind] })(value, name);
+    if (kind === undefined) return `"${name}" must have one of ${kinds.join(', ')}`;
+    const problem = shape({ ...common, ...rules[kind] })(value, name);
+    const { contract, idempotencyField: field } = value as Source;
+    if (problem !== null || field === undefined) return problem;
+    const { properties } = contract.schema as { readonly properties?: object };
+    return properties === undefined || Object.hasOwn(properties, field)
+      ? null
+      : `"${name}.idempotencyField" must be a field of ${contract.type}, which has no "${field}"`;
   };
 }
 

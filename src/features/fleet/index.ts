@@ -14,6 +14,7 @@ export type { ClusterOptions } from './cluster/options.ts';
 export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/options.ts';
 export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
+export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
 export { aFleetName, partitionDirectory } from './names.ts';
 export { type Caller, fleetMemories } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';
@@ -38,7 +39,23 @@ export type { ActOptions, ActResult, FleetMesh, MeshMember } from './mesh/types.
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
-export { addPendingErasures, type FleetErasure, listErasures } from './cluster/erasure-table.ts';
+export {
+  addPendingErasures,
+  addPendingMemories,
+  type FleetErasure,
+  listErasures,
+  readPendingMemories,
+} from './cluster/erasure-table.ts';
+export {
+  collectErased,
+  type ErasedMemories,
+  erasedInReplicas,
+  inspectDatabaseMemory,
+  inspectReplicas,
+} from './cluster/memory-inspection.ts';
+export { markErasuresApplied } from './cluster/restore-notice.ts';
+export { runJob } from './users/jobs.ts';
+export type { FleetTask } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather-client.ts';
 export { isFinal } from './inspect/rows.ts';

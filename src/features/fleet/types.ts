@@ -17,7 +17,7 @@ import type { RecallStore } from './memory/context-methods.ts';
 import type { RemoteCalls } from './calls/remote-calls.ts';
 import type { Schedule, Timetable } from './schedules/schedules.ts';
 import type { SubscribeOptions, Subscriber } from './subscriptions.ts';
-import type { FleetTopic, JetStreamTopic, KafkaTopic, Sink, Source } from './topics/types.ts';
+import type { FleetTopic, JetStreamTopic, KafkaSinkOptions, KafkaTopic, Sink, Source, SourceOptions } from './topics/types.ts';
 import type { UserTokenMethods } from './users/token-types.ts';
 import type { UserMethods } from './users/types.ts';
 import type { HandlerMesh } from './mesh/handler-methods.ts';
@@ -27,6 +27,15 @@ export type SharedFlowOptions = Pick<
   FlowOptions,
   'budget' | 'keepOutputs' | 'keepResultsMs' | 'strictReplay' | 'slo' | 'rules' | 'onOutput' | 'onApproval' | 'onAlert'
 >;
+
+/** How long a fleet keeps its history, and optionally its agents' state. */
+export interface FleetRetention extends Retention {
+  /**
+   * Deletes the state of an ordering key that has had no message for this long, in milliseconds. A key with an unfinished message
+   * or a dead letter keeps its state. Default: state is never deleted.
+   */
+  readonly idleStateMs?: number;
+}
 
 /** The options of `fleet`. */
 export interface FleetOptions<
@@ -48,7 +57,7 @@ export interface FleetOptions<
   /** Cedar `forbid` rules, or the path or URL of a `.cedar` file. A rule annotated `@approval("why")` asks a person instead. */
   readonly policy?: string | URL;
   /** Deletes the history that is older than `maxAgeMs`. Default: all history is kept. */
-  readonly retention?: Retention;
+  readonly retention?: FleetRetention;
   /** Turns on semantic recall for `ctx.recall`, as in `openMemory`. Default: the `SKEIN_EMBEDDINGS_*` variables, else off. */
   readonly embeddings?: Embeddings;
   /** The reranker, conflict rules and consensus group of the fleet's memory. */
@@ -56,9 +65,9 @@ export interface FleetOptions<
   /** The feature flags that handlers read with `ctx.flag`, each from `defineFlag()`. At most 256. */
   readonly flags?: readonly FeatureFlag[];
   /** Topics, and outputs of other fleets, whose records become inputs. At most 64. */
-  readonly sources?: readonly (KafkaTopic | JetStreamTopic | FleetTopic)[];
+  readonly sources?: readonly (((KafkaTopic | JetStreamTopic) & SourceOptions) | FleetTopic)[];
   /** Topics that outputs are published to. Each output is delivered at least once. At most 64 topics. */
-  readonly sinks?: readonly (KafkaTopic | JetStreamTopic)[];
+  readonly sinks?: readonly ((KafkaTopic & KafkaSinkOptions) | JetStreamTopic)[];
   /** Messages that the fleet sends to itself at fixed times. */
   readonly schedules?: { readonly [K in keyof S]: Schedule<S[K]> };
 }
@@ -87,6 +96,7 @@ export interface FleetDefinition<C extends Contract = Contract> {
   readonly flags: readonly FeatureFlag[];
   /** @internal How long history is kept. */
   readonly retention: Retention | undefined;
+  readonly idleStateMs: number | undefined;
   /** @internal The fleet's own Cedar rules. */
   readonly policy: FleetOptions['policy'];
   /** @internal Whether the fleet as a whole has a budget. */
@@ -124,6 +134,8 @@ export interface OpenFleetOptions extends ClusterOptions {
   readonly onEvent?: (event: FleetEvent) => void;
   /** With `false`, the fleet's sources and sinks do not run, as a test needs. Default: true. */
   readonly topics?: boolean;
+  /** While the disk is full, `open` waits. This signal ends that wait with a `ClosedError`. It has no effect on an open fleet. */
+  readonly signal?: AbortSignal;
   /** @internal The clock of the mesh, in milliseconds with a fraction. It must not go back. */
   readonly clock?: () => number;
 }
@@ -139,7 +151,9 @@ export type FleetEvent =
   | { readonly kind: 'mesh'; readonly detail: string }
   /** A source or sink has failed or recovered. */
   | { readonly kind: 'topic'; readonly level: 'info' | 'warn'; readonly detail: string }
-  /** The fleet has stopped permanently, for example because the disk is full. */
+  /** `open` waits, because the disk is full. */
+  | { readonly kind: 'disk-full'; readonly detail: string }
+  /** The fleet has stopped permanently, for example because its store is damaged. */
   | { readonly kind: 'crashed'; readonly detail: string };
 
 /** A fleet that runs in this process, and accepts contracts of the types `Types`. */
@@ -180,6 +194,10 @@ export interface FleetServices {
   readonly partition?: number;
   /** Default: actions and gathers fail. */
   readonly mesh?: HandlerMesh | undefined;
+  /** Whether handlers may connect to the fleet's sinks. Default: false. */
+  readonly hasTopics?: boolean;
+  /** Logs a warning. Default: none is logged. */
+  readonly warn?: (detail: string) => void;
 }
 
 /**
@@ -214,5 +232,6 @@ export interface ShardSupport {
 
 export interface ComposedFleet {
   readonly options: Omit<FlowOptions, 'home'>;
-  readonly internals: FlowInternals;
+  /** `sinks` has the names of the sinks' cursors. */
+  readonly internals: FlowInternals & { readonly sinks: readonly string[] };
 }

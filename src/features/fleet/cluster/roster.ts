@@ -13,9 +13,24 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `user-addresses`: idempotency keys and chosen ids per end user.
  * - `encrypted-history`: ledger entries that were encrypted after they were written.
  * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
+ * - `subtree-roots`: pruned ledger entries whose hashes are collapsed.
+ * - `expiry`: the requests that delete idle states and old entries of the user index.
  * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`.
+ * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
+ * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
+ * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
  */
-export const FEATURES = ['user-addresses', 'encrypted-history', 'memory-metadata', 'compressed-journal'] as const;
+export const FEATURES = [
+  'user-addresses',
+  'encrypted-history',
+  'memory-metadata',
+  'subtree-roots',
+  'expiry',
+  'compressed-journal',
+  'cold-letters',
+  'source-positions',
+  'refused-outputs',
+] as const;
 
 /** The fields of its row that a node writes itself. */
 export type NodeEntry = Omit<NodeInfo, 'startedAt' | 'expiresAt'>;

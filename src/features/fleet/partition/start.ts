@@ -13,6 +13,7 @@ import type { Flow } from '../../flow/index.ts';
 import type { HostInternals } from '../../flow/open.ts';
 import { everyNodeSupports } from '../cluster/roster.ts';
 import type { ClusterLink, ClusterNode, HeldHost, HostLease, LeasedHost } from '../cluster/types.ts';
+import type { PositionChange } from '../core/index.ts';
 import { clusterFlags } from '../flags/cluster-store.ts';
 import type { FlagStore } from '../flags/store.ts';
 import { partitionCount, partitionHost } from '../names.ts';
@@ -45,6 +46,9 @@ export interface PartitionServices {
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
   readonly mesh?: FleetServices['mesh'];
   readonly telemetry: Metrics;
+  readonly hasTopics?: boolean;
+  /** The first partition reports them, so that its host evaluates their alert rules. */
+  readonly connectorGauges?: Parameters<Metrics['gauges']>[0];
   /** Aborted when the node begins to stop. */
   readonly stopping: AbortSignal;
   /**
@@ -72,6 +76,7 @@ export interface Partitions {
   readonly local: Pick<Flow, 'host' | 'status'>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
   readonly otherFleets: Holders['others'];
@@ -125,6 +130,8 @@ export async function startPartitions(
       shards,
       cluster: node.fleet.id,
       mesh: services.mesh,
+      hasTopics: services.hasTopics === true,
+      warn: (detail) => process.emitWarning(`the fleet ${fleet}: ${detail}`, 'SkeinWarning'),
       partition,
     });
   const hasUserAddresses = (): boolean => everyNodeSupports(node.view, 'user-addresses');
@@ -158,6 +165,7 @@ export async function startPartitions(
 
   const open = async (number: number, lease: HostLease): Promise<HeldHost> => {
     const metrics = new Metrics();
+    if (number === 0 && services.connectorGauges !== undefined) metrics.gauges(services.connectorGauges);
     if (!lease.lost.aborted) partitionByMetrics.set(metrics, number);
     lease.lost.addEventListener('abort', () => partitionByMetrics.delete(metrics), { once: true });
     const own = memory.ofPartition(partitionHost(fleet, number));
@@ -188,6 +196,7 @@ export async function startPartitions(
         telemetry: metrics,
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
+        mayOffload: () => everyNodeSupports(node.view, 'cold-letters'),
         isolate: (run) => lease.isolate(run),
       },
     });
@@ -222,6 +231,7 @@ export async function startPartitions(
     local: { host, status },
     log: router.log,
     flags,
+    savePositions: (change) => link.request(0, { op: 'positions', change }),
     users: () =>
       link.all.map((number) => ({
         name: `the partition ${partitionHost(fleet, number)}`,

@@ -11,8 +11,8 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { ErasureRequest } from './erasure-request.ts';
 import { ITEM_TABLE } from './items.ts';
-import { RETAINED_TABLE } from './retained.ts';
-import { PARTS_MAX, STATE_TABLE, stateKey, stateOwner } from './state.ts';
+import { COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
+import { PARTS_MAX, STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner } from './state.ts';
 import { hashStateOwner, USER_TABLE, writersPrefix } from './user-index.ts';
 import { SIGNAL_TABLE } from './waits.ts';
 import type { Workload } from './workload.ts';
@@ -64,6 +64,7 @@ export class Erasure {
     const isOwn = isKeyedByUser(owner, user) || records.every((writer) => writer.key.endsWith(user));
     if (!isOwn || this.#isInUse(owner)) return;
     for (let index = 0; index < PARTS_MAX; index++) out.put(STATE_TABLE, stateKey(owner, index), null);
+    if (this.#work.options.idleStateMs !== undefined) out.put(STATE_USE_TABLE, hashStateOwner(owner), null);
   }
 
   /**
@@ -75,6 +76,8 @@ export class Erasure {
     const [item, breaker] = [items.get(key), this.#breakers.get(key)];
     if (table === ITEM_TABLE) cancellation.cancel(item === undefined ? [] : [item], context, out);
     else if (table === RETAINED_TABLE) recovery.discard(key, context.now, out);
+    // This only moves the record to `RETAINED_TABLE`, where the eraser finds it next.
+    else if (table === COLD_RETAINED_TABLE) this.#work.coldRetained.requestRecall(key, out);
     else if (table === SIGNAL_TABLE) waits.erase(key, out);
     else if (table !== BREAKER_TABLE) out.put(table, key, null);
     else if (breaker !== undefined) {

@@ -230,6 +230,7 @@ export class Runs {
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
+    if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
@@ -243,6 +244,7 @@ export class Runs {
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
       case 'erase':
+      case 'expire':
       case 'trace':
         return;
       case 'note':

@@ -33,6 +33,7 @@ import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
 import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, namesUsers, offerersByType, receivedTypes } from './plan.ts';
+import { ColdRetained } from './cold-retained.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
 import type { FlowMessage } from './run-payload.ts';
@@ -68,7 +69,11 @@ export interface FlowActorOptions extends FlowPlan {
   readonly slo?: number | null;
   readonly budget?: Budget | undefined;
   readonly keepOutputs?: number | undefined;
+  /** Whether outputs are deleted only after an `OutputRelease`. */
+  readonly holdsOutputs?: boolean | undefined;
   readonly keepResultsMs?: number | undefined;
+  /** How long a state is kept after its last message. Default: without a limit. */
+  readonly idleStateMs?: number | undefined;
   /** Whether a message that must pass the policy gate names the agent that emitted it as its source. */
   readonly namesSenders?: boolean;
   /** Whether to write events to `EVENT_TABLE`. */
@@ -91,6 +96,7 @@ export class Workload implements Lifecycle {
   readonly consumers: ReturnType<typeof consumersByAgent>;
   readonly items: Items;
   readonly waits: Waits;
+  readonly coldRetained: ColdRetained;
   readonly calls: Calls;
   readonly archive: Archive;
   readonly approvals: Approvals;
@@ -113,6 +119,8 @@ export class Workload implements Lifecycle {
   #events = 0;
   /** Called when an item is taken out of its queue without running. */
   onWithdrawn: (item: Item, out: Effects) => void = () => {};
+  /** Called when an item ends in any way. */
+  onRemoved: (item: Item, now: Millis, out: ColdEffects) => void = () => {};
   /** Called when an item no longer waits for a call for which it has reserved budget. */
   onReservedCallEnded: (caller: Item, at: number, out: Effects) => void = () => {};
 
@@ -134,8 +142,12 @@ export class Workload implements Lifecycle {
       remote: this.partition?.spans,
       wallClock: options.wallClock,
     });
+    this.coldRetained = new ColdRetained(
+      this.recovery.retained,
+      (id) => this.items.hasCausedBy(id) || this.waits.hasSignals(id) || this.partition?.spans.isOpen(id) === true,
+    );
     this.calls = new Calls(this.items);
-    this.archive = new Archive(options.keepOutputs, options.keepResultsMs);
+    this.archive = new Archive(options.keepOutputs, options.keepResultsMs, options.holdsOutputs);
     this.approvals = new Approvals(options.address);
     this.offerers = offerersByType(agents);
     for (const agent of agents)
@@ -611,6 +623,7 @@ export class Workload implements Lifecycle {
     if (!isRetained) this.archive.expireView(item.key, item.record.view, now, out);
     this.partition?.spans.touch(item.record.correlation);
     if (!isRetained) this.recovery.release(item);
+    this.onRemoved(item, now, out);
     this.items.remove(item, isRetained, out);
     this.suspects.remove(item);
     this.cancellation.removed(item);
