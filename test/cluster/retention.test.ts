@@ -19,6 +19,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { tim
     return {
       ...clusterPlace(cluster),
       cluster,
+      // With a listener, a ring of the last 1,024 events would keep their messages in the user index.
+      open: (definition, options) => cluster.open(definition, { node: 'a', onEvent: undefined, ...options }),
       query,
       expireKeys() {},
       ledger: async () =>
@@ -48,16 +50,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { tim
     const desk = agent('desk', { offers: [Note] }, (_, ctx) => void ctx.learn('a note'));
     const shop = fleet({ name: 'shop', agents: [desk], retention: { maxAgeMs: 1000 } });
     const count = async (from) => (await place.query(`SELECT count(*)::integer AS n FROM ${from}`))[0].n;
-    const away = await place.open(shop, { node: 'b' });
+    const away = await place.cluster.open(shop, { node: 'b' });
     await away.call(Note, {});
     await away.settled();
     await away.close();
     const [{ length }] = await place.query('SELECT ledger_length::integer AS length FROM skein.host');
-    const app = await place.open(shop);
+    const app = await place.cluster.open(shop, { node: 'a' });
     for (let n = 0; n < 10; n++) await app.call(Note, {}); // oxlint-disable-line no-await-in-loop
     await app.settled();
     await until(async () => (await count(`skein.ledger_entry WHERE index < ${length + 40}`)) < 20);
-    await (await place.open(shop, { node: 'b' })).close();
+    await (await place.cluster.open(shop, { node: 'b' })).close();
     await app.close();
     expect(place.cluster.events.filter(({ detail }) => /ledger|retention|index/.test(detail))).toEqual([]);
     expect((await cli(place, 'verify', '--all')).code).toBe(0);

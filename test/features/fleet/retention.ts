@@ -25,7 +25,7 @@ const desk = agent('desk', { offers: [Visit], outputs: [Seen], state: 0, perKey 
   return ctx.state;
 });
 const shop = (retention, more = {}) => fleet({ name: 'shop', agents: [desk], retention, ...more });
-const eventually = (check) => vi.waitFor(check, { timeout: 240_000, interval: 500 });
+const eventually = (check) => vi.waitFor(check, { timeout: 120_000, interval: 500 });
 const visit = (app, who, how = 'count') => app.call(Visit, { who, how });
 
 export function retentionTests(newPlace) {
@@ -47,7 +47,7 @@ export function retentionTests(newPlace) {
       writeFileSync(saved, out);
     });
     // Any table that kept one row for each message would exceed this. The ledger keeps a few rows for each level of its tree.
-    await round('second', 150);
+    await round('second', 110);
     await eventually(async () => {
       const rows = await place.rows();
       expect(rows['record flow/outline']).toBeGreaterThan(0);
