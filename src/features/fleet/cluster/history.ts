@@ -51,9 +51,9 @@ export async function startHistory(
     for (const problem of problems) if (!reported.includes(problem)) node.report('error', `${problem}: run skein verify`);
     reported = problems;
   };
-  const mayCollapse = async (): Promise<boolean> => everyNodeSupports({ nodes: await node.nodes() }, 'subtree-roots');
   const indexLedgers = async (): Promise<void> => {
-    const hasOlderNodes = !(await mayCollapse());
+    const nodes = await node.nodes();
+    const hasOlderNodes = nodes.length > 0 && !everyNodeSupports({ nodes }, 'subtree-roots');
     // An older node does not record which checkpoints its witness has.
     for (const head of hasOlderNodes ? await heads() : []) await keepAllHashes(head.database, head, head.length);
     for (const head of (await heads()).filter(isHeld)) {
@@ -72,7 +72,7 @@ export async function startHistory(
   // Prunes the history older than `maxAgeMs`. In each database, the owner of the first partition also deletes the blobs and claims that are
   // no longer needed.
   const applyRetention = async ({ maxAgeMs, keepHashes = false }: Retention): Promise<void> => {
-    const isUpgraded = await mayCollapse();
+    const isUpgraded = everyNodeSupports({ nodes: await node.nodes() }, 'subtree-roots');
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
     for (const head of all.filter(isHeld)) {
