@@ -59,10 +59,12 @@ const { rss, heapUsed, arrayBuffers } = process.memoryUsage();
 await app.close();
 process.stdout.write(JSON.stringify({ rssMb: rss / 1e6, liveMb: (heapUsed + arrayBuffers) / 1e6 } satisfies RetainedMemory));
 
-/** Counts the records about messages, users and keys, and the ledger entries that are not pruned. */
+/** Counts the records about messages, users and keys, the ledger entries that are not pruned, and the journal's kilobytes. */
 function leftRows(): number {
   const query = `SELECT (SELECT count(*) FROM record WHERE "table" IN ('seen', 'result', 'state', 'user'))
-    + (SELECT total(live) FROM archive WHERE kind = 0) + (SELECT total(count) FROM segment) + (SELECT count(*) * 1000 FROM pruning WHERE done = 0) AS rows`;
+    + (SELECT total(live) FROM archive WHERE kind = 0) + (SELECT total(count) FROM segment)
+    + (SELECT total(bytes) / 1000 FROM archive WHERE kind > 0) + (SELECT total(length(inputs) + length(writes)) / 1000 FROM journal)
+    + (SELECT count(*) * 1000 FROM pruning WHERE done = 0) AS rows`;
   return readdirSync(join(home, 'hosts')).reduce((sum, id) => {
     using database = new DatabaseSync(join(home, 'hosts', id, 'store.db'), { readOnly: true, timeout: 5000 });
     return sum + Number(database.prepare(query).get()!['rows']);
