@@ -99,7 +99,6 @@ describe.skipIf(!hasCluster || !hasKafka)('with PostgreSQL and NATS, and with Ka
     }
     await start(null);
     const shop = await connectFleet({ name: 'shop', home });
-    onTestFinished(() => shop.close());
     const stored = async () =>
       (await Promise.all(Array.from({ length: BUCKETS }, (_, i) => shop.call(List, { bucket: `b${i}` })))).flat();
     const reaches = (count) =>
