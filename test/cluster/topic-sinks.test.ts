@@ -141,6 +141,24 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     await running.forgetUser('u1');
     expect(await details(running)).toEqual([expect.stringContaining('output 2')]);
   });
+
+  it('neither publishes nor counts an output that is erased during a halt', async () => {
+    const [{ nats, add, keys }, project] = [await newServer(), newProject()];
+    await add('out');
+    const home = project.homeOf('a');
+    const Ask = defineContract('ask', Type.Object({ user: Type.String() }), { user: 'user' });
+    const agents = [agent('answer', { inputs: [Ask], outputs: [Out] }, ({ user }, ctx) => ctx.emit(Out, row(user)))];
+    const first = await embed(shop([], { agents }), home);
+    for (const user of ['u1', 'u2']) await first.call(Ask, { user });
+    await project.skein(['halt', 'fleet/shop', '--reason', 'test', '--home', home]);
+    await first.close();
+    const running = await embed(shop([{ nats, subject: 'out' }], { agents }), home);
+    await project.skein(['status', '--home', home]); // time in which the sink reads both outputs
+    await running.forgetUser('u2');
+    await project.skein(['resume', 'halt/1', '--reason', 'test', '--yes', '--home', home]);
+    await caughtUp(running);
+    expect(await keys('out')).toEqual(['u1']);
+  });
 });
 
 describe.skipIf(!hasKafka)('with Kafka, a sink', { timeout: 180_000 }, () => {

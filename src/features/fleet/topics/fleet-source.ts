@@ -35,6 +35,8 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
   while (!signal.aborted) {
     await positions.save([position]);
     const page = await log.read(position.next - 1, true, signal);
+    // Read again after a halt, during which outputs may have been erased.
+    if (page.length > 0 && (await session.unhalted())) continue;
     // A quick restart of the other fleet does not end this session, and it may have been restored meanwhile.
     if ((await log.start(name, undefined)) + 1 < position.next) return;
     if (page.length === 0) {

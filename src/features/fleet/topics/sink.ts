@@ -36,8 +36,10 @@ export class SinkRunner {
   async progress(): Promise<{ lag: number }> {
     const { host } = this.#fleet.methods;
     const { first, last } = ((await host.ask(FLOW_ACTOR, { ask: 'status' })) as FlowStatus).outputs;
-    const cursor = (await host.ask(CURSOR_ACTOR, this.#name)) as number | null;
-    return { lag: Math.max(0, last - Math.max(cursor ?? 0, first - 1)) };
+    const cursor = Math.max(((await host.ask(CURSOR_ACTOR, this.#name)) as number | null) ?? 0, first - 1);
+    // The cursor stays before erased outputs until another output follows them.
+    const [next] = cursor < last ? await this.#fleet.methods.outputs(cursor, 1) : [];
+    return { lag: next === undefined ? 0 : Math.max(0, last + 1 - next.number) };
   }
 
   async run(transfer: Transfer): Promise<void> {
@@ -48,6 +50,8 @@ export class SinkRunner {
     while (!signal.aborted) {
       for (const number of this.#finished) if (number <= cursor) this.#finished.delete(number);
       const page = await log.read(cursor, true, signal);
+      // Read again after a halt, during which outputs may have been erased.
+      if (page.length > 0 && (await transfer.unhalted())) continue;
       if (page.length > 0) await this.#publishPage(page, cursor, publish, transfer);
       cursor = page.at(-1)?.number ?? cursor;
       transfer.onHealthy();
@@ -56,7 +60,6 @@ export class SinkRunner {
 
   async #publishPage(page: readonly LoggedOutput[], cursor: number, publish: Publish, transfer: Transfer): Promise<void> {
     const [{ contract }, { name, label }] = [this.#sink, transfer];
-    await transfer.unhalted();
     // The log keeps what a sink has not published, so there is a gap only if the fleet ran without this sink, or in Skein 0.3.0.
     for (const [i, { number, follows = number - 1 }] of page.entries()) {
       const first = (page[i - 1]?.number ?? cursor) + 1;

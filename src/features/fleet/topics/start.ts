@@ -91,12 +91,15 @@ async function runSession(
   const signal = AbortSignal.any([stopping.signal, ended.signal]);
   const watch = fleet.isLeader && setInterval(() => fleet.isLeader!() || ended.abort(), POLL_MS);
   const scopes = fleetHaltScopes(definition.name);
-  const waitWhileHalted = async (): Promise<void> => {
+  const waitWhileHalted = async (): Promise<boolean> => {
     signal.throwIfAborted();
+    let hasWaited = false;
     while (describeActiveHalts(how.home, scopes).length > 0) {
+      hasWaited = true;
       connector.markProgress();
       await sleep(POLL_MS, undefined, { signal });
     }
+    return hasWaited;
   };
   const defer: Transfer['defer'] = (close) => {
     const closeIgnoringErrors = (): void => void close().catch(() => {}); // the connection may be broken already

@@ -7,6 +7,6 @@ export interface Transfer extends Session, Pick<BackendContext, 'definition' | '
   readonly label: string;
   readonly fleet: StartedFleet;
   readonly warn: (detail: string) => void;
-  /** Resolves once no halt covers the fleet, and rejects if the session has ended. */
-  readonly unhalted: () => Promise<void>;
+  /** Resolves once no halt covers the fleet, with whether it had to wait. Rejects if the session has ended. */
+  readonly unhalted: () => Promise<boolean>;
 }
