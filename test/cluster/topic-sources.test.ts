@@ -262,6 +262,40 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
       LONG,
     );
 
+    it(
+      'reads a last record that another client has taken from its consumer',
+      async () => {
+        const [topic, entered, gate] = [await newStream(), Promise.withResolvers(), Promise.withResolvers()];
+        await topic.publish(json([1]));
+        const decode = async (record) => {
+          entered.resolve();
+          await gate.promise;
+          return record.json();
+        };
+        const { receives } = await read({ ...topic.source, decode });
+        await entered.promise;
+        await topic.publish(json([2]));
+        await (await (await client.records.consumers.get(topic.source.subject, 'reader')).next()).ackAck();
+        gate.resolve();
+        expect(await receives(2)).toEqual([1, 2]);
+      },
+      LONG,
+    );
+
+    it(
+      'counts as stalled while its consumer withholds a record',
+      async () => {
+        const topic = await newStream();
+        await topic.addConsumer({ max_ack_pending: 1, ack_wait: 3600e9 });
+        await topic.publish(json([1, 2]));
+        await (await client.records.consumers.get(topic.source.subject, 'reader')).next();
+        const { running, seen } = await read(topic.source);
+        await until(async () => Number(/^skein_connector_stalled_seconds\{.*\} (\d+)$/m.exec(await running.metrics())?.[1]) >= 3);
+        expect(seen).toEqual([1]);
+      },
+      LONG,
+    );
+
     it.each(['limits', 'workqueue'])(
       'keeps its position when its consumer is deleted, with %s retention',
       async (retention) => {

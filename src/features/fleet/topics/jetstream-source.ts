@@ -78,7 +78,12 @@ export async function readJetStream(source: JetStreamSource, session: SourceSess
       const end = info.state.last_seq;
       // The next session finds out what has happened to the stream.
       if (logName(info) !== position.log || end + 1 < position.next) return;
-      if (end >= position.next) await ((await find(position.next)) === null ? advance([], end) : consumer.info());
+      if (end >= position.next && (await find(position.next)) !== null) {
+        // A message waits. If it was delivered elsewhere, it may never come again, so the next session reads it directly.
+        if ((await consumer.info()).delivered.consumer_seq !== last) return;
+        continue; // without `onHealthy`, so that a consumer that withholds it counts as a stall
+      }
+      await advance([], end);
       await positions.save([position]); // changes only when an upgrade has ended
       session.onHealthy();
       continue;
