@@ -311,13 +311,37 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
     );
 
     it(
+      'retries an invalid record with a decode that was added since',
+      async () => {
+        const [topic, home] = [await newStream(), newProject().homeOf('a')];
+        await topic.publish(['{"after":{"n":1}}']);
+        const first = await read(topic.source, home);
+        await until(async () => (await letters(first.running)).length > 0);
+        await first.running.close();
+        const { running, receives } = await read({ ...topic.source, decode: (record) => record.json().after }, home);
+        await running.retry((await running.deadLetters())[0].key);
+        expect([await receives(1), await letters(running)]).toEqual([[1], []]);
+      },
+      LONG,
+    );
+
+    it(
       'drops repeats by a field named id only if it is asked to',
       async () => {
         const topic = await newStream();
-        await topic.publish(['{"n":1,"id":"a"}', '{"n":1,"id":"a"}', '{"n":2}', '{"n":3}']);
-        expect(await (await read({ ...topic.source, idempotencyField: 'id' })).receives(3)).toEqual([1, 2, 3]);
-        expect(await (await read({ ...topic.source, name: 'other' })).receives(3)).toEqual([1, 1, 2, 3]);
+        await topic.publish([
+          '{"n":1,"id":"a"}',
+          '{"n":1,"id":"a"}',
+          '{"n":2,"id":null}',
+          '{"n":3,"id":null}',
+          '{"n":4}',
+          '{"n":5}',
+        ]);
+        expect(await (await read({ ...topic.source, idempotencyField: 'id' })).receives(5)).toEqual([1, 2, 3, 4, 5]);
+        expect(await (await read({ ...topic.source, name: 'other' })).receives(5)).toEqual([1, 1, 2, 3, 4, 5]);
         await expect(read({ ...topic.source, idempotencyField: 'ID' })).rejects.toThrow('which has no "ID"');
+        const contract = defineContract('secret', Item.schema, { encrypted: ['id'] });
+        await expect(read({ ...topic.source, contract, idempotencyField: 'id' })).rejects.toThrow('the encrypted field "id"');
       },
       LONG,
     );

@@ -45,7 +45,7 @@ export function findShardSupport(agents: FleetDefinition['agents']): ShardSuppor
 
 /**
  * A record from a source (a Kafka topic or NATS subject) that does not match its contract. `text` is empty if the record was not
- * kept as JSON. `record` then has its key, headers and bytes, if those were kept.
+ * kept as JSON. `record` has its key and headers and, without `text`, its bytes, if those were kept.
  */
 export const InvalidRecord: Contract<{ type: string; problem: string; text: string; record?: string }> = defineContract(
   'skein.event.invalid-record.v1',
@@ -64,7 +64,9 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
     async ({ type, problem, text, record }, ctx) => {
       try {
         const data =
-          record === undefined ? parseExactJson(text) : await (await import('./topics/decode.ts')).decodePacked(sources, record);
+          record === undefined
+            ? parseExactJson(text)
+            : await (await import('./topics/decode.ts')).decodePacked(sources, record, text);
         if (data !== undefined) ctx.emit(contracts.get(type)!, data);
       } catch {
         throw new NonRetryableError(problem);

@@ -127,10 +127,10 @@ function describeWithoutData(source: Source, error: unknown): string {
     : `expected JSON that matches ${source.contract.type}`;
 }
 
-/** Plain JSON stays readable as `text`. A record that needs `decode` or has an inexact number is kept whole. */
-function copyForRetry(source: Source, raw: RawRecord, error: unknown): { text: string } | { record: string } {
+/** The value stays readable as `text`, unless it needs `decode` or has an inexact number. `record` has the rest. */
+function copyForRetry(source: Source, raw: RawRecord, error: unknown): { text: string; record: string } {
   const text = hasDecoder(source) || error instanceof RangeError ? '' : recordText(raw);
-  return text === '' ? { record: packRecord(source, raw) } : { text };
+  return { text, record: packRecord(source, text === '' ? raw : { ...raw, value: null }) };
 }
 
 /** Returns a function that reports a gap as a dead letter, by sending an `InvalidRecord` without text. */
