@@ -9,7 +9,10 @@ import { NatsServer } from '../runtime/nats/server.ts';
 import { hasCluster, TestCluster, until, useCluster } from './cluster.ts';
 
 const LONG = 180_000;
-const Item = defineContract('item', Type.Object({ n: Type.Integer(), id: Type.Optional(Type.String()) }));
+const Item = defineContract(
+  'item',
+  Type.Object({ n: Type.Integer(), id: Type.Optional(Type.Union([Type.String(), Type.Null()])) }),
+);
 const text = (bytes) => new TextDecoder().decode(bytes);
 const range = (length) => Array.from({ length }, (_, n) => n);
 const sorted = (numbers) => numbers.toSorted((a, b) => a - b);

@@ -172,6 +172,8 @@ function aTopic(role: 'source' | 'sink'): OptionRule {
     const problem = shape({ ...common, ...rules[kind] })(value, name);
     const { contract, idempotencyField: field } = value as Source;
     if (problem !== null || field === undefined) return problem;
+    if (contract.encrypted?.includes(field) === true)
+      return `"${name}.idempotencyField" cannot be the encrypted field "${field}", because keys are stored unencrypted`;
     const { properties } = contract.schema as { readonly properties?: object };
     return properties === undefined || Object.hasOwn(properties, field)
       ? null

@@ -106,7 +106,8 @@ function createSender(
       data = await decodeRecord(source, raw);
       if (data === undefined) return null;
       const accepted = acceptPayload(data, contract.type, contract);
-      identity = field === null ? undefined : getField(accepted, field);
+      // Records whose field is null are no repeats of each other.
+      identity = field === null ? undefined : (getField(accepted, field) ?? undefined);
     } catch (error) {
       // The record is not at fault if a service that `decode` needs is down.
       if ((Object(error) as { readonly retryable?: unknown }).retryable === true) throw error;
