@@ -52,6 +52,8 @@ export interface FlowInternals {
   readonly extendContext?: FlowServices['extendContext'];
   /** Contracts that every agent may emit without listing them. */
   readonly systemOutputs?: readonly Contract[] | undefined;
+  /** The `idleStateMs` of the fleet's retention. */
+  readonly idleStateMs?: number | undefined;
   /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
   readonly holdsOutputs?: boolean | undefined;
   /** Called once the event is durable. */
@@ -179,6 +181,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     keepOutputs,
     holdsOutputs: options.holdsOutputs,
     keepResultsMs,
+    idleStateMs: options.idleStateMs,
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
     partition: options.partition,

@@ -5,30 +5,34 @@
  * passed.
  */
 import { errorMessage, SkeinError } from '../../core/kernel/index.ts';
-import { type SharedContents, verifySharedRows } from '../../features/memory/shared/verify.ts';
+import { inspectDatabaseMemory, inspectReplicas } from '../../features/fleet/cluster/memory-inspection.ts';
+import { readRecord } from '../../features/fleet/cluster/node-record.ts';
+import { runJob } from '../../features/fleet/users/jobs.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { readKeys } from '../../runtime/embedded/store/host-key.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
 import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
-import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName, streamRows } from '../../runtime/postgres/history-rows.ts';
-import type { Queryable } from '../../runtime/postgres/index.ts';
+import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { hostLedgerOrigin, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
 import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
 import { nodeWitnessPath } from '../../runtime/postgres/witness.ts';
 import { cipherIfAvailable, type Cluster, findPartitions } from './cluster.ts';
 import type { EntryProofReport, FleetLedgers, NamedMemoryVerdict } from './types.ts';
 import { MISSING_LEDGER_TEXT } from './verify-all.ts';
-import { verifyMemories, withMemories } from './verify-memory.ts';
+import { withMemories } from './verify-memory.ts';
 
 const ASK_MS = 10_000;
+const JOB_MS = 120_000;
 
 export interface VerifyClusterOptions {
   /** The partition to verify, or null for all. */
   readonly partition: string | null;
   /** The text of checkpoints that were saved earlier, to compare the ledgers with. */
   readonly against: string | null;
+  /** Trusts the entries that `against` covers, and verifies only the later ones. */
+  readonly isContinued?: boolean;
   /** Trusted public keys, one per line. Null uses those in the database. */
   readonly keys: string | null;
   /** A state directory. If a node has used it, that node's witness is read from it even while the node is down. */
@@ -61,12 +65,17 @@ interface Witness {
 }
 
 export async function verifyCluster(cluster: Cluster, options: VerifyClusterOptions): Promise<Outcome<ClusterLedgers>> {
-  const { fleet } = cluster;
+  const [{ fleet }, { isContinued = false }] = [cluster, options];
   // Skip the note that a state directory's witness signs over all its ledgers. A checkpoint file has that note if it was saved
   // before the fleet moved to the cluster, and the cluster does not have that witness.
   const saved = splitNotes(options.against ?? '').filter((note) => !note.startsWith(`${WITNESS_NAME}\n`));
   if (options.against !== null && (saved.length === 0 || saved.some((note) => parseNote(note) === null)))
-    return refuse('usage', 'the --against file is not a checkpoint', [], 'skein verify --checkpoint > checkpoint.txt');
+    return refuse(
+      'usage',
+      `the ${isContinued ? '--since' : '--against'} file is not a checkpoint`,
+      [],
+      'skein verify --checkpoint > checkpoint.txt',
+    );
   const witnesses = await collectWitnesses(cluster, options.home);
   const heads = await findPartitions(cluster, options.partition);
   if (!heads.ok) return heads;
@@ -77,6 +86,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   const keys = options.keys === null ? undefined : readKeys(options.keys);
   const ledgers: ClusterLedgers['ledgers'][number][] = [];
   const notes: string[] = [];
+  const writtenBlobs = new Set<string>();
   let uncheckedBodies = 0;
   for (const host of heads.value) {
     const [name, origin] = [ledgerName(host), hostLedgerOrigin(host)];
@@ -88,13 +98,15 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     const savedNotes = saved
       .filter((note) => note.startsWith(`${origin}\n`))
       .map((note) => ({ note, what: 'the saved checkpoint' }));
-    const { sound, entries, signed, pruned, checkpoint, findings, journal, ...verdict } = await inSnapshot(
+    const { sound, entries, signed, pruned, checkpoint, findings, journal, skipped, ...verdict } = await inSnapshot(
       host.database,
       async (snapshot) =>
         verifyLedger(snapshot, (await readLedgerHead(snapshot, host)) ?? host, {
           kept: [...witnessedNotes, ...savedNotes],
           keys,
           cipher,
+          since: isContinued && savedNotes.length > 0 ? parseNote(savedNotes[0]!.note)?.checkpoint : undefined,
+          onBlob: isContinued ? (sha256) => void writtenBlobs.add(sha256) : undefined,
         }),
     );
     uncheckedBodies += verdict.uncheckedBodies ?? 0;
@@ -108,13 +120,15 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
       witnessed,
       finding: findings[0]?.detail ?? null,
       ...(journal && { journal }),
+      ...(skipped !== undefined && { skipped }),
     });
     if (checkpoint !== null) notes.push(checkpoint);
   }
   const isWholeFleet = options.partition === null || options.partition === fleet.name;
   const { databases, unreached } = isWholeFleet ? await cluster.stores() : { databases: [], unreached: [] };
+  const onlyBlobs = ledgers.some(({ skipped }) => skipped !== undefined) ? [...writtenBlobs] : null;
   const blobResults = await Promise.all(
-    databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher))),
+    databases.map((one) => inSnapshot(one, (snapshot) => verifyBlobs(snapshot, fleet.name, cipher, onlyBlobs))),
   );
   const findings = [
     ...findContradictions(heads.value, witnesses, saved, isWholeFleet, unreached),
@@ -122,16 +136,13 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   ];
   const memories: NamedMemoryVerdict[] = [];
   for (const database of databases) {
-    const contents = await inSnapshot(database, (snapshot) => readMemory(snapshot, fleet.name));
-    if (contents !== null)
-      memories.push({
-        name: `the memory in ${database.name}`,
-        ...(await verifySharedRows(contents, fleet.id, cipher === 'no-key' ? null : cipher)),
-      });
+    const inspection = await inspectDatabaseMemory(database, fleet, cipher);
+    if (inspection !== null) memories.push({ name: inspection.name, ...inspection.verdict });
   }
-  // The replicas of a node that runs in this state directory. A region's replica has the region's name after an underscore.
+  const nodeVerdicts = memories.length === 0 ? [] : await verifyOtherReplicas(cluster, options.home);
   if (isWholeFleet && options.home !== undefined)
-    memories.push(...(await verifyMemories(options.home, ({ host }) => host?.split('_')[0] === `fleet-${fleet.name}`)));
+    for (const { name, verdict } of await inspectReplicas(options.home, fleet.name)) memories.push({ name, ...verdict });
+  memories.push(...nodeVerdicts);
   const report: ClusterLedgers = {
     sound: findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound),
     root: null,
@@ -147,20 +158,24 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
   return { ok: true, value: withMemories(report, memories) };
 }
 
-/** Reads the fleet's memory from one database, or returns null if nothing was ever written to it. */
-async function readMemory(snapshot: Queryable, fleet: string): Promise<SharedContents | null> {
-  const tables = await snapshot.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'memory_row'");
-  if (tables.length === 0) return null;
-  const select = async <Row extends object>(columns: string, table: string): Promise<Row[]> => {
-    const rows: Row[] = [];
-    for await (const row of streamRows<Row>(snapshot, `SELECT ${columns} FROM skein.${table} WHERE fleet = $1`, [fleet]))
-      rows.push(row);
-    return rows;
-  };
-  const [{ version } = { version: 0 }] = await select<{ version: number }>('version::float8', 'memory_head');
-  const rows = await select<SharedContents['rows'][number]>('key, version::float8, bytes', 'memory_row');
-  const claimed = (await select<{ memory: string }>('memory', 'memory_claim')).map(({ memory }) => memory);
-  return version + rows.length + claimed.length === 0 ? null : { version, rows, claimed };
+/** Has each running node verify its memory replicas, except the node of `home`, whose files this process reads. */
+async function verifyOtherReplicas(cluster: Cluster, home: string | undefined): Promise<NamedMemoryVerdict[]> {
+  const own = home === undefined ? undefined : readRecord(home, cluster.fleet.name)?.session;
+  const nodes = (await cluster.nodes()).filter(({ state, session }) => state !== 'dead' && session !== own);
+  const verdicts = nodes.map(async ({ name: node }): Promise<NamedMemoryVerdict[]> => {
+    try {
+      const found = await runJob<NamedMemoryVerdict[]>(async (job) => {
+        const answer = await cluster.ask({ node }, { verb: 'verify-memory', ...job }, { timeoutMs: JOB_MS });
+        if (!answer.ok) throw new Error(answer.detail);
+        return answer['slice'];
+      });
+      return found.map((one) => ({ ...one, name: `${one.name} on node ${node}` }));
+    } catch (error) {
+      const unchecked = `it was not checked (${errorMessage(error)}): run skein verify on that node`;
+      return [{ name: `the memory on node ${node}`, memories: 0, findings: [], unchecked }];
+    }
+  });
+  return (await Promise.all(verdicts)).flat();
 }
 
 export async function proveInCluster(
