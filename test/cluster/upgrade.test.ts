@@ -1,7 +1,9 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { openDatabase } from '../../src/features/fleet/cluster/client.ts';
 import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.ts';
 import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
+import { migrate, migrateHistory } from '../../src/runtime/postgres/index.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
@@ -53,6 +55,26 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     expect(await compressedRows()).toBe(0);
     await removeNode(database, 'shop', 's');
     await until(async () => (await compressedRows()) > 0);
+  });
+
+  it('compresses only once the commands of 0.3.0 are refused, which waits for every fleet in the database', async () => {
+    const cluster = await servers.create();
+    const database = await openDatabase(cluster.store, {});
+    onTestFinished(() => database.close());
+    await ensureFleetSettings(database, 'stopped', cluster.settings);
+    const app = await cluster.open(shop());
+    const compressedRows = async () => {
+      await app.call(Tell, { who: 'ann', text: 'tea', how: 'recall' });
+      return (await database.query('SELECT 1 FROM skein.journal WHERE get_byte(inputs, 0) = 1')).length;
+    };
+    // 0.3.0 makes this check before it verifies, explains, searches or prunes, and when a node starts.
+    const openAsEarlier = () => migrate(database, 'history', ['its only step']);
+    expect(await compressedRows()).toBe(0);
+    await openAsEarlier();
+    await cluster.join('stopped');
+    await until(async () => (await compressedRows()) > 0);
+    await migrateHistory(database);
+    await expect(openAsEarlier()).rejects.toThrow(/have version 2, .*: use a newer Skein$/);
   });
 
   it('lets either an earlier node or the switch win when they race', async () => {

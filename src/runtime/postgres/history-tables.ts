@@ -69,9 +69,15 @@ const SAVED_STEPS = [
   INSERT INTO skein.ledger_saved SELECT id, 'upgrade', ledger_length FROM skein.host WHERE ledger_length > 0`,
 ];
 
+/**
+ * This version of the component `history` changes no table. It says that the journal may have compressed rows, and is set only
+ * after a rolling upgrade. A new entry in `STEPS` must come after an empty one for it.
+ */
+export const COMPRESSED_HISTORY = 2;
+
 export async function migrateHistory(database: Database): Promise<void> {
   await migrateStore(database);
-  await migrate(database, 'history', STEPS);
+  await migrate(database, 'history', STEPS, undefined, COMPRESSED_HISTORY);
   await migrate(database, 'search', SEARCH_STEPS);
   await migrate(database, 'saved-checkpoints', SAVED_STEPS);
 }

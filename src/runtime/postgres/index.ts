@@ -24,7 +24,7 @@ export {
   FLEET_REALM,
   OF_FLEET,
 } from './history-rows.ts';
-export { migrateHistory } from './history-tables.ts';
+export { COMPRESSED_HISTORY, migrateHistory } from './history-tables.ts';
 export { applyPrunings, planPrune } from './prune.ts';
 export { postgresErasable } from './erasable.ts';
 export { keepAllHashes, keepCheckpoint } from './prune-collapse.ts';

@@ -8,20 +8,22 @@ const LOCK = 0x736b65696e; // "skein" in ASCII; this advisory lock serializes no
 
 /**
  * Applies the `steps` that the database lacks, in the transaction `within` or else in a new one. Never change a released step.
+ * Versions up to `versionMax` are accepted.
  */
 export async function migrate(
   database: Database,
   component: string,
   steps: readonly string[],
   within?: Queryable,
+  versionMax: number = steps.length,
 ): Promise<void> {
   const versionIn = async (where: Queryable): Promise<number> => {
     const exists = await where.query("SELECT 1 FROM pg_tables WHERE schemaname = 'skein' AND tablename = 'schema_version'");
     const query = 'SELECT version FROM skein.schema_version WHERE component = $1';
     const [{ version } = { version: 0 }] = exists.length === 0 ? [] : await where.query<{ version: number }>(query, [component]);
-    if (version <= steps.length) return version;
+    if (version <= versionMax) return version;
     throw new NewerStoreError(
-      `the ${component} tables in PostgreSQL at ${database.name} have version ${version}, but this program reads up to version ${steps.length}: use a newer Skein`,
+      `the ${component} tables in PostgreSQL at ${database.name} have version ${version}, but this program reads up to version ${versionMax}: use a newer Skein`,
     );
   };
   const apply = async (transaction: Queryable): Promise<void> => {
@@ -34,11 +36,12 @@ export async function migrate(
     );
     for (const step of steps.slice(await versionIn(transaction))) await transaction.query(step);
     await transaction.query(
-      'INSERT INTO skein.schema_version VALUES ($1, $2) ON CONFLICT (component) DO UPDATE SET version = excluded.version',
+      `INSERT INTO skein.schema_version AS old VALUES ($1, $2)
+       ON CONFLICT (component) DO UPDATE SET version = greatest(old.version, excluded.version)`,
       [component, steps.length],
     );
   };
   // Check first, so that a user without the privilege to create tables can use the existing ones.
-  if ((await versionIn(within ?? database)) === steps.length) return;
+  if ((await versionIn(within ?? database)) >= steps.length) return;
   await (within === undefined ? database.transaction(apply) : apply(within));
 }

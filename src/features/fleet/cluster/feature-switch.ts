@@ -3,7 +3,7 @@
  * feature, and a trigger refuses to add or renew a node that lacks it. PostgreSQL has to enforce this, because a node of an earlier
  * release checks nothing.
  */
-import { type Database, migrate, type Queryable } from '../../../runtime/postgres/index.ts';
+import { COMPRESSED_HISTORY, type Database, migrate, migrateHistory, type Queryable } from '../../../runtime/postgres/index.ts';
 import { everyNodeSupports, FEATURES } from './roster.ts';
 import type { ClusterView } from './types.ts';
 
@@ -56,6 +56,20 @@ export async function enableFeatures(database: Queryable, fleet: string): Promis
   const enable = 'SELECT skein.cluster_enable($1, $2::text[]) AS "hasEnabled"';
   const [row] = await database.query<{ hasEnabled: boolean }>(enable, [fleet, [...FEATURES]]);
   return row!.hasEnabled;
+}
+
+/**
+ * Makes the commands of 0.3.0 that read history refuse this database. Its `prune` would take every compressed journal row for an
+ * old one and delete it. The same version check keeps nodes of 0.3.0 from starting, so this waits until every fleet in the database
+ * is upgraded. Returns whether it changed the version.
+ */
+export async function refuseEarlierCommands(database: Database): Promise<boolean> {
+  const earlierFleets = "SELECT 1 FROM skein.cluster_fleet WHERE 'compressed-journal' <> ALL (features)";
+  if ((await database.query(earlierFleets)).length > 0) return false;
+  await migrateHistory(database);
+  const raise = `UPDATE skein.schema_version SET version = $1
+    WHERE component = 'history' AND version < $1 AND NOT EXISTS (${earlierFleets}) RETURNING 1`;
+  return (await database.query(raise, [COMPRESSED_HISTORY])).length > 0;
 }
 
 export function hasAllFeatures(view: ClusterView): boolean {

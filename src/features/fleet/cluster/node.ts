@@ -11,7 +11,7 @@ import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/in
 import type { Database } from '../../../runtime/postgres/index.ts';
 import { clockProblem } from './admission.ts';
 import { Asker, type EnvelopeTransport, type Envelope, MESSAGE_BYTES_MAX } from './asker.ts';
-import { enableFeatures, hasAllFeatures } from './feature-switch.ts';
+import { enableFeatures, hasAllFeatures, refuseEarlierCommands } from './feature-switch.ts';
 import { Heartbeat } from './heartbeat.ts';
 import { PartitionHolder } from './partition-holder.ts';
 import type { Messenger } from './messenger.ts';
@@ -178,7 +178,7 @@ export class Node implements ClusterNode {
   /** Enables the features that every node supports, now or after a later renewal. Call it when the node has been admitted. */
   async startEnablingFeatures(): Promise<void> {
     if (!hasAllFeatures(this.view)) {
-      if (await enableFeatures(this.database, this.fleet.name)) void this.announce();
+      await this.#switchFormats();
       await this.#asker.read();
     }
     this.#enableFrom = 0;
@@ -324,11 +324,16 @@ export class Node implements ClusterNode {
 
   async #enableFeatures(): Promise<void> {
     try {
-      if (await enableFeatures(this.database, this.fleet.name)) void this.announce();
+      await this.#switchFormats();
     } catch (error) {
       this.report('warn', `the upgrade of the fleet cannot be completed at present: ${errorMessage(error)}`);
     }
     this.#enabling = null;
+  }
+
+  async #switchFormats(): Promise<void> {
+    const hasEnabled = await enableFeatures(this.database, this.fleet.name);
+    if ((await refuseEarlierCommands(this.database)) || hasEnabled) void this.announce();
   }
 
   #problems(): string[] {

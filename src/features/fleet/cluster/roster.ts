@@ -3,7 +3,7 @@
  * (partition). A session id identifies one process lifetime of a node. All times come from the database's clock, so expiry never
  * depends on a node's.
  */
-import type { Queryable } from '../../../runtime/postgres/index.ts';
+import { COMPRESSED_HISTORY, type Queryable } from '../../../runtime/postgres/index.ts';
 import type { ClusterView, FleetSettings, HostLease, NodeInfo } from './types.ts';
 
 const DEAD_NODE_RETENTION = "interval '1 hour'";
@@ -15,7 +15,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `memory-metadata`: the field `metadata` in a stored request of `ctx.learn`.
  * - `subtree-roots`: pruned ledger entries whose hashes are collapsed.
  * - `expiry`: the requests that delete idle states and old entries of the user index.
- * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`.
+ * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`. It also waits for `refuseEarlierCommands`.
  * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
  * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
  * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
@@ -53,6 +53,7 @@ export type PreviousOwnerState = Pick<HostLease, 'wasAbandoned' | 'wasIsolating'
 interface RosterRow {
   readonly now: number;
   readonly enabled: readonly string[] | null;
+  readonly mayCompress: boolean;
   readonly nodes: readonly { name: string; session: string; started: number; expires: number; info: NodeEntry }[] | null;
   readonly leases: readonly { host: string; session: string | null }[] | null;
 }
@@ -63,6 +64,7 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
   const [row] = (await database.query<RosterRow>(
     `SELECT ${epochMillisSql('clock_timestamp()')} AS now,
        (SELECT to_jsonb(f) -> 'features' FROM skein.cluster_fleet f WHERE name = $1) AS enabled,
+       EXISTS (SELECT FROM skein.schema_version WHERE component = 'history' AND version >= ${COMPRESSED_HISTORY}) AS "mayCompress",
        (SELECT json_agg(n ORDER BY name COLLATE "C") FROM (
           SELECT name, session, ${epochMillisSql('started_at')} AS started, ${epochMillisSql('expires_at')} AS expires, info
           FROM skein.cluster_node WHERE fleet = $1) n) AS nodes,
@@ -71,8 +73,9 @@ export async function readRoster(database: Queryable, fleet: string): Promise<Ro
     [fleet],
   )) as [RosterRow];
   const { now } = row;
+  const enabled = (row.enabled ?? []).filter((feature) => row.mayCompress || feature !== 'compressed-journal');
   const nodes = (row.nodes ?? []).map(({ name, session, started, expires, info }): NodeInfo => {
-    const features = info.features?.filter((feature) => row.enabled?.includes(feature) === true);
+    const features = info.features?.filter((feature) => enabled.includes(feature));
     const state = expires > now ? info.state : 'dead';
     return { ...info, ...(features && { features }), name, session, state, startedAt: started, expiresAt: expires };
   });
