@@ -9,6 +9,7 @@ import { openShard } from '../../../src/features/shards/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
 import { backUp, restore } from '../../../src/index.ts';
 import { partBytes } from '../../../src/operations/object-storage.ts';
+import { isMoved, markMoved } from '../../../src/runtime/embedded/store/history-moved.ts';
 import { cli, expectVerified, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
 import { joined, Switch, Vote } from '../../features/fleet/mesh/meshes.ts';
 import { embeddedPlace } from '../../features/fleet/places.ts';
@@ -102,6 +103,16 @@ it('restores to every backup of a chain, also after VACUUM, pruning, a restore a
   expect((await chain.add(copy, '--keys')).ledgers[0].skipped).toBeGreaterThan(0);
   expect(await work(await restored(chain.files.at(-1), '--keys'), 1)).toBe(last + 1);
 }, 300_000);
+
+it('restores a store that has moved to a cluster, with its mark', async () => {
+  const [place, chain] = [newPlace(), newChain()];
+  await work(place, 1);
+  markMoved(storeOf(place), "it has moved; use 'skein up --store'");
+  const whole = join(chain.directory, 'whole.backup');
+  expect((await cli(place, 'backup', whole)).code).toBe(0);
+  await chain.add(place);
+  for (const file of [whole, ...chain.files]) expect(isMoved(storeOf(await restored(file)))).toBe(true);
+}, 120_000);
 
 it('refuses a missing, swapped or damaged link by name, and changes nothing', async () => {
   const [place, chain] = [newPlace(), newChain()];

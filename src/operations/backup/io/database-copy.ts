@@ -29,7 +29,7 @@ export function prepareRestoredDatabase(path: string, counterFloor: number): voi
     const hasTable = (table: string): boolean =>
       database!.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?").get(table) !== undefined;
     const triggersAndViews = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
-    if (triggersAndViews.some(({ sql }) => !APPEND_ONLY_TRIGGER.test(String(sql))))
+    if (triggersAndViews.some(({ sql }) => ![APPEND_ONLY_TRIGGER, MOVED_TRIGGER].some((allowed) => allowed.test(String(sql)))))
       throw new Error('it contains triggers or views');
     transaction(database, () => {
       // The tables show which database this is. A host's store has `host`. The halt database has `present` and `permitted`, for
@@ -50,8 +50,9 @@ export function prepareRestoredDatabase(path: string, counterFloor: number): voi
   }
 }
 
-/** The only trigger that is allowed: one that keeps a table append-only. */
+/** The only triggers that are allowed: one that keeps a table append-only, and the mark of a store that moved to a cluster. */
 const APPEND_ONLY_TRIGGER = /^CREATE TRIGGER \w+ BEFORE (?:UPDATE|DELETE) ON \w+ BEGIN SELECT raise\(ABORT, '[^']*'\); END$/;
+const MOVED_TRIGGER = /^CREATE TRIGGER moved BEFORE INSERT ON host BEGIN SELECT RAISE\(ABORT, '(?:[^']|'')*'\); END$/;
 const RAISE_INCARNATION = 'UPDATE host SET incarnation = max(incarnation, ?), pid = NULL, started = NULL';
 const RAISE_REVISION = `
   INSERT OR REPLACE INTO entry (realm, key, value, revision)
