@@ -34,7 +34,7 @@ const DECISIONS_DRAFT = /^decisions\.jsonl\.(?:new|\d+\.part)$/;
 const LOCK_MS = 30_000;
 const DECISIONS_WAIT_MS = 20;
 const ROUTINE_PER_BATCH_MAX = 16; // routine decisions kept per batch, so that under load the log covers 30 s rather than 2 s
-const ROUTINE_CHARS_MAX = 16_384; // the same bound for decisions with large inputs
+const ROUTINE_CHARS_PER_SECOND_MAX = ROUTINE_PER_BATCH_MAX * DECISION_CHARS_MAX; // so that the log covers 16 s of large ones
 /** Decisions not yet written, by log path. Module-level, because hosts in one process may share a state directory. */
 const unwrittenDecisions = new Map<string, string[]>();
 
@@ -145,9 +145,6 @@ export class NewerPolicyFormatError extends SkeinError {
 const SHARED_FOLDERS = ['sets', 'proposals', 'capabilities'];
 const isShared = (name: string): boolean => SHARED_FOLDERS.includes(/^(\w+)\/[\w-]+\.json$/.exec(name)?.[1] ?? '');
 
-const isFullBatch = (lines: readonly string[]): boolean =>
-  lines.length >= ROUTINE_PER_BATCH_MAX || lines.reduce((chars, line) => chars + line.length, 0) >= ROUTINE_CHARS_MAX;
-
 const toVersionedJson = (value: unknown): string => JSON.stringify({ format: FORMAT, ...(value as object) });
 
 function readVersioned(text: string, path: string): unknown {
@@ -164,6 +161,7 @@ export class PolicyFiles {
   readonly home: string;
   readonly #folder: string;
   readonly #recordsDecisions: boolean;
+  #routine = { second: 0, chars: 0 };
 
   /** `home` is the state directory. Pass false for `recordsDecisions` if the inputs of decisions are secret. */
   constructor(home: string, recordsDecisions = true) {
@@ -266,9 +264,13 @@ export class PolicyFiles {
    */
   recordDecision(decision: unknown, isRoutine = false): void {
     const lines = unwrittenDecisions.get(this.#decisionsPath);
-    if (!this.#recordsDecisions || (isRoutine && lines !== undefined && isFullBatch(lines))) return;
+    const second = Math.floor(Date.now() / 1000);
+    if (second !== this.#routine.second) this.#routine = { second, chars: 0 };
+    const isFlood = (lines?.length ?? 0) >= ROUTINE_PER_BATCH_MAX || this.#routine.chars >= ROUTINE_CHARS_PER_SECOND_MAX;
+    if (!this.#recordsDecisions || (isRoutine && isFlood)) return;
     const line = toVersionedJson(decision);
     if (line.length > DECISION_CHARS_MAX) return;
+    if (isRoutine) this.#routine.chars += line.length;
     if (lines !== undefined) return void lines.push(line);
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     unwrittenDecisions.set(this.#decisionsPath, [line]);

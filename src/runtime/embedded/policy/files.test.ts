@@ -1,0 +1,28 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { PolicyFiles } from './files.ts';
+
+it('keeps a burst of large routine decisions whole, and only a sample of a flood', () => {
+  const home = mkdtempSync(join(tmpdir(), 'skein-policy-'));
+  vi.useFakeTimers({ now: 0 });
+  onTestFinished(() => {
+    vi.useRealTimers();
+    rmSync(home, { recursive: true });
+  });
+  const files = new PolicyFiles(home);
+  const logged = (batches, isRoutine = true) => {
+    const before = files.decisions(1000).length;
+    for (let batch = 0; batch < batches; batch++) {
+      for (let i = 0; i < 16; i++) files.recordDecision({ input: 'x'.repeat(20_000) }, isRoutine);
+      vi.advanceTimersByTime(20);
+    }
+    return files.decisions(1000).length - before;
+  };
+  expect(logged(1)).toBe(16);
+  expect(logged(10)).toBeLessThan(64);
+  expect(logged(1, false)).toBe(16);
+  vi.advanceTimersByTime(1000);
+  expect(logged(1)).toBe(16);
+});
