@@ -16,7 +16,8 @@ import { SEGMENT_TABLE } from './segment.ts';
  * - 2 made the ledger a Merkle log.
  * - 3 added a table for activity results.
  * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
- * - 5 has content that version 4 would misread. `ADDED_IN_5` lists it.
+ * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, and the positions of
+ * sources.
  */
 export const LAYOUT: number = 5;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
@@ -57,10 +58,6 @@ export const ADDED_IN_3: string = `
 CREATE TABLE result (hash BLOB PRIMARY KEY, value TEXT NOT NULL) STRICT, WITHOUT ROWID;
 `;
 
-/** The statements that turn schema version 4 into 5. They also run for a new file. */
-const ADDED_IN_5 = `
-`;
-
 const TABLES = `
 CREATE TABLE host (
   realm TEXT NOT NULL, host TEXT NOT NULL, incarnation INTEGER NOT NULL,
@@ -74,7 +71,7 @@ CREATE TABLE record (
   version INTEGER NOT NULL, value TEXT NOT NULL,
   PRIMARY KEY (realm, host, room, "table", key)
 ) STRICT, WITHOUT ROWID;
-${ADDED_IN_2}${ADDED_IN_3}${HISTORY_TABLES}${ADDED_IN_5}
+${ADDED_IN_2}${ADDED_IN_3}${HISTORY_TABLES}
 PRAGMA application_id = ${APPLICATION_ID};
 PRAGMA user_version = ${LAYOUT};
 `;
@@ -125,7 +122,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
     if (layout === 1) migrate(database, path);
     if (layout < 3) database.exec(ADDED_IN_3);
     if (layout < 4) database.exec(HISTORY_TABLES);
-    database.exec(`${ADDED_IN_5} PRAGMA user_version = ${LAYOUT};`);
+    database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
 }
 
