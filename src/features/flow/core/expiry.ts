@@ -93,8 +93,11 @@ export class Expiry {
     const idle = states.filter(([owner]) => isExpirable(owner) && !withWork.has(owner) && !inUse.has(stateUseKey(owner)));
     for (const [owner, parts] of idle) for (let part = 0; part < parts; part++) out.put(STATE_TABLE, stateKey(owner, part), null);
     // The entry names each state by a hash, because an ordering key may be personal data.
-    for (const [agent, own] of Map.groupBy(idle, ([owner]) => owner.slice(0, owner.indexOf('/'))))
-      out.audit({ kind: 'decision', body: { agent, expired: own.map(([owner]) => stateUseKey(owner)), idle_ms: idleMs } });
+    const owners = idle.map(([owner]) => owner);
+    for (const agent of new Set(owners.map((owner) => owner.slice(0, owner.indexOf('/'))))) {
+      const expired = owners.filter((owner) => owner.startsWith(`${agent}/`)).map((owner) => stateUseKey(owner));
+      out.audit({ kind: 'decision', body: { agent, expired, idle_ms: idleMs } });
+    }
   }
 
   #recordUse(item: Item, now: Millis, out: ColdEffects): void {
