@@ -18,6 +18,8 @@ export class LetterUpkeep {
   readonly #mayOffload: () => boolean;
   /** The retained records written since the last request to offload. It starts below zero, because the first ones stay in memory. */
   #retained = 0;
+  /** The running searches for missing letters. An offload waits for them, because a discard finds only records in memory. */
+  #searches = 0;
 
   /** `mayOffload` is false while a node that would not find the offloaded records may take over the partition. */
   constructor(port: Pick<FlowPort, 'read'>, send: (request: Request) => Promise<void>, mayOffload: () => boolean = () => true) {
@@ -37,21 +39,31 @@ export class LetterUpkeep {
       }
     // A failure can be ignored here and below, because the next load finds the same records again.
     if (letters.length > 0) this.#discardMissing(letters).catch(() => {});
-    if (this.#retained < OFFLOAD_EVERY || !this.#mayOffload()) return;
+    this.#offload();
+  }
+
+  #offload(): void {
+    if (this.#retained < OFFLOAD_EVERY || this.#searches > 0 || !this.#mayOffload()) return;
     for (; this.#retained > 0; this.#retained -= HOT_INPUTS_MAX) this.#send({ do: 'offload' }).catch(() => {});
     this.#retained = 0;
   }
 
   /** Finds the letters that were removed while the flow was closed, or just before a crash. */
   async #discardMissing(letters: readonly string[]): Promise<void> {
-    await Promise.resolve(); // the host is still loading
-    for (let start = 0; start < letters.length; start += PAGE) {
-      const page = letters.slice(start, start + PAGE);
-      // oxlint-disable-next-line no-await-in-loop -- page by page
-      const records = await this.#port.read(HOST_ACTOR, { table: DEAD_TABLE, keys: page.map((id) => `own/${id}`) });
-      const found = new Set(records.map(({ key }) => key));
-      for (const letter of page) if (!found.has(`own/${letter}`)) void this.#discard(letter);
+    this.#searches += 1;
+    try {
+      await Promise.resolve(); // the host is still loading
+      for (let start = 0; start < letters.length; start += PAGE) {
+        const page = letters.slice(start, start + PAGE);
+        // oxlint-disable-next-line no-await-in-loop -- page by page
+        const records = await this.#port.read(HOST_ACTOR, { table: DEAD_TABLE, keys: page.map((id) => `own/${id}`) });
+        const found = new Set(records.map(({ key }) => key));
+        for (const letter of page) if (!found.has(`own/${letter}`)) void this.#discard(letter);
+      }
+    } finally {
+      this.#searches -= 1;
     }
+    this.#offload();
   }
 
   #discard(letter: string): Promise<void> {
