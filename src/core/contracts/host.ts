@@ -149,10 +149,13 @@ export const INVALID_RECORD_TYPE = 'skein.event.invalid-record.v1';
 
 /**
  * Whether a letter has input that was never accepted as work. Only the newest of those are kept. The report of a gap has the same
- * contract, but is kept like any other letter.
+ * contract, but is kept like any other letter. The message tells them apart, because a refused retry replaces the letter's `detail`.
  */
-export function isInvalidRecord({ type, detail }: Pick<DeadLetter, 'type' | 'detail'>): boolean {
-  return type === INVALID_RECORD_TYPE && (detail.includes(' is invalid: ') || !detail.includes(' has a gap: '));
+export function isInvalidRecord({ type, bytes }: Pick<DeadLetter, 'type' | 'bytes'>): boolean {
+  if (type !== INVALID_RECORD_TYPE) return false;
+  // The `problem` of a large record may be in a blob. That of a gap never is.
+  const problem = /"problem":"((?:[^"\\]|\\.){0,4000})/.exec(bytes ?? '')?.[1] ?? '';
+  return problem.includes(' is invalid: ') || !problem.includes(' has a gap: ');
 }
 
 /** The route of the message in a letter that an actor gave up on. Null for other letters. */

@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { readDeadLetterRecords, retryOrDropLetter } from '../../../src/platform/dead-letters.ts';
 import { host as own } from '../../../src/core/contracts/index.ts';
+import { INVALID_RECORD_TYPE, isInvalidRecord } from '../../../src/core/contracts/host.ts';
 import { canonicalJson, type Id } from '../../../src/core/kernel/index.ts';
 import type { Commit } from '../../../src/core/ports/index.ts';
 import { makeEnvelope } from '../../../src/core/protocol/index.ts';
@@ -140,4 +141,12 @@ it('the verb finds each letter by what its list shows, also where keys end alike
   const ends = Array.from((await call()).out.matchAll(/in\/\.\.\.(\w+)/g), ([, end]) => end!);
   const shown = await Promise.all(ends.map((end) => call('show', end)));
   expect(shown.map(({ out }) => out)).toEqual(keys.toSorted().map((key) => expect.stringContaining(key)));
+});
+
+it('the report of a gap never counts as an invalid record, which may be evicted, whatever its latest failure was', () => {
+  const gap = 'the source "orders" has a gap: records 1 to 2 were deleted';
+  const isEvictable = (data, detail) => isInvalidRecord({ type: INVALID_RECORD_TYPE, bytes: JSON.stringify({ data }), detail });
+  expect([gap, 'the fleet is halted'].map((detail) => isEvictable({ problem: gap, text: '' }, detail))).toEqual([false, false]);
+  const invalid = { text: JSON.stringify({ problem: gap }), problem: 'record 3 is invalid: it has a gap: here' };
+  expect([invalid, {}].map((data) => isEvictable(data, gap))).toEqual([true, true]);
 });
