@@ -80,7 +80,9 @@ export class SinkRunner {
             const output = { id, type, data, ...(traceparent && { traceparent }) };
             const problem = `${label} could not publish output ${number}: ${reason}`;
             const letter = { sink: name, problem, output, ...(this.#partitioner && { partitioner: this.#partitioner }) };
-            await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
+            // The broker's answer may take long, and the letter must not bring back an output that was erased meanwhile.
+            const [stored] = await this.#fleet.methods.outputs(number - 1, 1);
+            if (stored?.number === number) await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
             this.#finished.add(number);
           },
         },
