@@ -55,7 +55,7 @@ type InboxItem = Static<typeof InboxItem>;
 /** An item before its page is chosen. A dead letter is read only if it is on the page. */
 type ListedItem =
   | Exclude<InboxItem, { kind: 'dead-letter' }>
-  | { readonly kind: 'dead-letter'; readonly id: string; readonly since: string; readonly item: LetterEntry };
+  | { readonly kind: 'dead-letter'; readonly id: string; readonly since: string | null; readonly item: LetterEntry };
 
 /** The cached questions and held changes of all coding tasks, both those of runs and those of fleets (`ofFleets`). */
 const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, reading) => {
