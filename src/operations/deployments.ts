@@ -155,9 +155,11 @@ export class Deployments {
    * connection's concurrency limit covers all requests.
    */
   async #connectLocally(name: string, waitMs: number): Promise<FleetConnection> {
-    const { connectInHome } = await import('../features/fleet/client/connection.ts');
+    // The module is kept, because each `import()` runs the resolve hooks that `skein up` installs.
+    const { connectInHome } = await this.#resources.get('client', () => import('../features/fleet/client/connection.ts'));
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
-    if (JSON.stringify(this.#localConnections.get(name)?.fleet) !== JSON.stringify(found.fleet))
+    const known = this.#localConnections.get(name);
+    if (known?.isDirect !== found.isDirect || JSON.stringify(known.fleet) !== JSON.stringify(found.fleet))
       this.#localConnections.set(name, found);
     return this.#localConnections.get(name)!;
   }

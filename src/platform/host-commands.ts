@@ -15,6 +15,7 @@ import { serveControl } from '../runtime/embedded/control/server.ts';
 import { socketHome } from '../runtime/embedded/places.ts';
 import { readStore } from '../runtime/embedded/store/reading.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
+import { findDirectCall, offerDirectCalls } from './direct-commands.ts';
 
 const COMMAND_TIMEOUT_MS = 5000;
 
@@ -46,11 +47,13 @@ function findServedSocket(store: string): string {
 }
 
 export async function serveCommands(store: string, commands: HostCommands): Promise<ControlServer> {
-  const server = await serveControl(socketPath(store), async (request) => {
+  const handle = async (request: ControlRequest): Promise<ControlAnswer> => {
     const command = Object.hasOwn(commands, request.verb) ? commands[request.verb] : undefined;
     if (command !== undefined) return command(request);
     return { ok: false, detail: `unknown command ${request.verb}: this host supports ${Object.keys(commands).join(', ')}` };
-  });
+  };
+  const server = await serveControl(socketPath(store), handle);
+  const withdraw = offerDirectCalls(store, handle);
   try {
     writeFileSync(socketPointerPath(store), dirname(server.path), { mode: 0o600 });
   } catch {
@@ -59,6 +62,7 @@ export async function serveCommands(store: string, commands: HostCommands): Prom
   return {
     path: server.path,
     async close() {
+      withdraw();
       await server.close();
       rmSync(socketPointerPath(store), { force: true });
     },
@@ -71,6 +75,8 @@ export async function askHost(
   request: ControlRequest,
   timeoutMs: number = COMMAND_TIMEOUT_MS,
 ): Promise<ControlAnswer | string> {
+  const direct = findDirectCall(store);
+  if (direct !== undefined) return direct(request, timeoutMs);
   return existsSync(store) ? callControl(findServedSocket(store), request, timeoutMs) : 'does not exist';
 }
 

@@ -37,6 +37,7 @@ export { commitOnce } from './commit-once.ts';
 export { StagedAgents, watchRun } from './halt/halt-watch.ts';
 export { fetchHostHealth, type HostHealth, listHosts, type StoredHost } from './stored-hosts.ts';
 export type { HostBackend } from './host-backend.ts';
+export { callHostsDirectly, findDirectCall } from './direct-commands.ts';
 export { askHost, changeStored, type HostCommands, serveCommands } from './host-commands.ts';
 export { schemaLibrary } from '../runtime/embedded/schema-library.ts';
 export { listen } from '../runtime/embedded/health-server.ts';

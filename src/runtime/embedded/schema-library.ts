@@ -4,5 +4,6 @@ import { provideValidatorLibrary } from '../../core/protocol/schema.ts';
 
 type Library = ReturnType<Parameters<typeof provideValidatorLibrary>[0]>;
 
-export const schemaLibrary = (): Library => createRequire(import.meta.url)('typebox/schema') as Library;
+let library: Library | undefined;
+export const schemaLibrary = (): Library => (library ??= createRequire(import.meta.url)('typebox/schema') as Library);
 provideValidatorLibrary(schemaLibrary);

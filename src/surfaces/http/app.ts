@@ -1,4 +1,5 @@
 /** Turns the route table into a Hono app: authentication, validation, streams and errors. */
+import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response';
 import { Hono } from 'hono';
 import type { ContentfulStatusCode } from 'hono/utils/http-status';
 import { REQUEST_ENDED } from '../../features/fleet/client/abort.ts';
@@ -201,7 +202,7 @@ async function handleRoute(
   if (signal.reason instanceof ApiError) throw signal.reason;
   http.status(route.statuses?.[0] ?? 200);
   const result = await route.handle(request);
-  if (route.streams !== true) return http.body(await serialize(result), { headers: { 'Content-Type': 'application/json' } });
+  if (route.streams !== true) return sendJson(http, await serialize(result));
   return stream(
     (async function* () {
       try {
@@ -213,6 +214,17 @@ async function handleRoute(
       }
     })(),
   );
+}
+
+/**
+ * Writes JSON to Node's response, with the status and headers that the handler has set. As the body of a `Response`, it would pass
+ * through a web stream, which costs more than the rest of a request.
+ */
+function sendJson(http: Http, json: string): Response {
+  const { status, headers } = http.body(null);
+  const content = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(json) };
+  http.env.outgoing.setHeaders(headers).writeHead(status, content).end(json);
+  return RESPONSE_ALREADY_SENT;
 }
 
 /** A copy of the schema that also rejects undocumented fields. */

@@ -1,5 +1,6 @@
 /** The parameter schemas and request helpers shared by the routes that talk to a running fleet. */
 import { randomUUID } from 'node:crypto';
+import { withTimeLimit } from '../../features/fleet/client/abort.ts';
 import type { FleetConnection } from '../../features/fleet/client/connection.ts';
 import { remoteAccess } from '../../features/fleet/client/remote-access.ts';
 import { ResultWaiters } from '../../features/fleet/client/results.ts';
@@ -43,15 +44,14 @@ export function idempotencyKeyHeader(headers: { readonly 'idempotency-key'?: str
  * Sends a request to a fleet with a timeout. Without one, a request could wait indefinitely while the fleet's queue is full or
  * while no node holds the partition that it needs.
  */
-export async function askFleet<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
-  const timeout = new AbortController();
+export function askFleet<T>(fleet: FleetConnection, request: FleetRequest, signal: AbortSignal): Promise<T> {
   const what = `the fleet ${fleet.fleet.name} has not answered within ${REQUEST_TIMEOUT_MS / 1000} s; the request may still take effect`;
-  const timer = setTimeout(() => timeout.abort(new TimeoutError(what)), REQUEST_TIMEOUT_MS);
-  try {
-    return await fleet.request<T>(request, AbortSignal.any([signal, timeout.signal]));
-  } finally {
-    clearTimeout(timer);
-  }
+  return withTimeLimit(
+    REQUEST_TIMEOUT_MS,
+    () => new TimeoutError(what),
+    signal,
+    (limited) => fleet.request<T>(request, limited),
+  );
 }
 
 /** The low-level interface for looking up and signalling the fleet's messages, with the timeout of `askFleet`. */

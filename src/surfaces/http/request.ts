@@ -15,11 +15,14 @@ export type Http = Context<HttpEnv>;
 
 const BODY_BYTES_MAX = 1024 * 1024;
 const bodies = new WeakMap<Http, Promise<string>>();
+const checkers = new WeakMap<TSchema, { Check(value: unknown): boolean }>();
+const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /** One line for each way in which the value violates the schema. */
 export function violations(schema: TSchema, value: unknown): string[] {
-  const { Check, Errors } = schemaLibrary();
-  if (Check(schema, value)) return [];
+  const { Compile, Errors } = schemaLibrary();
+  if (!checkers.has(schema)) checkers.set(schema, Compile(schema));
+  if (checkers.get(schema)!.Check(value)) return [];
   return Errors(schema, value)[1].map(({ instancePath, message }) => `${instancePath || '/'} ${message}`);
 }
 
@@ -78,7 +81,7 @@ async function receiveBody(http: Http, bytesMax: number): Promise<string> {
     parts.push(part);
   }
   try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(Buffer.concat(parts));
+    return UTF8.decode(Buffer.concat(parts));
   } catch {
     throw new ApiError(400, 'invalid-request', 'the request body is not UTF-8');
   }

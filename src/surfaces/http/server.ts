@@ -1,7 +1,7 @@
 /** Starts the HTTP server of `skein console` and `skein up --listen`. */
 import type { RequestListener, Server, ServerResponse } from 'node:http';
 import { getRequestListener } from '@hono/node-server';
-import { createGuardedServer, type GuardOptions, isLoopback, listen } from '../../platform/index.ts';
+import { callHostsDirectly, createGuardedServer, type GuardOptions, isLoopback, listen } from '../../platform/index.ts';
 import { type AppOptions, createApp, type Mount } from './app.ts';
 import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
@@ -67,6 +67,7 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response),
   );
   const listening = await listen(server, options.port, options.host);
+  const stopDirectCalls = callHostsDirectly();
   const origin = access.guard.tls === null ? listening.address : listening.address.replace('http:', 'https:');
   return {
     origin,
@@ -75,6 +76,7 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     async close() {
       await listening.close();
       await context.close();
+      stopDirectCalls();
     },
   };
 }

@@ -1,5 +1,6 @@
+import { Socket } from 'node:net';
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { type Api, startApi } from './fixture.ts';
 import { Note, shop, take } from './shop.ts';
@@ -167,4 +168,27 @@ test('a member can be quarantined and healed', async () => {
   expect(refused.body).toMatchObject({ status: 409, code: 'degraded' });
   expect((await api.post('/fleets/shop/mesh/heal', {})).body).toEqual({ members: ['till'] });
   expect(await health()).toMatchObject({ mode: 'FULL', conflicts: [] });
+});
+
+test('a fleet in the same process is called without its socket, also after it has been reopened', async () => {
+  const own = await startApi({ fleets: [shop()] });
+  onTestFinished(() => own.close());
+  const connect = vi.spyOn(Socket.prototype, 'connect');
+  onTestFinished(() => connect.mockRestore());
+  const call = async (item) => (await own.post('/fleets/shop/messages?wait=300', { contract: 'order', data: { item } })).body;
+  const items = Array.from({ length: 20 }, (_, i) => `cup ${i}`);
+  expect(await Promise.all(items.map(call))).toMatchObject(items.map((item) => ({ result: `one ${item}` })));
+  // The arguments are normalized to an array that starts with the options. A Unix socket has a `path`, and no port.
+  const targets = connect.mock.calls.map((args) => args.flat()[0]);
+  expect(new Set(targets.map(({ port }) => Number(port)))).toEqual(new Set([Number(new URL(own.origin).port)]));
+
+  const { id } = (await own.post('/fleets/shop/messages', { contract: 'order', data: { item: 'custom hat' } })).body;
+  const result = own.get(at(id, 'result?wait=300'));
+  await own.get(at(id, 'result?wait=0.01'));
+  await own.fleets[0].close();
+  own.fleets[0] = await shop().open({ home: own.home });
+  await own.post(at(id, 'signals/colour'), { data: 'in red' });
+  // On a slow machine, the fleet may stay away for longer than a request waits for it.
+  const answer = (await result).status === 503 ? await own.get(at(id, 'result?wait=300')) : await result;
+  expect(answer.body).toEqual({ id, state: 'completed', result: 'one custom hat in red' });
 });

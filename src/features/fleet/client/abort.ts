@@ -11,5 +11,28 @@ export function unlessAborted<T>(work: Promise<T>, signal: AbortSignal | undefin
   });
 }
 
+/**
+ * Runs `work` with a signal that is aborted with `signal`, or with `timeoutReason()` after `ms`. `AbortSignal.any` would cost
+ * several times as much, because it tracks its sources with weak references.
+ */
+export async function withTimeLimit<T>(
+  ms: number,
+  timeoutReason: () => Error,
+  signal: AbortSignal,
+  work: (limited: AbortSignal) => Promise<T>,
+): Promise<T> {
+  const limit = new AbortController();
+  const abort = (): void => limit.abort(signal.reason);
+  const timer = setTimeout(() => limit.abort(timeoutReason()), ms);
+  if (signal.aborted) abort();
+  signal.addEventListener('abort', abort);
+  try {
+    return await work(limit.signal);
+  } finally {
+    clearTimeout(timer);
+    signal.removeEventListener('abort', abort);
+  }
+}
+
 /** A shared abort reason for cleaning up after a finished request. The default reason would capture a stack trace each time. */
 export const REQUEST_ENDED: Error = new DOMException('the request has ended', 'AbortError');

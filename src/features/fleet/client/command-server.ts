@@ -77,19 +77,26 @@ export class CommandServer {
 
   async answer(request: ControlRequest): Promise<ControlAnswer> {
     const timedOut = Promise.withResolvers<FleetAnswer>();
-    const ended = new AbortController();
+    let ended = null as AbortController | null; // created on demand, because few requests need it and it is costly
+    let isAnswered = false;
     const timer = setTimeout(() => timedOut.resolve({ pending: true }), ANSWER_MS);
     const work = async (): Promise<FleetAnswer> => {
       const fleetRequest = (await socketRequest(this.#directory, request)) as FleetRequest;
-      return { value: (await this.#perform(fleetRequest, ended.signal)) ?? null };
+      return {
+        value:
+          (await this.#perform(fleetRequest, () =>
+            isAnswered ? AbortSignal.abort(REQUEST_ENDED) : (ended = new AbortController()).signal,
+          )) ?? null,
+      };
     };
     const answer = await Promise.race([work().catch((error: unknown) => ({ error: encodeError(error) })), timedOut.promise]);
     clearTimeout(timer);
-    ended.abort(REQUEST_ENDED);
+    isAnswered = true;
+    ended?.abort(REQUEST_ENDED);
     return { ok: true, ...answer };
   }
 
-  async #perform(request: FleetRequest, signal: AbortSignal): Promise<unknown> {
+  async #perform(request: FleetRequest, untilAnswered: () => AbortSignal): Promise<unknown> {
     const [flow, log] = [await this.#flow, this.#outputLog];
     switch (request.op) {
       case 'describe':
@@ -107,7 +114,7 @@ export class CommandServer {
       case 'send':
         return this.#send(flow, request);
       case 'result':
-        return flow.result(request.id, { signal });
+        return flow.result(request.id, { signal: untilAnswered() });
       case 'signal':
         return withSignalContract(
           flow,

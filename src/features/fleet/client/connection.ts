@@ -10,9 +10,11 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ClosedError, InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
+import { findDirectCall } from '../../../platform/direct-commands.ts';
 import { unlessAborted } from './abort.ts';
 import { readRecord, recordPath, recordPaths } from '../cluster/node-record.ts';
 import { partitionDirectory } from '../names.ts';
+import type { Outcome } from '../partition/requests.ts';
 import { askSocket } from './socket-request.ts';
 import type { OutputLog } from '../subscriptions.ts';
 import { decodeError, type FleetAnswer, type FleetRequest, type FleetSummary } from './wire.ts';
@@ -32,7 +34,12 @@ export async function connectInHome(
 ): Promise<FleetConnection> {
   const fleet = await findFleet(home, name, waitMs);
   const store = fleet.node === undefined ? embeddedStore(home, fleet.name) : recordPath(home, fleet.name);
-  return new FleetConnection(fleet, (request) => askFleetSocket(store, request), reconnectMs);
+  return new FleetConnection(
+    fleet,
+    (request) => askFleetSocket(store, request),
+    reconnectMs,
+    findDirectCall(store) !== undefined,
+  );
 }
 
 /** Creates an `Exchange` for a fleet that may not be running yet. It locates the socket anew for each request. */
@@ -45,7 +52,7 @@ export function exchangeInHome(home: string, name: string): Exchange {
 export async function findFleet(home: string, name: string | undefined, waitMs: number): Promise<FleetSummary> {
   const hosts = join(home, 'hosts');
   for (const until = Date.now() + waitMs; ; await sleep(RETRY_MS)) {
-    const all = existsSync(hosts) ? readdirSync(hosts).map((id) => join(hosts, id, 'store.db')) : [];
+    const all = name === undefined && existsSync(hosts) ? readdirSync(hosts).map((id) => join(hosts, id, 'store.db')) : [];
     const stores = name === undefined ? [...all, ...recordPaths(home)] : [embeddedStore(home, name), recordPath(home, name)];
     const answers = await Promise.all(stores.map((store) => askFleetSocket(store, { op: 'describe' })));
     const running = answers.flatMap((one) => (typeof one !== 'string' && 'value' in one ? [one.value as FleetSummary] : []));
@@ -67,13 +74,16 @@ export async function findFleet(home: string, name: string | undefined, waitMs: 
 
 export class FleetConnection {
   readonly fleet: FleetSummary;
+  /** Whether the fleet runs in this process and is called without a socket, so that any number of requests may be in flight. */
+  readonly isDirect: boolean;
   readonly #exchange: Exchange;
   readonly #reconnectMs: number;
   /** Separate concurrency limits, so that long polls never block quick requests. */
   readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots(), tokens: new Slots() };
 
-  constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number) {
+  constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number, isDirect = false) {
     this.fleet = fleet;
+    this.isDirect = isDirect;
     this.#exchange = send;
     this.#reconnectMs = reconnectMs;
   }
@@ -83,6 +93,13 @@ export class FleetConnection {
    * unreachable.
    */
   async request<T>(request: FleetRequest, signal?: AbortSignal): Promise<T> {
+    const outcome = await this.outcome(request, signal);
+    if ('error' in outcome) throw decodeError(outcome.error);
+    return outcome.value as T;
+  }
+
+  /** Like `request`, but returns the fleet's error instead of rejecting with it. */
+  async outcome(request: FleetRequest, signal?: AbortSignal): Promise<Outcome> {
     // Choose the concurrency limit by how long the request may block:
     // - `streams` for a read of streams, which has a `poll` field.
     // - `waiting` for a request with `wait` set, or with one of the listed operations. A mesh request names its operation in
@@ -99,13 +116,15 @@ export class FleetConnection {
       kind === 'tokens' && signal?.aborted === true ? Promise.reject(signal.reason) : this.#exchange(request);
     for (let lastAnswerAt = Date.now(); ;) {
       signal?.throwIfAborted();
-      const answer = await unlessAborted(this.#slots[kind].run(exchange), signal);
+      const answer = await unlessAborted(
+        this.isDirect && kind !== 'tokens' ? exchange() : this.#slots[kind].run(exchange),
+        signal,
+      );
       if (typeof answer !== 'string' && 'error' in answer && answer.error.code === 'busy' && this.fleet.node !== undefined) {
         // The node is busy because its database is restarting or failing over. Keep retrying until `reconnectMs` has passed.
         if (Date.now() - lastAnswerAt >= this.#reconnectMs) throw decodeError(answer.error);
       } else if (typeof answer !== 'string') {
-        if ('value' in answer) return answer.value as T;
-        if ('error' in answer && answer.error.code !== 'closed') throw decodeError(answer.error);
+        if ('value' in answer || ('error' in answer && answer.error.code !== 'closed')) return answer;
         lastAnswerAt = Date.now();
         // `pending` means that the fleet is still working on the request, so ask again at once.
         if ('pending' in answer) continue;

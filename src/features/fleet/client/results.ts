@@ -6,7 +6,7 @@ import { setMaxListeners } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { Flow } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
-import { REQUEST_ENDED } from './abort.ts';
+import { REQUEST_ENDED, withTimeLimit } from './abort.ts';
 import type { FleetConnection } from './connection.ts';
 import { takeBatch, isTransientPartitionError, type Outcome } from '../partition/requests.ts';
 import { decodeError, encodeError } from './wire.ts';
@@ -60,7 +60,7 @@ export async function endedResults(
   return takeBatch(ended);
 }
 
-/** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. */
+/** The client's side: batches the ids that callers wait for into at most `POLLS_MAX` concurrent polls. On a direct connection, each caller waits by itself. */
 export class ResultWaiters {
   readonly #connection: FleetConnection;
   readonly #waiters = new Map<string, Set<PromiseWithResolvers<Outcome | null>>>();
@@ -73,8 +73,24 @@ export class ResultWaiters {
 
   /** Returns the outcome of a message, or null if it has not ended after `waitMs`. */
   async outcome(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
-    const awaited = waitMs > 0 && !signal.aborted ? await this.#await(id, waitMs, signal) : null;
+    const wait = (): Promise<Outcome | null> =>
+      this.#connection.isDirect ? this.#awaitAlone(id, waitMs, signal) : this.#await(id, waitMs, signal);
+    const awaited = waitMs > 0 && !signal.aborted ? await wait() : null;
     return awaited ?? (await this.#connection.request<Ended>({ op: 'results', ids: [id], wait: false }, signal))[0]?.[1] ?? null;
+  }
+
+  async #awaitAlone(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {
+    try {
+      return await withTimeLimit(
+        waitMs,
+        () => REQUEST_ENDED,
+        signal,
+        (limited) => this.#connection.outcome({ op: 'result', id }, limited),
+      );
+    } catch (error) {
+      if (error === REQUEST_ENDED || signal.aborted) return null;
+      throw error;
+    }
   }
 
   async #await(id: string, waitMs: number, signal: AbortSignal): Promise<Outcome | null> {

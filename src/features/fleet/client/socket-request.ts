@@ -4,6 +4,7 @@
  */
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { findDirectCall } from '../../../platform/direct-commands.ts';
 import { askHost } from '../../../platform/host-commands.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { INLINE_BYTES_MAX } from './wire.ts';
@@ -17,6 +18,7 @@ export async function askSocket(
   request: unknown,
   timeoutMs?: number,
 ): Promise<ControlAnswer | string> {
+  if (findDirectCall(store) !== undefined) return askHost(store, { verb, request }, timeoutMs);
   const text = JSON.stringify(request);
   if (Buffer.byteLength(text) <= INLINE_BYTES_MAX) return askHost(store, { verb, request }, timeoutMs);
   const [folder, file] = [join(dirname(store), REQUEST_FOLDER), temporaryName()];
