@@ -10,7 +10,8 @@ import type { Register, RegisterChange, Registered, Swapped } from '../../core/p
 import { assertFits, RegisterError } from '../../core/ports/coordination-store.ts';
 import { fullJitter } from '../../core/structures/retry.ts';
 import { checkFileFormat } from './format-version.ts';
-import { joinInterval } from './shared-interval.ts';
+import { joinGroup } from './shared-interval.ts';
+import { pollSqliteFile } from './sqlite-poll.ts';
 import { sqliteErrorCode, enableDurableWal, SQLITE_BUSY } from './transaction.ts';
 
 const APPLICATION_ID = 0x536b5267; // "SkRg" in ASCII
@@ -20,7 +21,7 @@ const BATCH_MAX = 256; // swaps per transaction, which takes about 3 ms
 const LOCK_WAIT_MS = 5000; // far longer than another process takes to sync
 const LOCK_RETRY_MS = 1;
 const LOCK_RETRY_MS_MAX = 20;
-const POLL_MS = 50; // the longest delay before another process's change is seen
+const POLL_MS = 50; // the longest delay before another process's change is seen, where the file system reports writes
 const SQLITE_FULL = 13;
 const FORMAT = 1;
 
@@ -83,7 +84,9 @@ export class SqliteRegister implements Register {
       this.#changedKeys = prepare('SELECT realm, key, revision FROM entry WHERE revision > ? ORDER BY revision');
       const file = `register ${statSync(path).ino} ${path}`;
       // All instances that have this file open share one polling timer.
-      this.#stopPolling = joinInterval<SqliteRegister>(file, POLL_MS, this, (registers) => this.#poller(registers));
+      this.#stopPolling = joinGroup<SqliteRegister>(file, this, (registers) =>
+        pollSqliteFile(path, POLL_MS, this.#poller(registers)),
+      );
     } catch (cause) {
       throw registerError(path, cause);
     }
@@ -236,9 +239,9 @@ export class SqliteRegister implements Register {
 
   /**
    * Returns the poll function for `registers`, the instances in this thread that have this file open. One query finds the changed
-   * keys for all of them.
+   * keys for all of them. It returns false if there was nothing to do.
    */
-  #poller(registers: ReadonlySet<SqliteRegister>): () => void {
+  #poller(registers: ReadonlySet<SqliteRegister>): () => boolean {
     let seen = Number(this.#nextRevision.get()!['revision']) - 1;
     return () => {
       const [oldest] = registers;
@@ -246,7 +249,7 @@ export class SqliteRegister implements Register {
       try {
         changed = oldest!.#changedKeys.all(seen) as unknown as typeof changed;
       } catch {
-        return; // temporarily locked while SQLite recovers the file
+        return true; // temporarily locked while SQLite recovers the file
       }
       seen = changed.at(-1)?.revision ?? seen;
       for (const register of registers) {
@@ -257,6 +260,7 @@ export class SqliteRegister implements Register {
           if (hasMissed || changed.some(({ realm, key }) => realm === register.#realm && key.startsWith(watcher.prefix)))
             register.#notifyWatcher(watcher);
       }
+      return changed.length > 0;
     };
   }
 

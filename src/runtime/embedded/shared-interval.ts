@@ -16,27 +16,24 @@ const groups = new WeakMap<object, Map<string, Group>>();
  */
 export function sharedInterval(ms: number, run: () => void): () => void {
   const member = (): void => run();
-  return joinInterval(`every ${ms}`, ms, member, (members) => () => members.forEach((each) => each()));
+  return joinGroup(`every ${ms}`, member, (members) => {
+    const [timer, clear] = [setInterval(() => members.forEach((each) => each()), ms).unref(), clearInterval];
+    return () => clear(timer);
+  });
 }
 
 /**
- * Adds `member` to the group named `key`, which has one timer for as long as it has members. `makeTick` is called once, when the
- * group is created. It receives the live set of members and returns the timer's callback. Returns a function that leaves the
+ * Adds `member` to the group named `key`, which has one timer for as long as it has members. `start` is called once, when the
+ * group is created. It receives the live set of members, starts the timer, and returns a function that stops it. Returns a function that leaves the
  * group.
  */
-export function joinInterval<M>(
-  key: string,
-  ms: number,
-  member: M,
-  makeTick: (members: ReadonlySet<M>) => () => void,
-): () => void {
+export function joinGroup<M>(key: string, member: M, start: (members: ReadonlySet<M>) => () => void): () => void {
   const byKey = groups.get(setInterval) ?? new Map<string, Group>();
   groups.set(setInterval, byKey);
   let group = byKey.get(key);
   if (group === undefined) {
     const all = new Set<M>();
-    const [timer, clear] = [setInterval(makeTick(all), ms).unref(), clearInterval];
-    byKey.set(key, (group = { members: all, stop: () => clear(timer) }));
+    byKey.set(key, (group = { members: all, stop: start(all) }));
   }
   const { members, stop } = group;
   members.add(member);

@@ -2,7 +2,10 @@
  * Polls a halt record (the shared file of halt orders) once for all subscribers in this thread, so that each needs to read it
  * only after a change.
  */
-import { joinInterval } from '../shared-interval.ts';
+import type { HaltLog } from '../../../core/protocol/index.ts';
+import { LEASE_LIFE } from '../../../core/protocol/lease-keeper.ts';
+import { joinGroup } from '../shared-interval.ts';
+import { pollSqliteFile, QUIET_POLL_MS } from '../sqlite-poll.ts';
 import { HaltRecordError, type HaltRegister } from './register.ts';
 
 export const HALT_POLL_MS = 25; // polling an unchanged record reads one counter, in about 10 us
@@ -14,28 +17,32 @@ export interface HaltSubscriber {
   polled(hasNews: boolean, at: number): void;
 }
 
-/** Polls every `HALT_POLL_MS`, without keeping the process alive. Returns a function that unsubscribes. */
+/**
+ * Polls every `HALT_POLL_MS` after a write to the record, and every `QUIET_POLL_MS` while it is quiet. Does not keep the process
+ * alive. Returns a function that unsubscribes.
+ */
 export function pollHaltRecord(path: string, subscriber: HaltSubscriber): () => void {
-  return joinInterval(`halt record ${path}`, HALT_POLL_MS, subscriber, (subscribers) => {
+  return joinGroup(`halt record ${path}`, subscriber, (subscribers) => {
     let seen: number | null = null;
-    return () => {
+    return pollSqliteFile(path, HALT_POLL_MS, () => {
       const [oldest] = subscribers;
-      const [at, epoch] = [performance.now(), readLatestEpoch(oldest!.register())];
-      const hasNews = epoch === null || epoch !== seen;
-      seen = epoch;
+      const [at, register] = [performance.now(), oldest!.register()];
+      const log = readLog(register);
+      // No event announces the end of a followed machine's lease, so the polls are frequent while it is near.
+      const isActive = log?.epoch !== seen || register!.heardAgo > LEASE_LIFE - 2 * QUIET_POLL_MS;
+      seen = log?.epoch ?? null;
+      // If the record follows another machine, each subscriber must check that machine's lease for itself.
+      const hasNews = isActive || log?.followed !== null;
       for (const each of subscribers) each.polled(hasNews, at);
-    };
+      return isActive;
+    });
   });
 }
 
-/**
- * Returns the number of the latest order, or null if each subscriber must check for itself: the record is unreadable, was
- * replaced, or depends on another machine's leases.
- */
-function readLatestEpoch(register: HaltRegister | null): number | null {
+/** Returns null if the record is unreadable or was replaced. */
+function readLog(register: HaltRegister | null): HaltLog | null {
   try {
-    const log = register?.read();
-    return log?.followed === null ? log.epoch : null;
+    return register?.read() ?? null;
   } catch (error) {
     if (error instanceof HaltRecordError) return null;
     throw error;

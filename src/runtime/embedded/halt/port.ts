@@ -3,7 +3,7 @@
  * `HaltRecord` is not that file but a single order, in the form that the port reports.
  *
  * A host starts effects only while it has a lease, a short-lived permission that each successful read of the file renews. The
- * file is read before each effect, and ten times a second so that running work is stopped too. If reads fail, the host continues
+ * file is read before each effect, and polled so that running work is stopped too. If reads fail, the host continues
  * only until its last lease expires.
  *
  * The host grants itself these leases, so none can be delayed on its way from another process (design decision 036). If this

@@ -1,6 +1,6 @@
 /**
- * Watches the halt record (`register`, the shared file of halt orders) for a process that runs programs or agents. It polls many
- * times a second, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not
+ * Watches the halt record (`register`, the shared file of halt orders) for a process that runs programs or agents. It polls the
+ * record, calls back to stop whatever a halt covers, and acknowledges the halt with the names of what did and did not
  * stop. It registers itself in the record, so that halt commands wait for that acknowledgement.
  *
  * Once the watcher's information is older than `LEASE_LIFE`, the halt state counts as unknown, which stops work like a halt.

@@ -1,0 +1,51 @@
+import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { pollSqliteFile } from './sqlite-poll.ts';
+
+let [directory, path, polls, hasChanged, stop] = ['', '', 0, false, () => {}];
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  directory = mkdtempSync(join(tmpdir(), 'skein-poll-'));
+  [path, hasChanged] = [join(directory, 'halt.db'), false];
+  writeFileSync(`${path}-wal`, '');
+  stop = pollSqliteFile(path, 25, () => (polls++, hasChanged));
+});
+afterEach(() => {
+  stop();
+  vi.useRealTimers();
+  rmSync(directory, { recursive: true });
+});
+
+function pollsIn(ms: number) {
+  polls = 0;
+  vi.advanceTimersByTime(ms);
+  return polls;
+}
+
+it.for(['-wal', '-pending'])('polls a quiet file twice a second, and often again after a write to %s', async (suffix) => {
+  expect([pollsIn(4000), pollsIn(10_000)]).toEqual([160, 20]);
+  appendFileSync(path + suffix, 'x');
+  // At most one quiet poll fits into 50 ms, so two polls show that the event has arrived.
+  while (pollsIn(50) < 2) await sleep(5);
+  expect(pollsIn(1000)).toBe(40);
+});
+
+it('finds a change without an event, and then polls often', () => {
+  pollsIn(4000);
+  hasChanged = true;
+  expect([pollsIn(500), pollsIn(10_000)]).toEqual([1, 400]);
+});
+
+it('keeps polling often if the file cannot be watched', () => {
+  rmSync(`${path}-wal`);
+  expect(pollsIn(20_000)).toBe(800);
+});
+
+it.for([100, 5000])('leaves no timer when it is stopped after %i ms', (ms) => {
+  pollsIn(ms);
+  stop();
+  expect(vi.getTimerCount()).toBe(0);
+});
