@@ -11,15 +11,6 @@ import { policyState } from '../../../../platform/policy/policy.ts';
 import type { PolicyFiles } from '../../../../runtime/embedded/index.ts';
 import type { Database, Queryable } from '../../../../runtime/postgres/index.ts';
 
-/** Returns a token that changes whenever the policy in the database changes. */
-export async function policyRevision(database: Queryable): Promise<string> {
-  const [row] = await database.query<{ revision: string }>(
-    `SELECT (SELECT count(*) FROM skein.control_policy) || '/' ||
-      (SELECT coalesce(sum(revision), 0) FROM skein.control_policy_file) AS revision`,
-  );
-  return row!.revision;
-}
-
 /**
  * Copies the database's policy files and activations to the state directory. Returns the database's files, as content by name.
  * Throws if the two activation histories have diverged.

@@ -6,7 +6,6 @@
  * the time until which its copy of the halts counts as current. Without a halt lease, the policy gate denies all work.
  */
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { rmSync } from 'node:fs';
 import { errorMessage } from '../../../../core/kernel/index.ts';
 import { hostId } from '../../../../platform/host-address.ts';
@@ -25,10 +24,10 @@ import { createHaltAcknowledger } from './acknowledgements.ts';
 import { withBlobCache } from './blob-cache.ts';
 import { ClusterHaltLog } from './halt-log.ts';
 import { HaltMirror, localHalts } from './halt-mirror.ts';
-import { mirrorPolicy, policyRevision } from './policy-mirror.ts';
+import { mirrorPolicy } from './policy-mirror.ts';
 import { NodeBudgets, READ_MS } from './shared-budgets.ts';
 import { readAccounts } from './stored.ts';
-import { migrateControl } from './tables.ts';
+import { migrateControl, readControlVersion } from './tables.ts';
 import { BLOB_CACHE } from '../../../../runtime/embedded/blobs.ts';
 
 const RENEW_MS_MAX = 200;
@@ -62,13 +61,19 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
   const lease = holdClusterLease(mirror.register.path);
   const acknowledge = createHaltAcknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
-  let mirroredRevision = '';
+  let [mirroredHalts, mirroredRevision] = ['', ''];
   const renew = async (): Promise<void> => {
     const askedAt = performance.now();
-    await mirror.pull();
-    await mirror.publish();
+    // While nothing changes in the database or in the state directory, a renewal costs this one query.
+    const version = await readControlVersion(heartbeatDatabase);
+    const halts = `${mirror.register.read().epoch} ${version.halts}`;
+    if (halts !== mirroredHalts) {
+      await mirror.pull();
+      await mirror.publish();
+      mirroredHalts = halts;
+    }
     await acknowledge();
-    const revision = `${await policyRevision(heartbeatDatabase)} ${policyVersion(home)}`;
+    const revision = `${version.policy} ${policyVersion(home)}`;
     if (revision !== mirroredRevision) await mirrorPolicy(database, new PolicyFiles(home));
     mirroredRevision = revision;
     // The halt lease lasts the full `leaseMs`, which is longer than the node relies on its node lease. In a database outage, the
@@ -144,7 +149,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       stopping.abort();
       stopServing();
       stopListening();
-      await Promise.all([renewing.ended, budgets.ended]);
+      await Promise.all([renewing.ended, budgets.ended()]);
       lease.release();
       mirror.close();
     },
@@ -158,21 +163,26 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
 function shareBudgets(
   node: ClusterNode,
   stopping: AbortSignal,
-): { readonly of: NodeControl['budgets']; readonly ended: Promise<void> } {
+): { readonly of: NodeControl['budgets']; readonly ended: () => Promise<void> } {
   const budgets = new NodeBudgets();
-  let isNeeded = false;
+  let reading: Promise<void> | undefined;
   let exhausted: readonly string[] = [];
-  const { ended } = repeat(READ_MS, stopping, async () => {
+  const read = async (): Promise<void> => {
     const readAt = performance.now();
     // A failed read leaves the last reading to grow stale, which pauses the agents that have a budget.
-    const accounts = isNeeded ? await readAccounts(node).catch(() => null) : null;
+    const accounts = await readAccounts(node).catch(() => null);
     if (accounts === null) return;
     budgets.recordReading(accounts, readAt, node.view.nodes.filter(isLive).length);
     exhausted = [...accounts].flatMap(([budgetName, all]) => {
       const [{ limit }] = [...all.values()] as [Account];
       return totalBudget(all.values(), limit, Date.now()).exhausted ? [budgetName] : [];
     });
-  });
+  };
+  const startReading = (): Promise<void> => {
+    const loop = repeat(READ_MS, stopping, read);
+    loop.wake();
+    return loop.ended;
+  };
   node.monitor({
     degraded: () =>
       exhausted.map(
@@ -181,13 +191,13 @@ function shareBudgets(
     metrics: () => [{ metric: 'skein_cluster_budgets_exhausted', labels: '', value: exhausted.length }],
   });
   return {
-    ended,
+    ended: async () => reading,
     of(host, closed) {
       const shared = budgets.of(host, closed);
       return {
         ...shared,
         confirm: (budgetName, limit) => budgets.confirm(budgetName, limit),
-        pausedUntil: (...args) => ((isNeeded = true), shared.pausedUntil(...args)),
+        pausedUntil: (...args) => ((reading ??= startReading()), shared.pausedUntil(...args)),
       };
     },
   };
@@ -199,14 +209,16 @@ function repeat(
   stopping: AbortSignal,
   step: () => Promise<void>,
 ): { readonly ended: Promise<void>; wake(): void } {
-  let pause = new AbortController();
-  stopping.addEventListener('abort', () => pause.abort(), { once: true });
+  let pause = Promise.withResolvers<void>();
+  stopping.addEventListener('abort', () => pause.resolve(), { once: true });
   const run = async (): Promise<void> => {
     while (!stopping.aborted) {
-      pause = new AbortController();
-      await sleep(pauseMs, undefined, { signal: pause.signal }).catch(() => {});
+      pause = Promise.withResolvers();
+      const timer = setTimeout(pause.resolve, pauseMs);
+      await pause.promise;
+      clearTimeout(timer);
       if (!stopping.aborted) await step();
     }
   };
-  return { ended: run(), wake: () => pause.abort() };
+  return { ended: run(), wake: () => pause.resolve() };
 }

@@ -2,7 +2,7 @@
  * The PostgreSQL schema of a cluster's control plane. Halts, operators and policy are stored per database, so they apply to every
  * fleet in it.
  */
-import { type Database, migrate } from '../../../../runtime/postgres/index.ts';
+import { type Database, migrate, type Queryable } from '../../../../runtime/postgres/index.ts';
 
 // Signed documents are stored as text, because `jsonb` would reject U+0000 in a halt's reason.
 const MIGRATIONS = [
@@ -16,6 +16,18 @@ const MIGRATIONS = [
   CREATE TABLE skein.control_policy (entry integer PRIMARY KEY, record text NOT NULL);
   CREATE TABLE skein.control_policy_file (name text PRIMARY KEY, content text NOT NULL, revision integer NOT NULL DEFAULT 1)`,
 ];
+
+const READ_VERSION = {
+  name: 'skein_control_version',
+  text: `SELECT coalesce((SELECT epoch || ' ' || signed FROM skein.control_halt ORDER BY epoch DESC LIMIT 1), '') AS halts,
+    (SELECT count(*) FROM skein.control_policy) || '/' ||
+      (SELECT coalesce(sum(revision), 0) FROM skein.control_policy_file) AS policy`,
+};
+
+/** Texts that change whenever the halt log or the policy does. `halts` has the whole last order, so that it reveals a restore. */
+export async function readControlVersion(database: Queryable): Promise<Readonly<Record<'halts' | 'policy', string>>> {
+  return (await database.query<Record<'halts' | 'policy', string>>(READ_VERSION))[0]!;
+}
 
 export function migrateControl(database: Database): Promise<void> {
   return migrate(database, 'control', MIGRATIONS);
