@@ -1,11 +1,12 @@
 /**
  * A durable pipeline of three steps on Skein and on four peers, all with fsync on. Each round gives every system a fresh directory
  * and server. CPU time and memory include the server. Needs Linux, `npm ci --ignore-scripts` in bench/peers, `redis-server` on PATH
- * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them.
+ * and PostgreSQL. `SYSTEMS=Skein,BullMQ` selects some of them, and `ROWS=http` or `ROWS=idle` measures only those rows.
  */
 import { compiled } from '../tools/bench/command.ts';
 import { median } from '../tools/bench/figures.ts';
 import type { Measurement } from '../tools/bench/measurement.ts';
+import { measureIdle } from './peers/idle.ts';
 import { measure, requirePeers, type Round, type System } from './peers/round.ts';
 import { startPostgres, startRedis, startRestate, startSkein } from './peers/servers.ts';
 import { LARGE } from './peers/workload.ts';
@@ -33,8 +34,8 @@ const METRICS: readonly Metric[] = [
 ];
 
 const HTTP_METRICS: readonly Metric[] = [
-  { key: 'itemsPerSecond', name: 'Throughput over HTTP', unit: 'items/s', better: 'higher' },
-  { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms' },
+  { key: 'itemsPerSecond', name: 'Throughput over HTTP', unit: 'items/s', better: 'higher', target: { ratio: 1 } },
+  { key: 'latencyMs', name: 'Latency over HTTP (p50)', unit: 'ms', target: { ratio: 1 } },
 ];
 const LARGE_METRICS: readonly Metric[] = [
   { key: 'itemsPerSecond', name: 'Throughput with 20 kB payloads', unit: 'items/s', better: 'higher' },
@@ -42,8 +43,10 @@ const LARGE_METRICS: readonly Metric[] = [
 ];
 
 export default async function peersBench(): Promise<readonly Measurement[]> {
-  requirePeers();
   compiled();
+  if (process.env.ROWS === 'idle') return measureIdle();
+  requirePeers();
+  if (process.env.ROWS === 'http') return measureHttp();
   const wanted = process.env.SYSTEMS?.split(',');
   const systems = SYSTEMS.filter(({ name }) => name === 'Skein' || (wanted?.includes(name) ?? true));
   const small: Results = systems.map((system) => ({ system, rounds: [] }));
@@ -60,7 +63,15 @@ export default async function peersBench(): Promise<readonly Measurement[]> {
     ...METRICS.flatMap((metric) => compare(metric, small)),
     ...HTTP_METRICS.map((metric) => compare(metric, http)[0]!),
     ...LARGE_METRICS.map((metric) => compare(metric, large)[0]!),
+    ...(await measureIdle()),
   ];
+}
+
+async function measureHttp(): Promise<Measurement[]> {
+  const systems = [OVER_HTTP, ...SYSTEMS.filter(({ name }) => name === 'Restate')];
+  const results: Results = systems.map((system) => ({ system, rounds: [] }));
+  for (let round = 1; round <= ROUNDS; round++) for (const { system, rounds } of results) rounds.push(await measure(system));
+  return HTTP_METRICS.map((metric) => compare(metric, results)[0]!);
 }
 
 /** Skein's row, with the best peer as its baseline, and then the row of each peer. Skein is the first of `results`. */

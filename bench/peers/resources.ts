@@ -15,6 +15,13 @@ export function cpuSecondsBelow(root: number): number {
   return descendants(root).reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0);
 }
 
+/** Of a process and its descendants. Throws if the process has ended. */
+export function cpuSecondsOf(pid: number): number {
+  const { cpuSeconds } = readStat(pid);
+  if (readProc(pid, 'stat') === '') throw new Error(`process ${pid} has ended`);
+  return cpuSeconds + cpuSecondsBelow(pid);
+}
+
 /** Resident memory. PostgreSQL's processes share their buffers, so each counts with its proportional share. */
 export function megabytesBelow(root: number): number {
   return descendants(root).reduce((sum, { pid }) => {
@@ -31,15 +38,17 @@ export function diskBytes(directory: string, excluded: readonly string[]): numbe
 function descendants(root: number): ProcessStat[] {
   const all = readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
-    .map((name): ProcessStat => {
-      const stat = readProc(Number(name), 'stat');
-      const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-      const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0);
-      return { pid: Number(name), parent: Number(fields[1]), cpuSeconds: ticks / TICKS_PER_SECOND };
-    });
+    .map((name) => readStat(Number(name)));
   const found = all.filter(({ parent }) => parent === root);
   for (const { pid } of found) found.push(...all.filter(({ parent }) => parent === pid));
   return found;
+}
+
+function readStat(pid: number): ProcessStat {
+  const stat = readProc(pid, 'stat');
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  const ticks = fields.slice(11, 15).reduce((sum, field) => sum + Number(field), 0);
+  return { pid, parent: Number(fields[1]), cpuSeconds: ticks / TICKS_PER_SECOND };
 }
 
 /** Empty when the process has exited meanwhile. */

@@ -8,6 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 export interface Server {
   readonly ports: readonly number[];
+  readonly pid: number;
   stop(): Promise<void>;
 }
 
@@ -40,10 +41,10 @@ export async function startPostgres(directory: string): Promise<Server> {
 }
 
 /** The pipeline's fleet in `skein up`, with its HTTP API. */
-export async function startSkein(directory: string): Promise<Server> {
+export async function startSkein(directory: string, flags: readonly string[] = []): Promise<Server> {
   const ports = await freePorts(1);
   const [bin, module] = [join(import.meta.dirname, '../../dist/surfaces/cli/bin.js'), join(import.meta.dirname, 'fleet.ts')];
-  const args = [bin, 'up', module, '--home', directory, '--listen', String(ports[0])];
+  const args = [bin, 'up', module, '--home', directory, '--listen', String(ports[0]), ...flags];
   const server = await start(process.execPath, args, ports, directory);
   const deadline = performance.now() + START_MS_MAX;
   while (!(await fetch(`http://${HOST}:${ports[0]}/readyz`)).ok) {
@@ -109,7 +110,7 @@ async function start(
     }
     await sleep(25);
   }
-  return { ports, stop };
+  return { ports, pid: child.pid!, stop };
 }
 
 function isListening(port: number): Promise<boolean> {
