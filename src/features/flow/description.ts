@@ -52,6 +52,10 @@ export interface FlowInternals {
   readonly extendContext?: FlowServices['extendContext'];
   /** Contracts that every agent may emit without listing them. */
   readonly systemOutputs?: readonly Contract[] | undefined;
+  /** The `idleStateMs` of the fleet's retention. */
+  readonly idleStateMs?: number | undefined;
+  /** Keeps outputs beyond `keepOutputs` until they are released. A fleet's sinks need that. */
+  readonly holdsOutputs?: boolean | undefined;
   /** Called once the event is durable. */
   readonly onEvent?: ((event: FlowEvent) => void) | undefined;
   /** Makes the flow a partition of a fleet in a cluster. */
@@ -72,6 +76,8 @@ export interface FlowInternals {
    * nothing more is committed.
    */
   readonly isHeld?: (() => boolean) | undefined;
+  /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
+  readonly mayOffload?: (() => boolean) | undefined;
   /**
    * Runs the handler of a message that is suspected of having crashed the process. Only one such handler runs in the process at a
    * time.
@@ -173,7 +179,9 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
     slo: slo?.p95 ?? null,
     budget: budget === undefined ? undefined : (acceptPayload(budget, 'the budget') as Budget),
     keepOutputs,
+    holdsOutputs: options.holdsOutputs,
     keepResultsMs,
+    idleStateMs: options.idleStateMs,
     namesSenders: fleet !== undefined,
     hasEvents: onEvent !== undefined,
     partition: options.partition,
@@ -209,6 +217,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         replayRules,
         isolate: options.isolate,
         isHeld: options.isHeld,
+        mayOffload: options.mayOffload,
       });
       const client: FlowClient = new FlowClient(
         port,

@@ -45,7 +45,8 @@ import { createDamageHandler, DamageNotice } from './storage/repair.ts';
 // A scrub is slow, so it waits this long for further erasures, unless a caller is waiting for it.
 const SCRUB_DELAY_MS = 1000;
 
-export type { Memory, Placing } from './client.ts';
+export type { Memory } from './client.ts';
+export type { Placing } from './client-replication.ts';
 export type { MemoryStats } from './stats.ts';
 export { MemoryRefused } from './errors.ts';
 export { AUTHOR, type MemoryIdentity, memoryIdentity } from './keys.ts';
@@ -206,6 +207,7 @@ export async function openMemory(given: MemoryOptions): Promise<Memory> {
       telemetry: metrics,
       // Keep no journal, because erased text would survive in its inputs.
       unjournaled: true,
+      ...(options.retention === undefined ? {} : { retention: options.retention }),
       ...(options.bus === undefined ? {} : { bus: options.bus }),
       ...(options.idempotencyKeysMax === undefined ? {} : { idempotencyKeysMax: options.idempotencyKeysMax }),
       // Wraps the SQLite store with the memory's record encoding and encryption, and lets the index see each commit.

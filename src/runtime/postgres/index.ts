@@ -10,6 +10,7 @@ export { migrateStore } from './store-tables.ts';
 export { postgresBlobs } from './blobs.ts';
 export { type FleetStores, type LocatedHead, locatedHeads, type UnreachedRegion, unreachedLedgers } from './fleet-stores.ts';
 export { indexHistory } from './history-index.ts';
+export { compressRow, decompressRow } from './journal-compression.ts';
 export {
   inSnapshot,
   type LedgerHead,
@@ -25,6 +26,8 @@ export {
 } from './history-rows.ts';
 export { migrateHistory } from './history-tables.ts';
 export { applyPrunings, planPrune } from './prune.ts';
+export { postgresErasable } from './erasable.ts';
+export { keepAllHashes, keepCheckpoint } from './prune-collapse.ts';
 export { sweepBlobs } from './prune-blobs.ts';
 export { pruneThroughOwner, pruneWithoutOwner } from './prune-request.ts';
 export { nodeWitnessPath, witnessLedgers } from './witness.ts';

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
+import fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { groupByIncarnation } from '../../../src/runtime/embedded/store/journal.ts';
 import { PostgresHistory } from '../../../src/runtime/postgres/history.ts';
@@ -7,14 +8,35 @@ import { indexHistory } from '../../../src/runtime/postgres/history-index.ts';
 import { inSnapshot, journalIn, WHOLE_LOG } from '../../../src/runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../../src/runtime/postgres/history-tables.ts';
 import { Database, PostgresStore } from '../../../src/runtime/postgres/index.ts';
+import { compressRow, decompressRow } from '../../../src/runtime/postgres/journal-compression.ts';
 import { applyPrunings } from '../../../src/runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../src/runtime/postgres/prune-blobs.ts';
+import { vacuumRecords } from '../../../src/runtime/postgres/vacuum.ts';
 import { historyConformance } from '../../core/ports/history.ts';
 import { journalConformance } from '../../core/ports/journal.ts';
 import { hasPostgres, usePostgres } from './server.ts';
 
 const close = (store) => new Promise((resolve) => store.close(resolve));
 const idOf = (n) => (n + 1).toString(16).padStart(32, '0');
+
+it('restores a compressed row of any size byte for byte', () => {
+  const bytes = fc.tuple(fc.uint8Array({ maxLength: 40 }), fc.nat(500)).map(([part, n]) => Buffer.alloc(part.length * n, part));
+  fc.assert(
+    fc.property(bytes, bytes, (inputs, writes) => {
+      const row = decompressRow(compressRow({ inputs, writes }));
+      return inputs.equals(row.inputs) && writes.equals(row.writes);
+    }),
+  );
+});
+
+it('reads a stored row of format 1, whose dictionary must never change', () => {
+  const stored = Buffer.from('AbNlYGCoxt7QAJUa+LNWolJsLU4bAQ==', 'base64');
+  expect(decompressRow(stored)).toEqual({
+    inputs: Buffer.from('{"kind":"timer","key":"t","room":"flow","scopes":["agent/a"]}'),
+    writes: Buffer.from('"running":true,"tries":[]'),
+  });
+  expect([stored.subarray(0, 8), Buffer.from('{}'), Buffer.alloc(0)].map(decompressRow)).toEqual([null, null, null]);
+});
 
 describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
   const server = usePostgres(['fsync = off']);
@@ -34,11 +56,15 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
       [{ id: host.id }] = await transaction.query('SELECT id FROM skein.host WHERE host = $1', [host.host]);
       return true;
     };
+    // Both forms occur in a journal that has been through an upgrade.
+    let writes = 0;
+    const compressesJournal = () => (writes += 1) % 3 !== 0;
     const crash = (store) => (store.abandon(), close(store));
     const replace = `UPDATE skein.ledger_entry SET body = convert_to(replace(convert_from(body, 'UTF8'), $2, $3), 'UTF8') WHERE host = $1`;
     return {
       host,
-      store: () => stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen })) - 1],
+      store: () =>
+        stores[stores.push(new PostgresStore({ database, ...host, journal: 'contracts', mayOpen, compressesJournal })) - 1],
       history: () => new PostgresHistory(database, host),
       age: () => indexHistory(database, host, { blockRows: 1 }),
       pruned: () => applyPrunings(database, host),
@@ -85,6 +111,23 @@ describe.skipIf(!hasPostgres)('with PostgreSQL,', () => {
     expect(commits.at(-1).sequence).toBe(1500);
     expect(commits.length).toBeLessThan(1000);
     expect(gaps[0]).toBe(`the journal window was exceeded: inputs up to commit ${commits[0].sequence - 1} were discarded`);
+  });
+
+  it('the space of deleted records is reused without autovacuum', async () => {
+    const own = await Database.open({ url: await server().createDatabase() });
+    await migrateHistory(own);
+    await own.query('ALTER TABLE skein.record SET (autovacuum_enabled = false)');
+    const churn = async () => {
+      await own.query(
+        `INSERT INTO skein.record SELECT 1, 'r', 't', int4send(n), 1, repeat('x', 500) FROM generate_series(1, 2000) n`,
+      );
+      await own.query('DELETE FROM skein.record');
+      return (await own.query(`SELECT pg_relation_size('skein.record')::float8 AS bytes`))[0].bytes;
+    };
+    const first = await churn();
+    await vacuumRecords(own, 4000);
+    expect(await churn()).toBeLessThan(first * 1.2);
+    await own.close();
   });
 
   it('a sweep keeps the blobs that are recent, or named by a record, the journal or a kept blob', async () => {

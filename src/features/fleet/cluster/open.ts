@@ -18,6 +18,8 @@ import type { Backlog } from '../backlog/table.ts';
 import { CommandServer } from '../client/command-server.ts';
 import { systemClock } from '../mesh/alarm.ts';
 import { renderFleetMetrics, storeFailures } from '../monitoring/metrics.ts';
+import { postgresStoreSize } from '../monitoring/store-size.ts';
+import type { ConnectorMonitor } from '../monitoring/vitals.ts';
 import { partitionHost } from '../names.ts';
 import { type Partitions, startPartitions } from '../partition/start.ts';
 import { applicationMethods, serveTokens, tokenMethods } from '../users/methods.ts';
@@ -32,7 +34,9 @@ import { startMemory } from './memory.ts';
 import { MESH_LEDGER } from './mesh-ledger.ts';
 import { ClusterMeshLink } from './mesh-link.ts';
 import { nodeReadiness } from './readiness.ts';
+import { watchForRestore } from './restore-notice.ts';
 import { startRegions } from './regions/start.ts';
+import { everyNodeSupports } from './roster.ts';
 import { encryptedFields } from './security/fields.ts';
 import type { ClusterLink, NodePlugin } from './types.ts';
 import { startUpkeep } from './upkeep.ts';
@@ -67,13 +71,17 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     async start(mesh) {
       void failure.promise.then(context.onFailed);
       const regions = addPlugin(await startRegions(node, definition, openOptions));
+      addPlugin(await watchForRestore(node, regions.own));
       addPlugin(await startHistory(node, definition.retention, regions.stores));
       const control = addPlugin(await startControl(node));
       // Subject the memory's embedding calls to the fleet's halts and budget.
       const limitedDefinition = { ...definition, memoryOptions: () => limitedMemoryOptions(definition, calls.promise) };
       const memory = addPlugin(await startMemory(node, limitedDefinition, stopping.signal, regions.own));
       const connect = (fleet: string): Promise<ClusterLink> => connectCluster({ store, nats, security, fleet });
+      let monitor: ConnectorMonitor | null = null;
       const services = {
+        hasTopics: openOptions.topics !== false,
+        connectorGauges: () => monitor?.gauges() ?? [],
         memory,
         onEvent: openOptions.onEvent,
         telemetry,
@@ -122,11 +130,20 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       if (embeddedBacklog.exists) await serve(embeddedBacklog, () => true).start();
       await backlog.start();
       addPlugin(startUpkeep(node, definition.agents, partitions, stopping.signal));
+      if (definition.retention !== undefined)
+        addPlugin((await import('./expiry.ts')).startExpiry(node, definition, partitions, regions.stores, stopping.signal));
+      addPlugin({ close: node.serve({ connectors: async () => ({ ok: true, value: (await monitor?.read()) ?? [] }) }) });
+      const isLeader = (): boolean => node.holds(partitionHost(name, 0));
+      const storeSize = postgresStoreSize(async () => (await regions.stores()).databases);
       // `expose` serves these functions to `skein status` and `skein metrics`, and returns them.
       const health = control.expose({
-        metrics: async () =>
-          (await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0)) +
-          formatPrometheus(node.metrics()),
+        async metrics() {
+          // One node reports the size, because all nodes share the store.
+          const [bytes] = await Promise.all([isLeader() ? storeSize.read() : null, monitor?.read()]);
+          const size = bytes === null ? [] : [{ metric: 'skein_store_bytes', labels: '', value: bytes }];
+          const own = await renderFleetMetrics(local, telemetry, memory.metrics(), storeFailures(local.host.alerts).length > 0);
+          return own + formatPrometheus([...node.metrics(), ...size]);
+        },
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
@@ -140,7 +157,11 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         },
         log,
         flags,
-        isLeader: () => node.holds(partitionHost(name, 0)),
+        savePositions: partitions.savePositions,
+        hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
+        hasOlderSinks: () => !everyNodeSupports(node.view, 'refused-outputs'),
+        monitorConnectors: (given) => void (monitor = given),
+        isLeader,
         async drain(timeoutMs) {
           stopping.abort();
           return { unfinished: await node.drain(timeoutMs) };

@@ -13,7 +13,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DEAD_TABLE } from '../../../core/contracts/host.ts';
-import type { Json } from '../../../core/kernel/index.ts';
+import { InvariantError, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite, StoredWrite } from '../../../core/ports/index.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
@@ -25,6 +25,7 @@ import {
   hashStateOwner,
   STATE_TABLE,
   statePrefix,
+  COLD_RETAINED_TABLE,
   USER_TABLE,
   userPrefix,
   writersPrefix,
@@ -79,6 +80,7 @@ export interface Erased {
 
 export async function performTask(store: ErasableStore, writer: PartitionWriter, task: PartitionTask): Promise<unknown> {
   if (task.do === 'signal-contract') return writer.apply({ do: 'erase', user: '', mark: signalFieldKey(task.type, task.field) });
+  if (task.do === 'expire') throw new InvariantError('only a running flow can expire its records');
   if (task.do === 'erasures')
     return Array.fromAsync(scanRecords(store, [FLOW_ACTOR, USER_TABLE], MARK), ({ key }): ErasureNote => ({
       at: Number.parseInt(key.slice(MARK.length), 10),
@@ -129,6 +131,9 @@ class PartitionEraser {
     const own = (await Array.fromAsync(this.#data.records(OPEN_TABLES))).flatMap(([record, relation]) =>
       relation === 'own' ? [record] : [],
     );
+    // A running actor first reads these records back into memory, in a later commit.
+    const cold = own.filter(({ table }) => table === COLD_RETAINED_TABLE);
+    if (cold.length > 0) return this.#remove(cold).then(() => this.stop());
     const letters = own.filter(({ table }) => table === DEAD_TABLE);
     const open = own.filter(({ table }) => RUNNING_TABLES.has(table)).flatMap(idsOfRecord);
     await Promise.all(letters.map(({ key }) => this.#writer.dropLetter(key)));

@@ -230,6 +230,7 @@ export class Runs {
     const { now } = context;
     const item = work.items.get(report.key);
     if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
+    if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
     if (report.do === 'write') return applyWrite(item, report, work.items, out);
@@ -243,6 +244,7 @@ export class Runs {
     item.record.trace = report.trace ?? item.record.trace;
     switch (report.do) {
       case 'erase':
+      case 'expire':
       case 'trace':
         return;
       case 'note':
@@ -715,10 +717,11 @@ export class Runs {
       }
       // A message of the contract `until` ends the flow's end-to-end latency, which began when the input arrived.
       const input = type === until?.type ? work.followed.get(correlation) : undefined;
-      if (input !== undefined) this.#recordLatency(WHOLE, now - input.at, out);
+      if (input !== undefined) this.#recordLatency(WHOLE, Math.max(0, now - input.at), out);
     }
-    work.series.completed(agent, now - at, now, out);
-    this.#recordLatency(agent, now - at, out);
+    const latency = Math.max(0, now - at); // the clock may have been set back since an earlier incarnation accepted the message
+    work.series.completed(agent, latency, now, out);
+    this.#recordLatency(agent, latency, out);
   }
 
   /**
