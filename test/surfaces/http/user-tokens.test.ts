@@ -209,7 +209,7 @@ describe('messages', () => {
   test("it streams, signals and cancels, and sees nothing of the operator's", async () => {
     const ann = await signIn('ann', { signals: ['answer'] });
     const { id } = await ann.send('ask', { text: 'wait both' });
-    await soon(async () => expect((await app.describe(id)).waitsFor).toHaveLength(2));
+    await soon(async () => expect(await app.describe(id)).toMatchObject({ state: 'waiting', waitsFor: [{}, {}] }));
     const seen = [await ann.describe(id)];
     expect(seen[0]).toMatchObject({ id, state: 'waiting', waitsFor: [{ kind: 'signal', name: 'answer' }] });
     await expect(ann.signal(id, 'internal-review')).rejects.toMatchObject({ code: 'forbidden' });
