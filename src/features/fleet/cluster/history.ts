@@ -27,6 +27,7 @@ import { encryptStoredRows } from './security/encrypt-stored.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
 
 const CLOSING_MS = 5000;
+const QUIET_LEASE_PERIODS = 30;
 
 /**
  * Starts the background work. Call it before starting the partitions, so that it closes after them and signs their last entries.
@@ -51,14 +52,19 @@ export async function startHistory(
     for (const problem of problems) if (!reported.includes(problem)) node.report('error', `${problem}: run skein verify`);
     reported = problems;
   };
+  // A ledger that has not grown is rarely looked at, because its partition's journal then grows little or not at all.
+  const lastPasses = new Map<string, { readonly length: number; readonly at: number }>();
   const indexLedgers = async (): Promise<void> => {
     const nodes = await node.nodes();
     const hasOlderNodes = nodes.length > 0 && !everyNodeSupports({ nodes }, 'subtree-roots');
     // An older node does not record which checkpoints its witness has.
     for (const head of hasOlderNodes ? await heads() : []) await keepAllHashes(head.database, head, head.length);
     for (const head of (await heads()).filter(isHeld)) {
+      const [last, at] = [lastPasses.get(head.name), performance.now()];
+      if (last?.length === head.length && at - last.at < QUIET_LEASE_PERIODS * fleet.leaseMs) continue;
       await indexHistory(head.database, head, { signal });
       await applyPrunings(head.database, head, signal); // completes a pruning that was interrupted
+      lastPasses.set(head.name, { length: head.length, at });
     }
   };
   const indexedLengths = new Map<string, number>();
