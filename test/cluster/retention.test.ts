@@ -19,10 +19,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { tim
     return {
       ...clusterPlace(cluster),
       cluster,
-      // With a listener, a ring of the last 1,024 events would keep their messages in the user index.
-      open: (definition, options) => cluster.open(definition, { node: 'a', onEvent: undefined, ...options }),
       query,
-      expireKeys() {},
+      // The ring of the last 1,024 events keeps their messages in the user index. This stands for that many later events.
+      moveOn: () => query(`DELETE FROM skein.record WHERE "table" = 'event'`),
       ledger: async () =>
         (await query(`SELECT skein.text_of(body) AS body FROM skein.ledger_entry WHERE body IS NOT NULL`)).map(
           ({ body }) => body,

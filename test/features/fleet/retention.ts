@@ -1,4 +1,5 @@
-// What a retention does to a fleet, for a state directory and for a cluster. `place.rows()` counts the rows of each table.
+// What a retention does to a fleet, for a state directory and for a cluster. `place.rows()` counts the rows of each table,
+// and `place.moveOn()` ends what has a fixed limit of its own, such as the day of an idempotency key.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
@@ -38,7 +39,7 @@ export function retentionTests(newPlace) {
         Array.from({ length: count }, (_, n) => app.send(Visit, { who: `${name} ${n}`, how: 'count' }, { id: `${name}-${n}` })),
       );
       await app.settled();
-      place.expireKeys();
+      await place.moveOn();
     };
     await round('first', 5);
     await eventually(async () => {
@@ -88,6 +89,8 @@ export function retentionTests(newPlace) {
     const place = await newPlace();
     const app = await place.open(shop({ maxAgeMs: 1000 }, { keepResultsMs: 1000 }));
     await Promise.all([visit(app, 'ann'), visit(app, 'bob', 'read')]);
+    await app.settled();
+    await place.moveOn();
     await eventually(async () => expect(await place.userIndex()).not.toContain(userHash('bob')));
     expect(await place.userIndex()).toContain(`user/${userHash('ann')}/message/`);
     expect(await visit(app, 'ann', 'read')).toBe(1);

@@ -18,7 +18,7 @@ function newPlace() {
   onTestFinished(() => void (Date.now = realNow));
   return {
     ...place,
-    expireKeys: () => void (aheadMs += 2 * 24 * 3_600_000),
+    moveOn: () => void (aheadMs += 2 * 24 * 3_600_000),
     ledger: () => readEntries(store).map(({ body }) => Buffer.from(body ?? []).toString()),
     journal: () =>
       withSnapshot(store, (database) => Array.from(journalRows(database), (row) => Buffer.from(row.inputs).toString()).join()),
