@@ -3,6 +3,7 @@ export { parseAge } from './age.ts';
 export { decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
 export { type Attention, flowAttention, type Health } from './attention.ts';
 export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
+export { countDroppedInvalid, getLetters, letterPages } from './dead-letters.ts';
 export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';
@@ -29,7 +30,7 @@ export {
   type LetterPlan,
   planLetters,
   type SelectedLetter,
-  selectLetters,
+  visitLetters,
 } from './letter-groups.ts';
 export { cancelMessages, planCancel } from './message-cancel.ts';
 export { parseFilter } from './message-filter.ts';
@@ -52,9 +53,9 @@ export type { Explained, StoredApprovals, Verification } from './types.ts';
 export type { TicketStatus } from './watch/messages.ts';
 export { removeTokens, openWatchSources } from './watch/sources.ts';
 export { WATCH_DEFAULTS, watchFleet, withinRateLimits } from './watch/watch-fleet.ts';
-export { isObjectUrl, uploadViaFile, downloadViaFile, getObject, putObject } from './object-storage.ts';
+export { isObjectUrl, withObjectStorage, getObject, putObject } from './object-storage.ts';
 export { withUsers } from './users.ts';
-export { applyErasures, exportErasures, type FleetErasure } from './erasure-list.ts';
+export { applyErasures, type ErasureList, exportErasures, type FleetErasure } from './erasure-list.ts';
 export { explainSubject, explainTimeline, readFleetSeries, readModelCall } from './timelines.ts';
 export { reviseIn, sharedUserScope, storesOfUser, userScopes } from './memory/users.ts';
 export { selectWritableMemories } from './memory/targets.ts';

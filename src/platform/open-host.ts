@@ -29,6 +29,7 @@ import type {
   StoredWrite,
   Telemetry,
 } from '../core/ports/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import { validatorLibrary, type Contract, findEncodingProblem, isToken, formatSubject } from '../core/protocol/index.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- registers the loader of the validator, which every host needs
 import '../runtime/embedded/schema-library.ts';
@@ -47,7 +48,7 @@ import { witnessPath } from '../runtime/embedded/places.ts';
 import { PolicyFiles } from '../runtime/embedded/policy/files.ts';
 import { SqliteQuery } from '../runtime/embedded/query.ts';
 import { createStateDirectory } from '../runtime/embedded/state-directory.ts';
-import { readDeadLetterEntry } from '../runtime/embedded/store/ledger-page.ts';
+import { deadLetterEntries } from '../runtime/embedded/store/ledger-page.ts';
 import { committedAt, readStore } from '../runtime/embedded/store/reading.ts';
 import { deriveMasterKey, SealedStore, SegmentKeys, decryptSegmentRecords } from '../runtime/embedded/store/sealed-store.ts';
 import { SqliteStore } from '../runtime/embedded/store/sqlite-store.ts';
@@ -279,7 +280,7 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       // `witnessed` reads a dead letter's ledger entry, so that the host can detect a letter that was tampered with. Only an
       // unencrypted local store gets it. Encryption already detects tampering, and encrypted entries cannot be read here.
       ...(keys === null && hostOptions.seal === undefined && backend === undefined
-        ? { witnessed: (letter) => readDeadLetterEntry(path, letter) as Json }
+        ? { witnessed: deadLetterEntries(path) as (letter: string) => Json }
         : {}),
       scopes,
       // The bus verifies the signature of a message from another host. A message from this process or from the `overlay`
@@ -314,7 +315,12 @@ export async function openHost(options: HostOptions): Promise<OpenHost> {
       },
     });
     const calls: HostCalls = new HostCalls(host, address, () => clock.now());
-    await new Promise<void>((resolve, reject) => host.open((error) => (error === null ? resolve() : reject(error))));
+    const isNewFile = backend === undefined && !existsSync(path);
+    const failure = await new Promise<Error | null>((resolve) => host.open(resolve));
+    // A full disk can leave a new store without its tables, which the next attempt would take for a truncated store.
+    if (isNewFile && failure instanceof StoreError && failure.code === 'full')
+      for (const suffix of ['', '-wal', '-shm']) rmSync(path + suffix, { force: true });
+    if (failure !== null) throw failure;
     automaticHalts.checkNewOrders(); // checks the orders that were written while no host ran
     cleanups.push(() => new Promise<void>((resolve) => host.close(resolve)));
     ({ incarnation } = host);

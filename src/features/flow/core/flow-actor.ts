@@ -27,13 +27,24 @@ import { unpackTrace } from '../../../core/ports/index.ts';
 import { type Contract, messageIdentityKey, type Envelope } from '../../../core/protocol/index.ts';
 import { sendingPerson } from './person.ts';
 import { APPROVAL_TABLE, type ApprovalDecision } from './approvals.ts';
-import { EXPIRY, OUTPUT_TABLE, RANGE_TABLE, RELEASE_READ, RESULT_AGE_TABLE, RESULT_HOLD_TABLE, RESULT_TABLE } from './archive.ts';
+import {
+  EXPIRY,
+  OUTPUT_TABLE,
+  type OutputRelease,
+  RANGE_TABLE,
+  RELEASE_READ,
+  RESULT_AGE_TABLE,
+  RESULT_HOLD_TABLE,
+  RESULT_TABLE,
+  TRIM,
+} from './archive.ts';
 import { Arrivals } from './arrivals.ts';
 import { BREAKER_TABLE } from './breaker.ts';
 import { type Reservation, BUDGET_TABLE, type Charge, ChargeIntent } from './budgets.ts';
 import type { Release } from './canary.ts';
 import { COMPENSATING_TABLE } from './cancellation.ts';
 import { type Advance, AdvanceIntent, RELEASE_TABLE } from './canary-releases.ts';
+import { COLD_COUNT_TABLE, type ColdRetained, PARENT_READ, RECALL_READ } from './cold-retained.ts';
 import { Erasure, ERASURE_READ } from './erasure.ts';
 import { EVENT_TABLE } from './events.ts';
 import { EXPIRE_READ, Expiry } from './expiry.ts';
@@ -42,10 +53,11 @@ import { type Item, ITEM_TABLE, decodeMessageRecord, PAYLOAD_TABLE } from './ite
 import { KEY_TABLES, KEY_TIMER } from './key-limits.ts';
 import { RESULT_READ } from './message-requests.ts';
 import { type OpenPart, openParts } from './open-parts.ts';
+import { ORIGIN_TABLE, Origins } from './origins.ts';
 import { ADDRESSED_PREFIX, findAmbiguity, FLOW_ACTOR, findPlanProblems } from './plan.ts';
 import { RateAllowance, RATE_TABLE } from './rate.ts';
 import { makeReceipt } from './receipt.ts';
-import { RETAINED_TABLE } from './retained.ts';
+import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
@@ -78,6 +90,8 @@ const COLD_TABLES = [
   ATTRIBUTE_TABLE,
   USER_TABLE,
   SAMPLE_TABLE,
+  COLD_RETAINED_TABLE,
+  COLD_KEY_TABLE,
 ];
 /** Only the flow's own process may send these. */
 const COMMANDS: readonly Contract[] = [
@@ -133,6 +147,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
   readonly #runs: Runs;
   readonly #erasure: Erasure;
   readonly #expiry: Expiry;
+  readonly #origins = new Origins();
 
   constructor(options: FlowActorOptions) {
     const problems = findPlanProblems(options);
@@ -165,11 +180,13 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === SERIES_TABLE) work.series.load(key, value);
       else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
       else if (table === RATE_TABLE) rates.set(key, value);
+      else if (table === ORIGIN_TABLE) this.#origins.load(key, value);
       else if (table === RANGE_TABLE) work.archive.load(value);
       else if (table === STATEFUL_TABLE) runs.states.load(key);
       else if (table === APPROVAL_TABLE) work.approvals.load(key, value);
       else if (table === BUDGET_TABLE) runs.budgets.load(key, value);
       else if (table === RETAINED_TABLE) work.recovery.retained.load(key, value);
+      else if (table === COLD_COUNT_TABLE) work.coldRetained.load(value);
       else if (table === COMPENSATING_TABLE) work.cancellation.load(key);
       // Circuit breakers start closed, so their stored records are deleted.
       else if (table === BREAKER_TABLE) out.put(table, key, null);
@@ -213,6 +230,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     this.#flushPartition(context.now, out);
   }
 
+  prefetch(message: Parameters<ColdRetained['prefetch']>[0]): ReturnType<ColdRetained['prefetch']> {
+    return this.#work.coldRetained.prefetch(message);
+  }
+
   query(question: FlowQuestion): FlowAnswer {
     const { lines, items, counters, approvals, archive, partition } = this.#work;
     switch (question.ask) {
@@ -254,9 +275,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     }
   }
 
-  #report(report: Report, context: Context, out: ColdEffects): void {
+  #report(report: Report | OutputRelease, context: Context, out: ColdEffects): void {
     if (report.do === 'erase') this.#erasure.handle(report, context, out);
     else if (report.do === 'expire') this.#expiry.handle(report, context.now, out);
+    else if (report.do === 'release-outputs') this.#work.archive.releaseOutputs(report.through, context.now, out);
     else this.#runs.report(report, context, out);
   }
 
@@ -290,6 +312,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     const { now } = context;
     if (timer.startsWith(KEY_TIMER)) return work.keyLimits.grant(timer.slice(KEY_TIMER.length), now, out);
     if (timer === EXPIRY) return work.archive.sweep(now, out);
+    if (timer === TRIM) return work.archive.trimReleased(now, out);
     if (timer.startsWith(SPAN_TIMER)) return work.partition!.spans.fire(timer);
     const retried = work.items.get(timer);
     if (retried?.record.delayed !== undefined) return work.delays.fire(retried, context, out);
@@ -313,8 +336,12 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (key.startsWith(EXPIRE_READ)) return this.#expiry.read(input, context.now, out);
     if (key.startsWith(RESULT_READ)) return work.requests.read(input, out);
     if (key.startsWith(RELEASE_READ)) return work.archive.released(records, context.now, out);
-    const mayContinue = (one: string): boolean => (work.items.get(one) ?? work.recovery.retained.get(one)) !== undefined;
-    if (key === EXPIRY) return work.archive.deleteExpired(records, context.now, out, mayContinue);
+    if (key.startsWith(RECALL_READ)) return work.coldRetained.recall(input, out);
+    if (key === EXPIRY) return this.#expireResults(records, context.now, out);
+    if (key === PARENT_READ) {
+      work.coldRetained.learnParents(input);
+      return work.archive.readExpired(out);
+    }
     const item = work.items.get(key);
     if (item === undefined) return; // cancelled meanwhile
     assert(records.length === 1, `the message of ${key} is missing from the store`);
@@ -324,6 +351,22 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     else if (refusal !== undefined) work.recovery.failPermanently(item, refusal, context, out);
     // The read was for starting the handler. Do that only if the item still holds its concurrency slot.
     else if (!running && work.queueFor(item).isRunning(key)) this.#runs.start(item, context, out);
+  }
+
+  /** The result of a message that a handler started is kept while that handler, its `parent`, may continue. */
+  #expireResults(records: readonly StoredRecord[], now: Millis, out: ColdEffects): void {
+    const { items, recovery, coldRetained, archive } = this.#work;
+    const isInMemory = (key: string): boolean => (items.get(key) ?? recovery.retained.get(key)) !== undefined;
+    const parents = records.flatMap(({ value }) => (value as { readonly parent?: string }).parent ?? []);
+    if (
+      !coldRetained.knowsParents(
+        parents.filter((key) => !isInMemory(key)),
+        out,
+      )
+    )
+      return;
+    archive.deleteExpired(records, now, out, (key) => isInMemory(key) || coldRetained.hasParent(key));
+    coldRetained.forgetParents();
   }
 
   #receive(envelope: Envelope, context: Context, out: ColdEffects): void {
@@ -426,8 +469,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     if (ambiguity !== null) return out.answer({ refused: ambiguity });
     const digest = isFromFlowActor ? null : idempotencyKeyDigest(contract!, envelope);
     const first = digest === null ? undefined : work.items.withInputKey(digest);
+    const isRead = options?.origin !== undefined && !this.#origins.accept(options.origin, out);
     // A duplicate: the host has forgotten the idempotency key, but the first message is still open. Reply with its receipt.
     if (first !== undefined) return out.answer(openReceipt(first));
+    if (isRead) return out.answer(id);
     // The id that the sender chose (`name`) already belongs to a message of another contract. Reply with a checksum that cannot
     // match, so that the sender sees a conflict.
     if (options?.name !== undefined && work.items.forMessage(id).length > 0) return out.answer(`${id} -`);

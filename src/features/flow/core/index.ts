@@ -19,7 +19,15 @@ export {
   decisionEntry,
   findUndecidable,
 } from './approvals.ts';
-export { OUTPUT_TABLE, outputKey, RESULT_TABLE, type ResultRecord, type NumberedOutput } from './archive.ts';
+export {
+  KEEP_OUTPUTS,
+  OUTPUT_TABLE,
+  type OutputRelease,
+  outputKey,
+  RESULT_TABLE,
+  type ResultRecord,
+  type NumberedOutput,
+} from './archive.ts';
 export {
   type Charge,
   ChargeIntent,
@@ -39,7 +47,8 @@ export {
   totalBudget,
 } from './budgets.ts';
 export type { BreakerStatus } from './breaker.ts';
-export { itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
+export { HOT_INPUTS_MAX } from './cold-retained.ts';
+export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
@@ -185,3 +194,4 @@ export {
   type StreamEntry,
   VIEW_TABLE,
 } from './views.ts';
+export type { Origin } from './input-options.ts';

@@ -19,6 +19,7 @@ import { consistencyPath, emptyMerkleRoot, merklePeaks, MerkleRange } from '../.
 import { isAlive } from '../process-identity.ts';
 import { type HostRow, openForWriting, prepareTables, storeError } from './database.ts';
 import { signerBeside } from './host-key.ts';
+import { rowWeight } from './history-archive.ts';
 import { HistoryKeeper } from './history-keeper.ts';
 import { noteOpening } from './journal.ts';
 import { writeLedgerName } from './ledger-name.ts';
@@ -233,6 +234,7 @@ export class Partition {
     try {
       begin.run();
       let records = 0;
+      let weight = length;
       unpack(buffer, length, {
         onWrite: (write) => {
           records += 1;
@@ -244,6 +246,8 @@ export class Partition {
         // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and class 1 for those that are
         // dropped beyond a size limit (`window`).
         onJournal: (commit, full, window, writes) => {
+          const inputs = full ?? window!;
+          weight -= inputs.length + writes.length - rowWeight({ inputs, writes });
           if (full !== null)
             journal.run(
               realm,
@@ -274,7 +278,7 @@ export class Partition {
       if (changes !== 1) throw new StoreError('failed', `${path} was taken over by another process: this host must stop`);
       end.run();
       this.#writeAheadLog.wrote(records, length);
-      this.#history.wrote(length);
+      this.#history.wrote(weight);
     } catch (error) {
       this.#failed = true;
       this.#rollBack();
