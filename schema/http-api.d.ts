@@ -390,7 +390,7 @@ export interface paths {
             readonly cookie?: never;
         };
         /**
-         * Read the agents, queues, budgets, canaries, nodes and partitions of a fleet or flow
+         * Read the agents, queues, budgets, canaries, sources, sinks, nodes and partitions of a fleet or flow
          * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
          */
         readonly get: operations["getFleet"];
@@ -1823,6 +1823,8 @@ export interface components {
             readonly next: string | null;
             /** @description The number of dead letters that match */
             readonly total: number;
+            /** @description How many invalid records were ever dropped to make space for newer ones, if any */
+            readonly droppedInvalid?: number;
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
         };
@@ -2003,6 +2005,19 @@ export interface components {
             readonly exhausted: boolean;
             readonly resumesAt: number | null;
         };
+        /** FleetConnector */
+        readonly FleetConnector: {
+            readonly name: string;
+            /** @enum {string} */
+            readonly role: "source" | "sink";
+            readonly topic: string;
+            /** @description The records that it has yet to pass, or null if unknown */
+            readonly lag: number | null;
+            readonly failing: boolean;
+            readonly cause: string | null;
+            /** @description How long it has had a lag without moving a record */
+            readonly stalledSeconds: number;
+        };
         /** FleetDetail */
         readonly FleetDetail: {
             readonly name: string;
@@ -2023,6 +2038,9 @@ export interface components {
             readonly inputs: readonly string[];
             readonly outputs: readonly string[];
             readonly agents: readonly components["schemas"]["FleetAgent"][];
+            /** @description The sources and sinks, while the fleet runs them */
+            readonly connectors: readonly components["schemas"]["FleetConnector"][];
+            readonly storeBytes: number | null;
             readonly nodes: readonly {
                 readonly name: string;
                 /** @enum {string} */
@@ -2579,6 +2597,8 @@ export interface components {
                 readonly retryPending: boolean;
             }[];
             readonly next: string | null;
+            /** @description How many invalid records were ever dropped to make space for newer ones, if any */
+            readonly droppedInvalid?: number;
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
         };
