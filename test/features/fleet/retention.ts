@@ -84,6 +84,25 @@ export function retentionTests(newPlace) {
     await expectVerified(place);
   });
 
+  it('a repeated erasure still names the state that may quote a signal of the user', async () => {
+    const Case = defineContract('case', Type.Object({ topic: Type.String() }), { orderingKey: 'topic' });
+    const notes = agent('notes', { offers: [Case, Visit], state: '' }, async (_, ctx) => {
+      ctx.setState((await ctx.waitForSignal(Visit)).how);
+    });
+    const place = await newPlace();
+    const open = (more) => place.open(fleet({ name: 'shop', agents: [notes], keepResultsMs: 1000, ...more }));
+    const before = await open({});
+    const { id } = await before.send(Case, { topic: 'a' });
+    await before.signal(id, Visit, { who: 'ann', how: 'Quixobar' });
+    await before.result(id);
+    const note = expect.stringContaining('the state or messages that it then wrote');
+    expect((await before.forgetUser('ann')).unreached).toContainEqual(note);
+    await before.close();
+    const app = await open({ retention: { maxAgeMs: 1000 } });
+    await eventually(async () => expect(await place.userIndex()).not.toContain('/reader/'));
+    expect((await app.forgetUser('ann')).unreached).toContainEqual(note);
+  });
+
   it('state stays unless asked, and so do the index entries that an erasure needs', async () => {
     const place = await newPlace();
     const app = await place.open(shop({ maxAgeMs: 1000 }, { keepResultsMs: 1000 }));

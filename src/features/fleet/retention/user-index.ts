@@ -18,8 +18,11 @@ import type { ExpiringPartition } from './partition.ts';
 
 const BATCH = 500;
 const MARK_BYTES = 2 ** 24;
-/** Captures the message id or the state's hash in the keys that can expire. The others say where data has left the fleet. */
-const EXPIRING = /^(?:user\/\w+\/(?:message|cause|state)|trace\/\w+\/(?:sent|reader|spreader)|writer)\/([0-9a-f]{32,40})\b/;
+/**
+ * Captures the message id or the state's hash in the keys that can expire. The others say where data has left the fleet, or was
+ * copied to (`spreader`), and such a copy outlives the message that made it.
+ */
+const EXPIRING = /^(?:user\/\w+\/(?:message|cause|state)|trace\/\w+\/(?:sent|reader)|writer)\/([0-9a-f]{32,40})\b/;
 
 /** Returns false, and reads no history, if the index has nothing that can expire. */
 export async function sweepUserIndex(partitions: readonly ExpiringPartition[], signal: AbortSignal): Promise<boolean> {
