@@ -17,6 +17,8 @@ export interface LedgerStorage {
   freedBytes(entry: StoredEntry): number;
   /** Returns the entry with its body decrypted. */
   decrypt?(entry: StoredEntry): StoredEntry;
+  /** Whether the ledger belongs to a memory. */
+  readonly isMemory?: boolean;
 }
 
 export class LedgerPruning {
@@ -56,6 +58,7 @@ export class LedgerPruning {
     else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) this.#considerNeeded(entry);
     else if (this.#collapse && this.#provesErasure(entry)) return true;
+    else if (this.#storage.isMemory === true && mayProveMemoryErasure(entry)) return true;
     else if (this.#mentionsUnfinishedWork(entry)) this.#counts.keptOpen += 1;
     else {
       const last = this.#ranges.at(-1);
@@ -122,6 +125,11 @@ export class LedgerPruning {
     addEntryKeys(header, body, keys);
     return [...keys].some((key) => this.#unfinishedKeys.has(key));
   }
+}
+
+/** Whether it may be the entry that says who erased a memory, and why. A decision under a passphrase cannot be read here. */
+function mayProveMemoryErasure({ header, body }: StoredEntry): boolean {
+  return header[1] === LEDGER_KINDS.decision && /^"sealed\.|,"memory":"erased"/.test(asBuffer(body!).toString());
 }
 
 /** Verification needs the membership entries, the records of erasures and prunings, and the entries whose bodies were erased. */

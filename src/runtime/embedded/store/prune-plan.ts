@@ -18,6 +18,8 @@ import { addKeptCommits, keptRows, openKeys, journalRowTime } from './prune-reco
 import { withSnapshot } from './reading.ts';
 import { segmentEntries, Segments } from './segment.ts';
 
+const MEMORY_SCOPE = `SELECT 1 FROM record WHERE realm = ? AND host = ? AND room = 'memory' AND "table" = 'scope' LIMIT 1`;
+
 /** Plans the removal of history older than `before`. `collapse` is as in `PruneRecord`. Throws `StoreError`. */
 export function planPrune(path: string, before: number, collapse = false): PrunePlan {
   return withSnapshot(path, (database) => {
@@ -53,6 +55,7 @@ function planLedger(
     {
       freedBytes: ({ index, header, body }) =>
         index < archivedEntries ? blockBytesEach : header.length + body!.length + 2 * LEDGER_HASH_BYTES,
+      isMemory: database.prepare(MEMORY_SCOPE).get(owner.realm, owner.host) !== undefined,
     },
     collapse,
   );

@@ -2,13 +2,18 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { LEDGER_KINDS } from '../../../../src/core/protocol/ledger.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
+import { openMemory } from '../../../../src/features/memory/index.ts';
 import { agent, defineContract, fleet, openFlow, Type } from '../../../../src/index.ts';
 import { readEntries } from '../../../../src/runtime/embedded/store/entries.ts';
 import { journalRows } from '../../../../src/runtime/embedded/store/journal-rows.ts';
+import { planPrune } from '../../../../src/runtime/embedded/store/prune-plan.ts';
+import { Ranges } from '../../../../src/runtime/embedded/store/prune-record.ts';
 import { withSnapshot } from '../../../../src/runtime/embedded/store/reading.ts';
 import { embeddedPlace } from '../places.ts';
 import { retentionTests } from '../retention.ts';
+import { newHome } from '../running-fleets.ts';
 
 function newPlace() {
   const [place, realNow] = [embeddedPlace(), Date.now];
@@ -43,6 +48,27 @@ function newPlace() {
 
 describe('with a retention in an embedded fleet', { timeout: 600_000 }, () => {
   retentionTests(newPlace);
+
+  it.each([
+    ['plain', {}],
+    ['encrypted', { passphrase: 'a long secret' }],
+  ])('the ledger of a memory that is %s keeps who erased a memory and why', async (_, options) => {
+    const home = newHome();
+    const memory = await openMemory({ agent: 'ann', home, ...options });
+    await memory.erase(await memory.learn({ text: 'The door code is 1234.' }), 'it is a secret');
+    await memory.close();
+    const path = join(
+      home,
+      readdirSync(home, { recursive: true }).find((name) => name.endsWith('store.db')),
+    );
+    const entries = readEntries(path);
+    const decisions = entries.filter(({ header }) => header[1] === LEDGER_KINDS.decision);
+    expect(decisions).toHaveLength(1);
+    for (const collapse of [false, true]) {
+      const pruned = new Ranges(planPrune(path, Date.now() + 1000, collapse).record.pruned);
+      expect([pruned.has(0), pruned.has(decisions[0].index)]).toEqual([true, false]);
+    }
+  });
 
   it('idleStateMs is checked, and only a fleet takes it', async () => {
     const Ask = defineContract('ask', Type.Object({}));
