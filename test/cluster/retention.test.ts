@@ -64,12 +64,16 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { tim
     expect(place.cluster.events.filter(({ detail }) => /ledger|retention|index/.test(detail))).toEqual([]);
     expect((await cli(place, 'verify', '--all')).code).toBe(0);
 
-    const claims = await count('skein.memory_claim');
-    await place.query(
-      `UPDATE skein.memory_claim SET at = now() - interval '2 days' WHERE key = (SELECT min(key) FROM skein.memory_claim)`,
-    );
-    await expireClaims((await place.cluster.link()).database, 'shop', 1000);
-    expect(await count('skein.memory_claim')).toBe(claims - 1);
+    const claims = async () =>
+      (await place.query('SELECT memory FROM skein.memory_claim')).map(({ memory }) => memory).toSorted();
+    const [all, { database }] = [await claims(), await place.cluster.link()];
+    await expireClaims(database, 'shop', 1000);
+    expect(await claims()).toEqual(all);
+    await place.query(`UPDATE skein.memory_claim SET at = now() - interval '2 days'`);
+    await expireClaims(database, 'shop', 1000);
+    // The newest claim of each log stays, so that a verification notices if the log's last rows are deleted.
+    const newest = [...new Map(all.map((id) => [id.slice(0, 16), id])).values()];
+    expect([await claims(), newest.length < all.length]).toEqual([newest, true]);
 
     await place.query(
       `UPDATE skein.ledger_entry SET leaf = sha256(leaf) WHERE index = (SELECT min(index) FROM skein.ledger_entry)`,
