@@ -99,6 +99,7 @@ export function retentionTests(newPlace) {
     const note = expect.stringContaining('the state or messages that it then wrote');
     expect((await before.forgetUser('ann')).unreached).toContainEqual(note);
     await before.close();
+    await place.moveOn();
     const app = await open({ retention: { maxAgeMs: 1000 } });
     await eventually(async () => expect(await place.userIndex()).not.toContain('/reader/'));
     expect((await app.forgetUser('ann')).unreached).toContainEqual(note);
