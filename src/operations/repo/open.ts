@@ -18,7 +18,6 @@ import type { Fleet, OpenFleet, Runs } from './types.ts';
 import { type Site, listRuns, readRun, runMetrics, runEvidence, saveReport, savedReport, runAccess } from './run-records.ts';
 import { land, publish, publishTasks, recordSent } from './land.ts';
 import { orderHalt } from './run-halts.ts';
-import { verifyOne, verifyAll, prove, replay, explain, fork, readLetters, decideLetter } from './ledger-queries.ts';
 
 /**
  * Opens the git repository that contains the directory `cwd`, and finishes an interrupted `skein restore` there.
@@ -102,9 +101,10 @@ export function recordNotifications(runs: Fleet, run: string, sent: Parameters<t
 
 function createRuns(site: Site): Fleet {
   const { repository, places, halts } = site;
-  // Loaded on demand, because `status`, `verify` and `halt` must start quickly.
+  // Loaded on demand, because `status` and `halt` must start quickly.
   const loadRunStart = () => import('./run-start.ts');
   const loadTaskEditing = () => import('../../features/run/delivery/edit-tasks.ts');
+  const loadLedgers = () => import('./ledger-queries.ts');
   const loadRetention = () => import('./retention.ts');
   const loadReputation = () => import('../../features/run/history/reputation/reputation.ts');
   const fleet = withCheckedArguments({
@@ -151,14 +151,14 @@ function createRuns(site: Site): Fleet {
     setOperators: (authority, key) => halts.setOperators(authority, key),
     drill: async () => (await import('../../platform/halt/drill.ts')).drill(places),
 
-    verify: (run, options) => verifyOne(site, run, options),
-    verifyAll: (against, options) => verifyAll(site, against, options?.since === 'against'),
-    prove: (run, entry) => prove(site, run, entry),
-    replay: (run) => replay(site, run),
-    explain: (run, subject) => explain(site, run, subject),
-    fork: (run, entry) => fork(site, run, entry),
-    deadLetters: (run) => readLetters(site, run),
-    settleDeadLetter: (run, key, action) => decideLetter(site, run, key, action),
+    verify: async (run, options) => (await loadLedgers()).verifyOne(site, run, options),
+    verifyAll: async (against, options) => (await loadLedgers()).verifyAll(site, against, options?.since === 'against'),
+    prove: async (run, entry) => (await loadLedgers()).prove(site, run, entry),
+    replay: async (run) => (await loadLedgers()).replay(site, run),
+    explain: async (run, subject) => (await loadLedgers()).explain(site, run, subject),
+    fork: async (run, entry) => (await loadLedgers()).fork(site, run, entry),
+    deadLetters: async (run) => (await loadLedgers()).readLetters(site, run),
+    settleDeadLetter: async (run, key, action) => (await loadLedgers()).decideLetter(site, run, key, action),
   });
   sites.set(fleet, site);
   return fleet;

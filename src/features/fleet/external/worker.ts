@@ -7,10 +7,13 @@ import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import { external, type ExternalHandler } from './answer.ts';
 import { PROGRAM_RULES, type ProgramOptions, toProgramSpec } from './programs.ts';
-import { WorkerCrash, WorkerProcess, type WorkerSpec } from './worker-process.ts';
+import type { WorkerProcess, WorkerSpec } from './worker-process.ts';
 
 const CANCEL_GRACE_MS = 5000;
 const SUSPECTS_MAX = 4096; // the most messages that a fleet has in flight
+
+/** Loaded by the first message, because most fleets have no worker. */
+let loaded: typeof import('./worker-process.ts') | undefined;
 
 /** The options of `worker`. */
 export interface WorkerOptions extends ProgramOptions {
@@ -45,11 +48,12 @@ export function worker(argv: readonly string[], options: WorkerOptions = {}): Ex
   const spec: WorkerSpec = { ...toProgramSpec('worker', argv, options), calls: [...calls], cancelGraceMs };
   const pools = new WeakMap<AgentContext['runtime'], Pool>();
   return external(async (data, ctx) => {
+    const { WorkerCrash, WorkerProcess } = (loaded ??= await ctx.busy(import('./worker-process.ts')));
     ctx.signal.throwIfAborted();
     const pool = pools.get(ctx.runtime) ?? { shared: null, suspects: new Set<string>() };
     pools.set(ctx.runtime, pool);
     try {
-      return await processFor(pool, spec, ctx).handle(data, ctx);
+      return await processFor(pool, ctx, () => new WorkerProcess(spec, ctx)).handle(data, ctx);
     } catch (error) {
       if (error instanceof WorkerCrash && pool.suspects.add(ctx.message.id).size > SUSPECTS_MAX)
         pool.suspects.delete(pool.suspects.values().next().value!);
@@ -58,12 +62,12 @@ export function worker(argv: readonly string[], options: WorkerOptions = {}): Ex
   });
 }
 
-function processFor(pool: Pool, spec: WorkerSpec, ctx: AgentContext): WorkerProcess {
+function processFor(pool: Pool, ctx: AgentContext, start: () => WorkerProcess): WorkerProcess {
   if (pool.suspects.has(ctx.message.id)) {
-    const own = new WorkerProcess(spec, ctx);
+    const own = start();
     own.stopWhenIdle();
     return own;
   }
-  if (pool.shared?.isUsable !== true) pool.shared = new WorkerProcess(spec, ctx);
+  if (pool.shared?.isUsable !== true) pool.shared = start();
   return pool.shared;
 }
