@@ -52,7 +52,8 @@ const lane = async (): Promise<void> => {
 await Promise.all(Array.from({ length: IN_FLIGHT }, lane));
 await app.settled();
 aheadMs = EXPIRED_MS;
-for (const deadline = performance.now() + EXPIRY_MS_MAX; count > 0 && leftRows() > LEFT_MAX; await sleep(1000))
+const hasExpired = (): boolean => count === 0 || leftRows() <= LEFT_MAX;
+for (const deadline = performance.now() + EXPIRY_MS_MAX; !hasExpired(); await sleep(1000))
   if (performance.now() > deadline) throw new Error(`${leftRows()} rows have not expired`);
 gc!();
 const { rss, heapUsed, arrayBuffers } = process.memoryUsage();

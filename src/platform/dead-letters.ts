@@ -43,7 +43,7 @@ export function queryHostRecords(store: string, query: RecordQuery): readonly Js
 }
 
 /** Counts the dead letters in a store by `audience`, without loading them. Throws like `readDeadLetterRecords`. */
-export function countDeadLetters(store: string): ReadonlyMap<string, number> {
+export function countByAudience(store: string): ReadonlyMap<string, number> {
   if (queryHostRecords(store, { table: host.DEAD_TABLE, prefix: '', limit: 1 }).length === 0) return new Map();
   const select = `SELECT value ->> 'audience' AS audience, count(*) AS count FROM record
     WHERE realm = (SELECT realm FROM host) AND host = (SELECT host FROM host) AND room = ? AND "table" = ? GROUP BY 1`;

@@ -28,7 +28,15 @@ export { locateHome, findProjectRoot } from './home-location.ts';
 export type { HaltRow, DrillReport, HaltReport, HaltRequest, OperatorsReport, ResumeReport, HaltAnswer } from './halt/types.ts';
 export type { Outcome, Problem, DeadLetterDone, RaisedLimit, Explanation, ExplanationLine, Allowances } from './types.ts';
 export { mergeAllowances, NO_ALLOWANCES, raisedLimits, defaultAllowances } from './default-limits.ts';
-export { readDeadLetterRecords, retryOrDropLetter } from './dead-letters.ts';
+export {
+  commandLetters,
+  countByAudience,
+  queryHostRecords,
+  readDeadLetterRecords,
+  retryOrDropLetter,
+  retryOrDropLetters,
+} from './dead-letters.ts';
+export { isDiskFull, untilSpace } from './disk-space.ts';
 export { storePath, storeDirectory } from './mesh-store-path.ts';
 export { POLICY_LEDGER, policyStore, appendPolicy, policyVersion } from './policy/ledger.ts';
 export { failure, ProblemError, refuse, unwrap } from './problem.ts';

@@ -46,7 +46,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, with a retention', { tim
   it('a node that was away still witnesses, a changed subtree root is found, and old claims expire', async () => {
     const place = await newPlace(1);
     const Note = defineContract('note', Type.Object({}));
-    const desk = agent('desk', { offers: [Note] }, (_, ctx) => void ctx.learn('a note'));
+    const desk = agent('desk', { offers: [Note] }, (_, ctx) => {
+      ctx.learn('a note');
+    });
     const shop = fleet({ name: 'shop', agents: [desk], retention: { maxAgeMs: 1000 } });
     const count = async (from) => (await place.query(`SELECT count(*)::integer AS n FROM ${from}`))[0].n;
     const away = await place.cluster.open(shop, { node: 'b' });

@@ -206,7 +206,9 @@ describe.skipIf(!hasKafka)('with Kafka, a sink', { timeout: 180_000 }, () => {
     await running.retry((await running.deadLetters())[0].key);
     await running.settled();
     expect(await details(running)).toEqual([]);
-    expect((await readAll('small')).map(([key]) => key).toSorted()).toEqual(rows.map(({ key }) => key).toSorted());
+    expect((await readAll('small')).map(([key]) => String(key)).toSorted()).toEqual(
+      rows.map(({ key }) => String(key)).toSorted(),
+    );
   });
 
   it("maps keys as Kafka's producer does if it is new, and otherwise as before until it is told to change", async () => {

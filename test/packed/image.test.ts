@@ -46,7 +46,7 @@ it.skipIf(!canBuild || !hasBuildah)(
     const npmPackage = dirname(dirname(realpathSync(await run('which', 'npm'))));
     await run('cp', '-a', npmPackage, join(root, 'usr/local/lib/npm'));
     symlinkSync('../lib/npm/bin/npm-cli.js', join(root, 'usr/local/bin/npm'));
-    appendFileSync(join(root, 'etc/passwd'), 'node:x:1000:1000::/home/node:/bin/bash\n');
+    appendFileSync(join(root, 'etc/passwd'), 'node:x:1000:1000::/nonexistent:/bin/bash\n');
     await buildah('config', '--env', 'PATH=/usr/local/bin:/usr/bin:/usr/sbin:/bin:/sbin', base);
     if (process.env.NODE_EXTRA_CA_CERTS !== undefined) {
       cpSync(process.env.NODE_EXTRA_CA_CERTS, join(root, 'etc/registry.crt')); // of a registry behind a proxy

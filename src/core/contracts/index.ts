@@ -14,6 +14,19 @@ export * as tradingLegacy from './trading-legacy.ts';
 export * as host from './host.ts';
 export * as work from './work.ts';
 export { catalogue, CATALOGUE, RELEASED_VERSIONS } from './catalogue.ts';
-export { HOST_ACTOR, DEAD_TABLE, type DeadLetter, findFutileRetry, letterMessageId, resumes, DropDead } from './host.ts';
+export {
+  HOST_ACTOR,
+  DEAD_TABLE,
+  DEAD_INDEX_STATE,
+  DEAD_INDEX_TABLE,
+  type DeadIndexState,
+  LETTERS_PAGE,
+  type MessageRoute,
+  type DeadLetter,
+  findFutileRetry,
+  letterMessageId,
+  resumes,
+  DropDead,
+} from './host.ts';
 export type { RowsPage, RowsWrite, RowWrite, SharedRow, RowsHead } from './memory-rows.ts';
 export type { Metadata, MetadataComparison, MetadataFilter } from './memory-metadata.ts';

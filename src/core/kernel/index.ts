@@ -19,11 +19,8 @@ export {
   fromBase64,
 } from './bytes.ts';
 export { boundedKey, SCOPED_KEY_PREFIX, sha256, sha256Hex, splitScopedKey } from './hash.ts';
-export { naturalExp, naturalLog } from './math.ts';
 export { assertCanonical, canonicalJson, equalJson, sortedJson, type Json } from './canonical.ts';
 export { copyJson, getField, isPlainObject, JSON_DEPTH_MAX, PAYLOAD_BYTES_MAX, jsonPointer, setField } from './copy.ts';
-export { findInexactNumber, parseExactJson } from './exact-json.ts';
-export { isJson } from './is-json.ts';
 export {
   CancelledError,
   ClosedError,
@@ -56,4 +53,8 @@ export { HighChurnMap } from './high-churn-map.ts';
 export { formatDuration, formatTimeLimit, NO_TIME_LIMIT_MS, parseDuration } from './duration.ts';
 export { editDistance, hint } from './edit-distance.ts';
 export { shellWord, singleQuoted } from './shell-quote.ts';
-export { estimateFlag } from './cost-estimate.ts';
+// Import these from their files. Every process and thread loads this index, and few need them.
+export type { findInexactNumber, parseExactJson } from './exact-json.ts';
+export type { naturalExp, naturalLog } from './math.ts';
+export type { isJson } from './is-json.ts';
+export type { estimateFlag } from './cost-estimate.ts';

@@ -12,7 +12,8 @@
  * has only 32-bit integers and no lists, so counters and durations are sent as decimal strings, and lists as JSON strings. An
  * absent attribute means null, empty or the field's default.
  */
-import { type Id, isId, type Json, type Millis, type Priority, utf8, findInexactNumber, fromUtf8 } from '../kernel/index.ts';
+import { findInexactNumber } from '../kernel/exact-json.ts';
+import { type Id, isId, type Json, type Millis, type Priority, utf8, fromUtf8 } from '../kernel/index.ts';
 import { findJsonLimitProblem, parseForeignJson } from './untrusted-json.ts';
 import type { Coordination, Envelope } from './envelope.ts';
 import { recoverForeignEvent, foreignEventIds } from './foreign-event.ts';

@@ -7,7 +7,8 @@
  * rate is ever rejected is then at most 1 / `odds`. This is Ville's inequality for a uniform mixture (Robbins, Statistical
  * methods related to the law of the iterated logarithm, 1970).
  */
-import { assert, naturalLog } from '../kernel/index.ts';
+import { naturalLog } from '../kernel/math.ts';
+import { assert } from '../kernel/index.ts';
 import { hashKey } from './key-table.ts';
 
 const MILLION = 1_000_000;

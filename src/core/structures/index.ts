@@ -13,6 +13,7 @@ export {
   inclusionPath,
   type MerkleHash,
   merkleLeaf,
+  merkleNode,
   merklePeaks,
   MerkleRange,
   merkleRoot,

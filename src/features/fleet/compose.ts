@@ -2,7 +2,8 @@
  * Translates a fleet definition into the options of a flow, the engine that runs it: the user's agents, the built-in system
  * agents, and the extra methods of a handler's context (memory, calls, mesh, feature flags). Does no I/O.
  */
-import { canonicalJson, parseExactJson } from '../../core/kernel/index.ts';
+import { parseExactJson } from '../../core/kernel/exact-json.ts';
+import { canonicalJson } from '../../core/kernel/index.ts';
 import { FLOW_ACTOR, type FlowStatus, STATE_TABLE, stateOwner, statePrefix } from '../flow/core/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
 import { type Agent, agent as defineAgent, NonRetryableError } from '../flow/open.ts';
@@ -14,6 +15,7 @@ import { fleetMemories, Learn, memoryAgent, memoryMethods } from './memory/conte
 import { callAgent, callMethods } from './calls/remote-calls.ts';
 import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
 import { toolAgent } from './calls/tool-calls.ts';
+import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
@@ -74,26 +76,6 @@ function sourceAgent(sources: FleetDefinition['sources']): Agent {
     },
   );
 }
-
-/** An output that the broker of the sink named `sink` has refused. Without `output`, it reports a gap. */
-export interface RefusedOutputData {
-  sink: string;
-  problem: string;
-  output?: { id: string; type: string; data: unknown; traceparent?: string };
-  partitioner?: 'kafka' | 'legacy';
-}
-
-export const RefusedOutput: Contract<RefusedOutputData> = defineContract(
-  'skein.event.refused-output.v1',
-  Type.Object({
-    sink: Type.String(),
-    problem: Type.String(),
-    output: Type.Optional(
-      Type.Object({ id: Type.String(), type: Type.String(), data: Type.Unknown(), traceparent: Type.Optional(Type.String()) }),
-    ),
-    partitioner: Type.Optional(Type.Union([Type.Literal('kafka'), Type.Literal('legacy')])),
-  }),
-);
 
 /**
  * The system agent that offers a refused output to the broker again, and makes it a dead letter if it is still refused. So

@@ -11,7 +11,7 @@ import { type FlowStatus, readStatus, STATUS_TABLES } from './core/status.ts';
 import { canonicalJson, type Json } from '../../core/kernel/index.ts';
 import { StoreError, type StoredWrite } from '../../core/ports/store.ts';
 import { readStoreStatus, readStore } from '../../runtime/embedded/store/reading.ts';
-import { countDeadLetters } from '../../platform/dead-letters.ts';
+import { countByAudience } from '../../platform/dead-letters.ts';
 import { hostAddress } from '../../platform/host-address.ts';
 import { askHost, changeStored } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';
@@ -62,7 +62,7 @@ function readFlow(home: string, store: string): FlowSnapshot | null {
   const stored = readStatus(flowRecords);
   if (stored === null) return null;
   const letters: Record<string, number> = {};
-  for (const [audience, count] of countDeadLetters(store))
+  for (const [audience, count] of countByAudience(store))
     letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
   const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${stored.name}`);
   return { ...stored, pid, halt, asOf, letters };

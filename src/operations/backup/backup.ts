@@ -12,7 +12,6 @@
 import { randomBytes } from 'node:crypto';
 import { copyFileSync, existsSync, lstatSync, mkdirSync, readFileSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { DatabaseSync } from 'node:sqlite';
 import { hex, utf8 } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import {
@@ -39,6 +38,7 @@ import {
   CHAIN_SCHEMA,
   copyDatabase,
   type DatabaseChanges,
+  type DiffDatabase,
   diffDatabase,
   FILE_STORAGE,
   LinkWriter,
@@ -369,7 +369,7 @@ class Backup {
   async #changesOf(path: string, kind: 'store' | 'database', name: string | undefined): Promise<DatabaseChanges | null> {
     const indexes = await this.#base!.chain.indexes(path);
     const [original, staged] = [join(this.#places.home, path), join(this.#staged.home, path)];
-    const diff = (database: DatabaseSync): DatabaseChanges => diffDatabase(database, indexes, staged);
+    const diff: DiffDatabase = (database) => diffDatabase(database, indexes, staged);
     try {
       if (kind === 'database') return readFrom(existsSync(staged) ? staged : original, diff);
       const changes = name === undefined ? null : this.#verifyInPlace(original, name, diff);
@@ -393,7 +393,7 @@ class Backup {
    * Verifies a store from where the previous backup ended, and calls `diff` on the same snapshot, without a copy. Returns null if
    * the store needs `#stageStore`: it fails verification, or it belongs to a run that has changed or is in progress.
    */
-  #verifyInPlace(store: string, name: string, diff: (database: DatabaseSync) => DatabaseChanges): DatabaseChanges | null {
+  #verifyInPlace(store: string, name: string, diff: DiffDatabase): DatabaseChanges | null {
     const before = this.#base!.ledgers.find((one) => one.name === name && one.sound);
     const since = typeof before?.root === 'string' ? { size: before.entries, root: Buffer.from(before.root, 'hex') } : null;
     const { witness } = this.#staged;

@@ -9,7 +9,7 @@ import { readFlows } from '../../features/flow/inspect.ts';
 import { listMemories } from '../../features/memory/list-memories.ts';
 import { readShards } from '../../features/shards/inspect.ts';
 import { displayName } from '../../platform/host-address.ts';
-import { countDeadLetters } from '../../platform/dead-letters.ts';
+import { countByAudience } from '../../platform/dead-letters.ts';
 import { fetchHostHealth, type StoredHost } from '../../platform/stored-hosts.ts';
 import type { HaltRow } from '../../platform/index.ts';
 import { type Attention, flowAttention, haltAttention, hostAttention, deadLetterAttention } from '../attention.ts';
@@ -81,7 +81,7 @@ async function inspect(host: StoredHost): Promise<{ readonly row: HostRow; reado
 
 function countLetters({ store }: StoredHost): number | null {
   try {
-    return [...countDeadLetters(store).values()].reduce((sum, count) => sum + count, 0);
+    return [...countByAudience(store).values()].reduce((sum, count) => sum + count, 0);
   } catch (error) {
     if ((error as Error).name !== 'StoreError') throw error;
     return null;

@@ -1,4 +1,6 @@
 /** Tells the stores of a state directory which of their checkpoints a user saves. */
+import { UNCOMPARABLE_TEXT } from '../../runtime/embedded/store/checkpoint-check.ts';
+import type { FleetLedgers } from './types.ts';
 import { existsSync } from 'node:fs';
 import { parseNote, splitNotes } from '../../core/protocol/checkpoint.ts';
 import { policyStore } from '../../platform/policy/ledger.ts';
@@ -13,4 +15,9 @@ export function keepLocalCheckpoints(home: string, text: string): void {
     const store = storePathForOrigin(places, origin);
     if (existsSync(store) && store !== policyStore(home)) keepCheckpoint(store, size);
   }
+}
+
+/** Whether a ledger passed, or failed only because a saved checkpoint lies in its pruned part. */
+export function isUndamaged({ sound, finding }: FleetLedgers['ledgers'][number]): boolean {
+  return sound || finding?.endsWith(UNCOMPARABLE_TEXT) === true;
 }

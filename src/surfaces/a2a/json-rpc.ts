@@ -6,7 +6,7 @@ import type { IncomingMessage } from 'node:http';
 import type { A2ARequestHandler } from '@a2a-js/sdk/server';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
-import { findInexactNumber } from '../../core/kernel/index.ts';
+import { findInexactNumber } from '../../core/kernel/exact-json.ts';
 import { parseJsonOrNull } from '../shared/calls.ts';
 import type { Caller } from './fleet-tasks.ts';
 

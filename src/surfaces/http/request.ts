@@ -2,7 +2,8 @@
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import type { TObject, TSchema } from 'typebox';
-import { errorMessage, parseExactJson } from '../../core/kernel/index.ts';
+import { parseExactJson } from '../../core/kernel/exact-json.ts';
+import { errorMessage } from '../../core/kernel/index.ts';
 import { schemaLibrary } from '../../platform/index.ts';
 import { hint } from '../shared/nearest.ts';
 import { ApiError } from './errors.ts';

@@ -1,6 +1,7 @@
 /** Refuses MCP requests with a number that would be rounded. The SDK parses requests itself, so the check has to come first. */
 import { Transform } from 'node:stream';
-import { findInexactNumber, getField } from '../../core/kernel/index.ts';
+import { findInexactNumber } from '../../core/kernel/exact-json.ts';
+import { getField } from '../../core/kernel/index.ts';
 import { parseJsonOrNull } from '../shared/calls.ts';
 
 const INVALID_PARAMS = -32_602;

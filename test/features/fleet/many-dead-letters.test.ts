@@ -7,7 +7,7 @@ import { INVALID_RECORDS_MAX } from '../../../src/core/host/letter-index.ts';
 import { InvalidRecord } from '../../../src/features/fleet/compose.ts';
 import { HOT_INPUTS_MAX } from '../../../src/features/flow/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
-import { countDeadLetters, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
+import { countByAudience, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
 import { openPartitions } from './partition/partitions.ts';
 import { newHome, opened } from './running-fleets.ts';
@@ -86,7 +86,7 @@ describe('dead letters whose progress has left memory', { timeout: 600_000 }, ()
     expect(keys('retained').length).toBeLessThan(FILLER);
     const letters = await allLetters(app);
     expect(new Set(letters.map(({ key }) => key)).size).toBe(FILLER + 8);
-    expect([...countDeadLetters(store).values()].toSorted((a, b) => a - b)).toEqual([1, FILLER + 7]);
+    expect([...countByAudience(store).values()].toSorted((a, b) => a - b)).toEqual([1, FILLER + 7]);
     // The results of all fillers expire, but not that of the child, which its parent will ask for.
     await until(() => keys('result').length <= 1);
     expect(keys('result')).toHaveLength(1);

@@ -131,7 +131,7 @@ it('refuses a missing, swapped or damaged link by name, and changes nothing', as
     else writeFileSync(middle, content);
     expect(await cli(place, 'restore', last, '--replace')).toMatchObject({
       code: 4,
-      what: expect.stringContaining(`${middle} ${why}`),
+      what: expect.stringContaining(`${middle} ${String(why)}`),
     });
   }
   expect([readdirSync(join(place.home, '..')), readFileSync(storeOf(place)).equals(store)]).toEqual([['state'], true]);

@@ -1,5 +1,6 @@
 /** Samples from the posteriors of Thompson sampling, with arithmetic that gives the same bits on every engine. */
-import { naturalLog, type Random } from '../../../core/kernel/index.ts';
+import { naturalLog } from '../../../core/kernel/math.ts';
+import type { Random } from '../../../core/kernel/index.ts';
 
 /** Samples Beta(a, b). Both shape parameters must be at least 1. */
 export function sampleBeta(random: Random, a: number, b: number): number {

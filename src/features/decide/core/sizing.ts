@@ -3,7 +3,8 @@
  * past returns. The result is clamped to the *bound*, the range from `min` to `max`. Clamping is the last step and does not
  * depend on anything that was learned.
  */
-import { checkArgument, checkOptions, InvalidOptionError, is, naturalExp } from '../../../core/kernel/index.ts';
+import { naturalExp } from '../../../core/kernel/math.ts';
+import { checkArgument, checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { type Moments, NO_MOMENTS, someMoments, withObservation } from './moments.ts';
 import { aValue, MAGNITUDE_MAX } from './numbers.ts';
 

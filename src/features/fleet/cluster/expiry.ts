@@ -22,12 +22,12 @@ export function startExpiry(
     const { databases, unreached } = await stores();
     if (unreached.length > 0) throw new Error(unreached[0]!.problem);
     const [heads, cipher] = [await locatedHeads(databases, name, null), await node.cipher()];
-    const opened = users().flatMap(({ ask }, number) =>
+    const opened = users().flatMap((partition, number) =>
       heads
         .filter((head) => head.name === partitionHost(name, number))
         .map(async ({ database, realm, host }): Promise<ExpiringPartition> => ({
           store: await postgresErasable(database, { realm, host, owner: name, cipher }),
-          expire: (request) => ask({ ...request, do: 'expire' }),
+          expire: (request) => partition.ask({ ...request, do: 'expire' }),
         })),
     );
     return Promise.all(opened);

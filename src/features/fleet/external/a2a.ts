@@ -4,7 +4,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Message, Part, Task } from '@a2a-js/sdk';
 import type { Client } from '@a2a-js/sdk/client';
-import { checkOptions, is, errorMessage, sha256Hex, findInexactNumber, parseExactJson } from '../../../core/kernel/index.ts';
+import { findInexactNumber, parseExactJson } from '../../../core/kernel/exact-json.ts';
+import { checkOptions, is, errorMessage, sha256Hex } from '../../../core/kernel/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
 import {

@@ -2,13 +2,13 @@
  * Shared code of the external handlers (`command`, `worker`, `http`, `a2a`), which pass a message to another program: their type,
  * the metadata that they send, and how the program's answer becomes a result or emitted messages.
  */
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import {
   describeValue,
   InvalidDataError,
   InvalidOptionError,
   errorMessage,
   PayloadTooLargeError,
-  parseExactJson,
 } from '../../../core/kernel/index.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-context.ts';

@@ -2,7 +2,8 @@
  * Manages one external worker process, which handles several messages at once over a JSON-lines protocol. It splits the output
  * into lines, routes each to its attempt, and kills the process if it violates the protocol or ignores a cancellation.
  */
-import { errorMessage, PAYLOAD_BYTES_MAX, findInexactNumber } from '../../../core/kernel/index.ts';
+import { findInexactNumber } from '../../../core/kernel/exact-json.ts';
+import { errorMessage, PAYLOAD_BYTES_MAX } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { LineFramer } from '../../../runtime/embedded/line-framer.ts';
 import { NonRetryableError } from '../../flow/open.ts';

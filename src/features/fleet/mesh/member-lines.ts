@@ -2,6 +2,7 @@
  * Defines and validates the JSON lines on a fleet's member socket, over which other processes join its mesh.
  * docs/reference/member-protocol.md describes all but those that only `joinMesh` uses.
  */
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import {
   checkOptions,
   InvalidDataError,
@@ -10,7 +11,6 @@ import {
   type Json,
   type OptionRule,
   type OptionRules,
-  parseExactJson,
 } from '../../../core/kernel/index.ts';
 import { someLabels } from '../../flow/member-rules.ts';
 import type { ConflictType, Frame } from '../../mesh/core/index.ts';

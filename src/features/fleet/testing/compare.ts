@@ -114,7 +114,7 @@ async function runScenario(
     outputs.push(...page.map(({ message }) => `${message.type} ${canonicalJson(message.data)}`));
     after = page.at(-1)!.number;
   }
-  const deadLetters = (await allDeadLetters(app)).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
+  const deadLetters = (await allLetters(app)).map(({ type, reason, detail }) => `${type} (${reason}): ${detail}`);
   return {
     outputs: outputs.toSorted(),
     results: results.toSorted(),
@@ -146,7 +146,7 @@ function without(all: readonly string[], removed: readonly string[]): string[] {
   return all.filter((one) => counts.set(one, (counts.get(one) ?? 0) - 1).get(one)! < 0);
 }
 
-async function allDeadLetters(app: { deadLetters(after?: string): Promise<readonly DeadLetter[]> }): Promise<DeadLetter[]> {
+async function allLetters(app: { deadLetters(after?: string): Promise<readonly DeadLetter[]> }): Promise<DeadLetter[]> {
   const all = [...(await app.deadLetters())];
   // oxlint-disable-next-line no-await-in-loop -- page by page
   for (let full = LETTERS_PAGE; all.length === full; full += LETTERS_PAGE) all.push(...(await app.deadLetters(all.at(-1)!.key)));

@@ -1,6 +1,6 @@
 /** Turns a source's record into the data of a message. Also packs a record into a dead letter, so that a retry can decode it. */
 import { isUtf8 } from 'node:buffer';
-import { parseExactJson } from '../../../core/kernel/index.ts';
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { placeOf } from '../names.ts';
 import type { Decoder, RawRecord, Source } from './types.ts';
 

@@ -3,7 +3,7 @@ import { InvalidOptionError } from '../../../core/kernel/index.ts';
 import type { FlowStatus } from '../../flow/core/index.ts';
 import type { FlowOutput } from '../../flow/index.ts';
 import { connectInHome } from '../client/connection.ts';
-import type { SourceSession } from './source.ts';
+import type { SourceSession } from './source-session.ts';
 import type { FleetTopic, TopicRecord } from './types.ts';
 
 const CONNECT_MS = 2_000;

@@ -8,7 +8,7 @@ import type { JsMsg } from '@nats-io/jetstream';
 import { createGapCheck } from './jetstream-gaps.ts';
 import { legacyCursor, logName, prepareSource } from './jetstream-start.ts';
 import { connect } from './jetstream.ts';
-import type { SourceSession } from './source.ts';
+import type { SourceSession } from './source-session.ts';
 import type { JetStreamSource, TopicRecord } from './types.ts';
 
 const BATCH_MAX = 256;

@@ -3,7 +3,7 @@ import type { ConsumerInfo, JetStreamManager, StreamAPI, StreamInfo } from '@nat
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { CURSOR_ACTOR, type SourcePosition } from '../core/index.ts';
 import type { Position } from './positions.ts';
-import type { SourceSession } from './source.ts';
+import type { SourceSession } from './source-session.ts';
 import type { JetStreamSource } from './types.ts';
 
 const CONSUMER_NOT_FOUND = 10_014;

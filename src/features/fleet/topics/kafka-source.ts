@@ -8,7 +8,7 @@ import type * as Kafka from '@platformatic/kafka';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { clientOptions, loadKafka } from './kafka.ts';
 import type { Position } from './positions.ts';
-import type { SourceSession } from './source.ts';
+import type { SourceSession } from './source-session.ts';
 import type { KafkaSource, TopicRecord } from './types.ts';
 
 const BATCH_MAX = 1_024;
@@ -81,7 +81,10 @@ class KafkaReader {
       if (arrived.length === 0)
         await new Promise<void>((resolve) => {
           const timer = setTimeout(resolve, CHECK_MS).unref();
-          wake = () => resolve(void clearTimeout(timer));
+          wake = () => {
+            clearTimeout(timer);
+            resolve();
+          };
         });
       for (const fetched of arrived.splice(0)) {
         await this.#deliver(fetched);

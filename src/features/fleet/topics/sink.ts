@@ -6,7 +6,6 @@ import { getField, sha256Hex } from '../../../core/kernel/index.ts';
 import { FLOW_ACTOR, type FlowStatus } from '../../flow/core/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { StartedFleet } from '../backend.ts';
-import { RefusedOutput, type RefusedOutputData } from '../compose.ts';
 import { CURSOR_ACTOR } from '../core/index.ts';
 import { connectorName } from '../names.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
@@ -14,6 +13,7 @@ import type { FleetDefinition } from '../types.ts';
 import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
 import { choosePartitioner } from './partitioner.ts';
+import { RefusedOutput, type RefusedOutputData } from './refused-output.ts';
 import type { Transfer } from './transfer.ts';
 import type { Partitioner, Publish, Session, Sink, SinkRecord } from './types.ts';
 

@@ -15,23 +15,14 @@ import { decodeRecord, hasDecoder, packRecord, recordText } from './decode.ts';
 import { readFleet } from './fleet-source.ts';
 import { readJetStream } from './jetstream-source.ts';
 import { readKafka } from './kafka-source.ts';
-import { type Position, Positions } from './positions.ts';
+import { Positions } from './positions.ts';
+import type { SourceSession } from './source-session.ts';
 import type { Transfer } from './transfer.ts';
 import type { RawRecord, ReportGap, Source, TopicRecord } from './types.ts';
 
 /** A larger invalid record is not kept in its dead letter. */
 const KEPT_BYTES_MAX = 1_048_576;
 const LAG_TIMEOUT_MS = 2_000;
-
-/** One connection of a source, as its adapter sees it. */
-export interface SourceSession extends Transfer {
-  readonly positions: Positions;
-  /** Makes the records durable, and then stores the positions after them. */
-  readonly deliver: (records: readonly TopicRecord[], after: readonly Position[]) => Promise<void>;
-  readonly reportGap: ReportGap;
-  /** Registers how to count the records that wait at the broker. */
-  readonly measureLag: (measure: () => Promise<number>) => void;
-}
 
 /** A source, across its connections. */
 export class SourceRunner {

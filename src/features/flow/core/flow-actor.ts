@@ -198,7 +198,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       // `memory` and `said` are an earlier storage format's tables of states and outputs.
       else if (table === 'memory') runs.states.migrate(key, value, out);
       else if (table === 'said') work.archive.migrate(key, value, out);
-    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) } as unknown as Json);
+    out.put('outline', FLOW_ACTOR, { ...this.#outline, ...this.#expiry.load(outline, now) });
     if (wasClosed) out.put(STOPPED_TABLE, FLOW_ACTOR, null);
     for (const [name, queue] of work.lines)
       if (queue.agent.rateLimit !== undefined && work.partition === undefined)

@@ -1,5 +1,6 @@
 /** Reads and validates what a chat's page posts. */
-import { copyJson, errorMessage, parseExactJson } from '../../../core/kernel/index.ts';
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
+import { copyJson, errorMessage } from '../../../core/kernel/index.ts';
 
 /** By default `useChat` posts the whole history, with its files and tool outputs. */
 const BODY_BYTES_MAX = 64 * 2 ** 20;

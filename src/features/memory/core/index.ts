@@ -55,5 +55,5 @@ export { type RelayTurn, claimKey, RelayIntent, type RelayJobs } from './relay.t
 export type { EntryVersion } from './entry-history.ts';
 // Only verification needs these two. It imports their files directly, so that opening a memory does not load them.
 export type { checkRecords } from './record-check.ts';
-export type { checkRows } from './row-check.ts';
+export type { checkRows, isPlainRow } from './row-check.ts';
 export { FactPeriods } from './fact-periods.ts';

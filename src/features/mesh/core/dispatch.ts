@@ -20,7 +20,8 @@
  * decision, which for `decided-open` also sets T.
  */
 import { mesh } from '../../../core/contracts/index.ts';
-import { canonicalJson, naturalLog } from '../../../core/kernel/index.ts';
+import { naturalLog } from '../../../core/kernel/math.ts';
+import { canonicalJson } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { type AccuracyCounts, NEAR_MS } from './accuracy.ts';
 import { freezeIfCoordinated } from './anomaly.ts';

@@ -14,7 +14,8 @@
  * Sources: Gibbs and Candes, Adaptive conformal inference, 2021; Angelopoulos et al., Conformal PID control, 2023 (quantile
  * tracking); the critical ratio of the newsvendor model.
  */
-import { assert, naturalExp, naturalLog } from '../../../core/kernel/index.ts';
+import { naturalExp, naturalLog } from '../../../core/kernel/math.ts';
+import { assert } from '../../../core/kernel/index.ts';
 import { CLASSES, PRIOR_UNIT_SHARE } from './classes.ts';
 import type { Registry } from './registry.ts';
 

@@ -3,7 +3,8 @@
  * call the user's module. This file defines the API of that `work` module, and loads it.
  */
 import { pathToFileURL } from 'node:url';
-import { naturalExp, seededRandom } from '../../../core/kernel/index.ts';
+import { naturalExp } from '../../../core/kernel/math.ts';
+import { seededRandom } from '../../../core/kernel/index.ts';
 
 /**
  * `none`: agents are ready at once. `pace`: they only wait for their class's usual time. Any other value is the path of a module.

@@ -5,7 +5,7 @@
  * bounds the remaining distance from the equilibrium.
  * Source: Zhang, Proportional response dynamics in the Fisher market, 2011.
  */
-import { naturalLog } from '../../../core/kernel/index.ts';
+import { naturalLog } from '../../../core/kernel/math.ts';
 
 export interface Buyer {
   /** Must be positive. */

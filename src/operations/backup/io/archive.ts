@@ -262,7 +262,7 @@ export async function* readChunks(source: ArchiveSource, path: string, start: nu
 async function findManifest(source: ArchiveSource): Promise<Part & { readonly start: number }> {
   const end = source.size - 2 * BLOCK;
   const hasEnd = end >= 2 * BLOCK && end % BLOCK === 0 && (await source.read(end, 2 * BLOCK)).every((byte) => byte === 0);
-  for (let to = end - BLOCK; hasEnd && to > 0 && end - to <= MANIFEST_BYTES_MAX; to -= CHUNK / 16) {
+  for (let to = hasEnd ? end - BLOCK : 0; to > 0 && end - to <= MANIFEST_BYTES_MAX; to -= CHUNK / 16) {
     const from = Math.max(0, to - CHUNK / 16);
     const window = await source.read(from, to - from);
     const zero = window.lastIndexOf(0);

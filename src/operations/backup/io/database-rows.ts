@@ -214,3 +214,5 @@ class BufferedFile {
     closeSync(this.#descriptor);
   }
 }
+
+export type DiffDatabase = (database: DatabaseSync) => DatabaseChanges;

@@ -5,6 +5,6 @@
 export { Archive, ArchiveError, ArchiveWriter, flushTree } from './archive.ts';
 export { Chain, CHAIN_SCHEMA, databasePart, earlierLinks, FILE_CHANGES, type LinkName, LinkWriter, splitName } from './chain.ts';
 export { prepareRestoredDatabase, copyDatabase } from './database-copy.ts';
-export { type DatabaseChanges, diffDatabase } from './database-rows.ts';
+export { type DatabaseChanges, type DiffDatabase, diffDatabase } from './database-rows.ts';
 export { type StateFile, partKind, listStateFiles } from './parts.ts';
 export { type ArchiveSink, type ArchiveSource, type ArchiveStorage, FILE_STORAGE } from './storage.ts';

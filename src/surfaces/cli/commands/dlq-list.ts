@@ -102,6 +102,6 @@ function listText({ run, letters, keys }: Listing, style: Style): string[] {
 function shortKey({ key, kind }: host.DeadLetter, all: readonly string[]): string {
   let suffix = key.slice(-12);
   for (const other of all)
-    while (other.endsWith(suffix) && other !== key && suffix !== key) suffix = key.slice(-suffix.length - 1);
+    if (other !== key) while (other.endsWith(suffix) && suffix.length < key.length) suffix = key.slice(-suffix.length - 1);
   return kind === 'timer' || suffix.length > key.length - `${kind}/`.length ? key : `${kind}/...${suffix}`;
 }

@@ -1,7 +1,8 @@
 /**
  * `skein proof`: exports the history of one message as a proof that an auditor can verify, or checks such a proof with `--check`.
  */
-import { copyJson, type Json, errorMessage, SkeinError, parseExactJson } from '../../../core/kernel/index.ts';
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
+import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
 import { matchesAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';

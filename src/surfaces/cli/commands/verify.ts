@@ -7,9 +7,9 @@
  */
 import type { LedgerReport } from '../../../features/run/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
+import { isUndamaged } from '../../../operations/ledger/saved-checkpoints.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
 import { displayName } from '../../../platform/host-address.ts';
-import { UNCOMPARABLE_TEXT } from '../../../runtime/embedded/store/checkpoint-check.ts';
 import { verificationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
@@ -178,10 +178,6 @@ function clusterText(
       ? `compared with the witnesses of ${compared.join(', ')}`
       : 'no witness was reached: without --against, a ledger that was rewritten in the database is not detected',
   ];
-}
-
-function isUndamaged({ sound, finding }: FleetLedgers['ledgers'][number]): boolean {
-  return sound || finding?.endsWith(UNCOMPARABLE_TEXT) === true;
 }
 
 /** Describes how the journal and the stored records compare with the ledger. `journal` is undefined if they were not checked. */

@@ -8,15 +8,8 @@ import type { QueueingConnection } from '../../../features/fleet/backlog/client.
 import type { FleetConnection } from '../../../features/fleet/client/connection.ts';
 import { aMessageId } from '../../../features/flow/send-options.ts';
 import { aFleetName } from '../../../features/fleet/names.ts';
-import {
-  checkArgument,
-  copyJson,
-  InvalidOptionError,
-  isId,
-  errorMessage,
-  SkeinError,
-  parseExactJson,
-} from '../../../core/kernel/index.ts';
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
+import { checkArgument, copyJson, InvalidOptionError, isId, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { connectToFleet, type RunningFleetLink } from '../../../operations/running-fleet.ts';
 import type { Outcome, Problem } from '../../../platform/index.ts';

@@ -2,7 +2,8 @@
 import { readFile } from 'node:fs/promises';
 import type { FleetDefinition } from '../../../features/fleet/index.ts';
 import { generateInputs, type SimulatedInput } from '../../../features/fleet/testing/compare.ts';
-import { errorMessage, parseExactJson } from '../../../core/kernel/index.ts';
+import { parseExactJson } from '../../../core/kernel/exact-json.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 

@@ -33,7 +33,8 @@ function newPlace() {
       const counts = {};
       for (const file of readdirSync(place.home, { recursive: true }).filter((name) => name.endsWith('.db'))) {
         using database = new DatabaseSync(join(place.home, file), { readOnly: true, timeout: 5000 });
-        for (const { name } of database.prepare(`SELECT name FROM sqlite_schema WHERE type = 'table'`).all()) {
+        for (const table of database.prepare(`SELECT name FROM sqlite_schema WHERE type = 'table'`).all()) {
+          const name = String(table.name);
           const query =
             name === 'record'
               ? `SELECT 'record ' || room || '/' || "table" AS name, count(*) AS n FROM record GROUP BY 1`

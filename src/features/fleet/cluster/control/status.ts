@@ -17,7 +17,7 @@ import type { ClusterClient } from '../client.ts';
 import { isLive } from '../roster.ts';
 import type { ClusterLink, NodeInfo } from '../types.ts';
 import { ClusterHaltLog } from './halt-log.ts';
-import { countDeadLetters, readAccounts, readPartitions, type StoredPartition } from './stored.ts';
+import { countByAudience, readAccounts, readPartitions, type StoredPartition } from './stored.ts';
 import { migrateControl } from './tables.ts';
 
 const ANSWER_MS = 3000;
@@ -66,7 +66,7 @@ export async function readClusterStatus(link: ClusterClient): Promise<ClusterSta
     return own.length === 0 ? null : totalBudget(own, own[0]!.limit, Date.now());
   };
   const agents = merged.agents.map((agent) => ({ ...agent, budget: budgetStatus(agent.name) }));
-  const counted = await Promise.all(stored.map((partition) => countDeadLetters(link, partition)));
+  const counted = await Promise.all(stored.map((partition) => countByAudience(link, partition)));
   const letters: Record<string, number> = {};
   for (const [audience, count] of counted.flatMap((counts) => [...counts]))
     letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;

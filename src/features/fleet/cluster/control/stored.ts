@@ -77,7 +77,7 @@ export async function queryHostRecords(link: Link, { database, id }: StoredParti
 }
 
 /** Counts a partition's dead letters by `audience`. The database does that, unless they are encrypted. */
-export async function countDeadLetters(link: Link, partition: StoredPartition): Promise<ReadonlyMap<string, number>> {
+export async function countByAudience(link: Link, partition: StoredPartition): Promise<ReadonlyMap<string, number>> {
   const rows = await partition.database.query<{ audience: string | null; count: string }>(
     `SELECT substring(left(value, 512) FROM '^[{]"at":[^,]*,"audience":"([^"]*)"') AS audience, count(*) AS count
      FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3 GROUP BY 1`,

@@ -6,7 +6,7 @@
  * In this file, a member's "lead" is its lead time: how far ahead of a deadline it must start preparing. It is the member's usual
  * prepare time multiplied by a learned safety ratio.
  */
-import { naturalExp, naturalLog } from '../../../../core/kernel/index.ts';
+import { naturalExp, naturalLog } from '../../../../core/kernel/math.ts';
 import { CLUSTER } from '../breakers.ts';
 import { clampLog, quantileStep } from '../estimator.ts';
 import { type Cluster, Clusters } from './clusters.ts';

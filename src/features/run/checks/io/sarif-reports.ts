@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { readFile, realpath, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
-import { isJson } from '../../../../core/kernel/index.ts';
+import { isJson } from '../../../../core/kernel/is-json.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { readSarif, SARIF_LEVELS, type SarifResult } from './parse/sarif.ts';
 import { plain, relative as withoutDirectories } from './parse/text.ts';

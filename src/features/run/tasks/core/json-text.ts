@@ -2,7 +2,7 @@
  * Scans JSON text for what `JSON.parse` does not report: its size before parsing, the position of a syntax error, and the lines
  * of array entries.
  */
-import { isJson } from '../../../../core/kernel/index.ts';
+import { isJson } from '../../../../core/kernel/is-json.ts';
 import { isRecord, NESTING_MAX, type TaskProblem } from './draft.ts';
 
 /** The most objects and arrays. Parsing more would take seconds. */
