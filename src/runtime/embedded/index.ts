@@ -150,7 +150,7 @@ export { holdClusterLease } from './halt/cluster-lease.ts';
 export { isMoved, markMoved, unmarkMoved } from './store/history-moved.ts';
 export { type StoreCipher, decryptRecords, encryptCommit, encryptJournal } from './crypto/store-cipher.ts';
 export { type HostRow, readStoreLayout, compareRecords } from './store/database.ts';
-export { listTables, queryStore, withSnapshot, EmptyStoreError } from './store/reading.ts';
+export { listTables, withSnapshot, EmptyStoreError } from './store/reading.ts';
 export { deadLetterEntries } from './store/ledger-page.ts';
 export { asBuffer, StreamKey } from './crypto/stream-key.ts';
 export { readKeys, readPublicKeyFile, signerBeside } from './store/host-key.ts';
