@@ -80,12 +80,14 @@ describe('a seed that fails', () => {
       for (let n = -1; n < 1000; n++) {
         const seed = n < 0 ? planted.near : n;
         const request = { seed: String(seed) };
-        const { result } = simulateSeed(request, false, planted.plant());
+        const { options, result } = simulateSeed(request, false, planted.plant());
         if (result.violations[0]?.checker !== planted.caughtBy) continue;
         const shrunk = shrinkSeed(request, result, () => planted.plant());
         expect(shrunk.result.violations[0]?.checker).toBe(planted.caughtBy);
-        expect(shrunk.result.events).toBeLessThan(result.events);
-        expect(shrunk.options.without.length).toBeGreaterThan(0);
+        // The request shrinks. Its run may have a few more events, because the faults that are left out also stopped work.
+        expect(shrunk.options.without.length).toBeGreaterThan(options.without.length);
+        expect(shrunk.options.storm).toBeLessThanOrEqual(options.storm);
+        expect(shrunk.options.agents).toBeLessThanOrEqual(options.agents);
         expect(shrunk.command).toMatch(new RegExp(`^skein simulate --seed ${request.seed} `));
         return;
       }

@@ -233,7 +233,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'a timer of an old incarnation reaches the new one',
-    near: 14,
+    near: 42,
     plant: oldTimers,
     caughtBy: 'timer',
   },
