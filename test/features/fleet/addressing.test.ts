@@ -32,7 +32,7 @@ describe('an embedded fleet and its client', () => {
       [{ id: '' }, '1 to 200 characters'],
       [{ delayMs: 1, at: 1 }, 'either "delayMs" or "at"'],
       [{ at: new Date(Number.NaN) }, 'a valid Date'],
-      [{ attributes: { 'a b': 1 } }, 'attributes'],
+      [{ attributes: { 'a b': 1 } }, 'the attribute name "a b"'],
       [{ attributes: many }, 'ctx.setAttributes'],
       [{ priority: 0.5 }, 'priority'],
     ])

@@ -3,7 +3,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { AgentCircuit } from '../../../src/features/flow/core/breaker.ts';
 import { Budgets } from '../../../src/features/flow/core/budgets.ts';
 import { Recovery } from '../../../src/features/flow/core/recovery.ts';
-import { Execution } from '../../../src/features/flow/execution.ts';
+import { Waits } from '../../../src/features/flow/core/waits.ts';
 import { agent, defineContract, fleet, simulateFleet, Type } from '../../../src/index.ts';
 import { seededRandom } from '../../../src/core/kernel/index.ts';
 import { scaled } from '../../seeds.ts';
@@ -47,7 +47,8 @@ function shop(world) {
     const heard = [];
     while (heard.at(-1) !== 'end') {
       if (kind !== 'listener') break;
-      const note = await Promise.race([ctx.waitForSignal('note'), ctx.sleep(2 * HOUR)]);
+      const [signal, timeout] = [ctx.waitForSignal('note'), ctx.sleep(2 * HOUR)];
+      const note = world.hasExplicitRace ? (await ctx.race({ signal, timeout })).value : await Promise.race([signal, timeout]);
       if (note === undefined) await ctx.sleep(2 * HOUR);
       else heard.push(note);
     }
@@ -73,9 +74,9 @@ function shop(world) {
 }
 
 /** Returns the promises that were broken. */
-async function play(seed) {
+async function play(seed, hasExplicitRace = false) {
   const sets = Object.fromEntries(['stored', 'failed', 'refunded', 'violations'].map((name) => [name, new Set()]));
-  const world = { ...sets, keys: new Map(), spent: [], isRepaired: false, app: null };
+  const world = { ...sets, keys: new Map(), spent: [], isRepaired: false, app: null, hasExplicitRace };
   const random = seededRandom(`model/${seed}`);
   const pick = (list) => list[random.below(Math.max(1, list.length))];
   const check = (holds, what) => holds || world.violations.add(what);
@@ -123,8 +124,14 @@ async function play(seed) {
       const result = (await app.isPending(own)) ? 'open' : await app.result(own).catch(({ code }) => code);
       if (isCancelled && result === 'cancelled')
         check(world.refunded.has(name) || !world.stored.has(`${name} charge`), `no refund: ${name}`);
-      else if (kind === 'listener') check(String(result) === String(notes), `a signal was lost or doubled: ${name}`);
-      else
+      else if (kind === 'listener') {
+        check(
+          String([result].flat().map(String).toSorted()) === String(notes.map(String).toSorted()),
+          `a signal was lost or doubled: ${name}`,
+        );
+        // A wait that has lost a `Promise.race` may hold a signal while the next one overtakes it.
+        check(!hasExplicitRace || String(result) === String(notes), `signals changed their order: ${name}`);
+      } else
         check(
           Array.isArray(result) && !world.refunded.has(name),
           `a healthy key did not finish: ${name} is ${JSON.stringify(result)}`,
@@ -145,12 +152,13 @@ afterEach(() => void vi.restoreAllMocks());
 
 it('repeats no stored step, loses no signal, keeps its budget and finishes healthy keys', async ({ annotate }) => {
   await annotate('each seed simulates weeks of a fleet');
-  for (let seed = 1; seed <= scaled(8, 1000); seed++) expect(await play(seed), `seed ${seed}`).toEqual([]);
+  for (let seed = 1; seed <= scaled(8, 1000); seed++)
+    for (const hasExplicitRace of [false, true]) expect(await play(seed, hasExplicitRace), `seed ${seed}`).toEqual([]);
 }, 3_600_000);
 
 it.for([
   ['a stored step ran again', () => vi.spyOn(Recovery.prototype, 'retry').mockImplementation(retryFromStart)],
-  ['a signal was lost', () => vi.spyOn(Execution.prototype, 'isBehindLog', 'get').mockReturnValue(true)],
+  ['a signal was lost', () => vi.spyOn(Waits.prototype, 'take').mockReturnValue(null)],
   ['a budget was overspent', () => vi.spyOn(Budgets.prototype, 'admit').mockReturnValue(true)],
   ['a healthy key did not finish', () => vi.spyOn(AgentCircuit.prototype, 'admit').mockImplementation(admitAsRetry)],
 ])('finds the planted bug by which %s', async ([violation, plant], { annotate }) => {
