@@ -129,8 +129,11 @@ async function play(seed, hasExplicitRace = false) {
           String([result].flat().map(String).toSorted()) === String(notes.map(String).toSorted()),
           `a signal was lost or doubled: ${name}`,
         );
-        // A wait that has lost a `Promise.race` may hold a signal while the next one overtakes it.
-        check(!hasExplicitRace || String(result) === String(notes), `signals changed their order: ${name}`);
+        // A wait that has lost a `Promise.race` may hold a signal while another of the same moment overtakes it.
+        const sentAt = (text) => Number(text.split(' ')[1]);
+        const isInPlace = (text, i) =>
+          text === notes[i] || (!hasExplicitRace && Math.abs(sentAt(text) - sentAt(notes[i] ?? '')) < 100);
+        check([result].flat().every(isInPlace), `signals changed their order: ${name}`);
       } else
         check(
           Array.isArray(result) && !world.refunded.has(name),
