@@ -115,6 +115,26 @@ function sharedCases(newTopic, servers) {
     LONG,
   );
 
+  it.each(['earliest', 'latest'])(
+    'replays from its first start, the %s record, after a restore from before its first connection',
+    async (from) => {
+      const topic = await newTopic();
+      const source = { ...topic.source, name: undefined, from };
+      await topic.publish(json([1]));
+      const first = await read(source);
+      await until(async () => /^skein_connector_lag\{.*\} 0$/m.test(await first.running.metrics()));
+      await topic.publish(json([2]));
+      const seen = await first.receives(2);
+      await topic.publish(json([3]));
+      await first.receives(3);
+      await first.running.drain();
+      await topic.publish(json([4]));
+      expect(await (await read(source)).receives(4)).toEqual([...seen, 3, 4]);
+      expect(seen).toEqual(from === 'latest' ? [2] : [1, 2]);
+    },
+    LONG,
+  );
+
   it.each(['latest', 'a date'])(
     'starts from %s only the first time',
     async (start) => {

@@ -102,7 +102,9 @@ describe.skipIf(!hasCluster || !hasKafka)('with PostgreSQL and NATS, and with Ka
     const stored = async () =>
       (await Promise.all(Array.from({ length: BUCKETS }, (_, i) => shop.call(List, { bucket: `b${i}` })))).flat();
     const reaches = (count) =>
-      expect.poll(async () => new Set(await stored()).size, { timeout: 1_200_000, interval: SOAK ? 5_000 : 500 }).toBe(count);
+      expect
+        .poll(async () => new Set(await stored()).size, { timeout: SOAK ? 1_200_000 : 180_000, interval: SOAK ? 5_000 : 500 })
+        .toBe(count);
     await reaches(TOTAL - EACH);
     await broker.addPartitions('in', (partitions = 6)); // this time while the source runs
     await publish(ROUNDS - 1);

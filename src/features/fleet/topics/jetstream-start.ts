@@ -40,6 +40,9 @@ export async function prepareSource(
     : null;
   if (legacy !== null) {
     if (legacy <= last && legacy >= position.next) position = { ...position, next: legacy + 1 };
+  } else if (stored === undefined && existing !== null && source.name === undefined) {
+    // The consumer is this source's own, so the fleet was restored from before its first connection, and has read nothing.
+    position = { ...position, next: existing.config.opt_start_seq ?? Math.max(1, first) };
   } else if (stored === undefined && existing !== null) {
     const done = existing.num_ack_pending > 0 ? existing.ack_floor : existing.delivered;
     position = { ...position, next: done.stream_seq > 0 ? done.stream_seq + 1 : Math.max(1, first) };

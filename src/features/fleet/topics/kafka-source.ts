@@ -3,6 +3,9 @@
  *
  * The source joins no consumer group, because a group would own the positions and would have to rebalance for each new partition.
  * It only copies its positions to the group's offsets, for Kafka's tools and for nodes of Skein 0.3.0.
+ *
+ * A fleet that is restored from before the source's first connection has no position, and that group's offsets are ahead of its
+ * data. So a new source without a `name` also leaves its first offsets in a second group.
  */
 import type * as Kafka from '@platformatic/kafka';
 import { errorMessage } from '../../../core/kernel/index.ts';
@@ -15,6 +18,7 @@ const BATCH_MAX = 1_024;
 const FETCH_BYTES_MAX = 1_048_576;
 const FETCH_WAIT_MS = 2_000;
 const CHECK_MS = 5_000;
+const START_GROUP = '-start';
 const [READ_UNCOMMITTED, READ_COMMITTED] = [0, 1];
 /** Kafka's special timestamps for listing the first and the end offset of a partition. */
 const [EARLIEST, LATEST] = [-2, -1];
@@ -114,10 +118,12 @@ class KafkaReader {
     const isRecreated = first !== undefined && isOther(first.log);
     if (isRecreated) await reportGap(`the topic was deleted and created again, with the id ${log}, and is read from its start`);
     const isFirstCheck = this.#count === 0;
-    const committed =
-      first === undefined || (isFirstCheck && first.isShared) ? await this.#committed() : new Map<number, number>();
+    const recorded = first === undefined ? await this.#recordedStart() : null;
+    const asksGroup = first === undefined || (isFirstCheck && first.isShared);
+    const committed = recorded ?? (asksGroup ? await this.#committed(this.#session.name) : new Map<number, number>());
     const initial = first === undefined && committed.size === 0 ? await this.#initial(starts) : null;
-    if (first === undefined && committed.size > 0)
+    if (initial !== null) await this.#recordStart(initial.offsets);
+    if (first === undefined && recorded === null && committed.size > 0)
       this.#session.warn(`${this.#session.label} has no stored position, and continues at the offsets of its consumer group`);
     const checked: Position[] = [];
     for (let partition = 0; partition < count; partition++) {
@@ -162,8 +168,31 @@ class KafkaReader {
     return offsets.get(topic)!.map(Number);
   }
 
-  async #committed(): Promise<Map<number, number>> {
-    const [group] = await this.#admin.listConsumerGroupOffsets({ groups: [this.#session.name] });
+  /** Never fails the source, because its login may be limited to one group. */
+  async #recordStart(offsets: readonly number[]): Promise<void> {
+    if (this.#source.name !== undefined) return;
+    const [groupId, { label, warn }] = [this.#session.name + START_GROUP, this.#session];
+    const partitionOffsets = offsets.map((offset, partition) => ({ partition, offset: BigInt(offset) }));
+    await this.#admin
+      .alterConsumerGroupOffsets({ groupId, topics: [{ name: this.#source.topic, partitionOffsets }] })
+      .catch((error: unknown) =>
+        warn(`${label} continues, but cannot record its start in the group ${groupId}: ${errorMessage(error)}`),
+      );
+  }
+
+  async #recordedStart(): Promise<Map<number, number> | null> {
+    if (this.#source.name !== undefined) return null;
+    try {
+      const offsets = await this.#committed(this.#session.name + START_GROUP);
+      return offsets.size === 0 ? null : offsets;
+    } catch (error) {
+      if ((await loadKafka()).findErrorBy(error as Error, 'apiId', 'GROUP_AUTHORIZATION_FAILED') !== null) return null;
+      throw error;
+    }
+  }
+
+  async #committed(name: string): Promise<Map<number, number>> {
+    const [group] = await this.#admin.listConsumerGroupOffsets({ groups: [name] });
     const partitions = group?.topics.find(({ name }) => name === this.#source.topic)?.partitions ?? [];
     return new Map(
       partitions.filter((one) => one.committedOffset >= 0n).map((one) => [one.partitionIndex, Number(one.committedOffset)]),
