@@ -133,7 +133,7 @@ export async function planRetry({ store, letter }: FoundLetter, from?: string): 
   return plan;
 }
 
-/** Retries or drops exactly these letters, each host's in this order. One that fails does not stop the others. */
+/** Retries or drops exactly these letters, in this order. One that fails does not stop the others. */
 export async function settleLetters(
   { stores, unreadable }: { readonly stores: readonly LetterStore[]; readonly unreadable: readonly string[] },
   letters: readonly LetterAddress[],
@@ -141,7 +141,10 @@ export async function settleLetters(
   how: Pick<SettleOptions, 'person'> = {},
 ): Promise<SettledLetters> {
   const result: { [List in keyof SettledLetters]: SettledLetters[List][number][] } = { settled: [], gone: [], failed: [] };
-  for (const [host, own] of Map.groupBy(letters, (one) => one.host)) {
+  // Only neighbours of one host go together, because a caller must be retried before the calls that it has made elsewhere.
+  let run = 0;
+  for (const own of Map.groupBy(letters, ({ host }, i) => (run += Number(host !== letters[i - 1]?.host))).values()) {
+    const { host } = own[0]!;
     const store = stores.find((one) => one.host === host);
     const unique = new Set<string>();
     for (const { key } of own)

@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError } from '../core/kernel/index.ts';
 import { connectCluster, openDatabase } from '../features/fleet/cluster/client.ts';
 import {
@@ -33,6 +34,8 @@ import type { ClusterSettings } from './location.ts';
 import { connectToFleet } from './running-fleet.ts';
 
 export type { FleetErasure };
+
+const LEASE_POLL_MS = 250;
 
 export interface ErasureList {
   readonly erasures: readonly FleetErasure[];
@@ -157,9 +160,25 @@ async function applyToFleet(
     await addPendingMemories(database, fleet, memories);
     return (await readRoster(database, fleet)).nodes.some(isLive);
   });
-  const unreached = isUp ? await repeatOnNodes(home, given, fleet, task) : null;
+  const unlessRestored = async (error: unknown): Promise<null> => {
+    if (await withDatabase(given, (database) => renewsLease(database, fleet))) throw error;
+    return null;
+  };
+  const unreached = isUp ? await repeatOnNodes(home, given, fleet, task).catch(unlessRestored) : null;
   await withDatabase(given, (database) => markErasuresApplied(database, fleet));
   return unreached;
+}
+
+/** Waits until a node renews its lease, or all leases have expired. A restored database lists the nodes of its backup. */
+async function renewsLease(database: Database, fleet: string): Promise<boolean> {
+  const expiries = async (): Promise<number[]> =>
+    (await readRoster(database, fleet)).nodes.filter(isLive).map(({ expiresAt }) => expiresAt);
+  const before = new Set(await expiries());
+  for (;;) {
+    const now = await sleep(LEASE_POLL_MS).then(expiries); // oxlint-disable-line no-await-in-loop -- polling
+    if (now.length === 0) return false;
+    if (now.some((expiry) => !before.has(expiry))) return true;
+  }
 }
 
 /** Returns null if no node is running after all. */
