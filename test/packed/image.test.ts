@@ -28,7 +28,7 @@ git config user.name Test; git config user.email test@example.org
 echo teh > word
 printf '%s\\n' 'checks: [grep -q the word]' 'agents: { fixer: { command: "sed -i s/teh/the/ word" } }' > skein.yaml
 git add .; git commit -qm 'Add a word'
-skein run -m 'Correct the typo' --no-sandbox > /tmp/run; skein land > /tmp/land; cat word`;
+skein run -m 'Correct the typo' --agent fixer --no-sandbox >&2; skein land >&2; cat word`;
 
 it.skipIf(!canBuild || !hasBuildah)(
   'the image, built with buildah, runs a fleet and a coding task',
