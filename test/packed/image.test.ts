@@ -26,7 +26,7 @@ const TASK = `set -e
 git init -q /tmp/project; cd /tmp/project; unset SKEIN_HOME
 git config user.name Test; git config user.email test@example.org
 echo teh > word
-printf '%s\\n' 'checks: [grep -q the word]' 'agents: { fixer: { command: "sed -i s/teh/the/ word" } }' > skein.yaml
+printf '%s\\n' 'checks: [test -s word]' 'agents: { fixer: { command: "sed -i s/teh/the/ word" } }' > skein.yaml
 git add .; git commit -qm 'Add a word'
 skein run -m 'Correct the typo' --agent fixer --no-sandbox >&2; skein land >&2; cat word`;
 
