@@ -67,7 +67,7 @@ test('mistakes are named before a stream opens', async () => {
     [await search('{}'), 400, 'at least one'],
     [await send('quick', { delayMs: 1, at: 1 }), 400, 'either'],
     [await send('quick', { at: 'tomorrow' }), 422, '/at'],
-    [await send('quick', { attributes: { 'a b': 1 } }), 400, 'attributes'],
+    [await send('quick', { attributes: { 'a b': 1 } }), 400, 'the attribute name "a b"'],
     [await send('quick', { id: 'a' }, { headers: { 'idempotency-key': 'b' } }), 400, 'either'],
   ] as const)
     expect(answer.body).toMatchObject({ status, detail: expect.stringContaining(text) });
