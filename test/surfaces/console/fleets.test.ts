@@ -34,7 +34,7 @@ describe.skipIf(noChromium)('with Chromium, the fleet views', { timeout: 120_000
     await ui.checkView('/fleets/desk', { name: 'fleets-agents', shows: 'Canaries' });
     await ui.see(/triage\n.*p95.*\n0 queued · \$0\.75/, '.graph');
     await ui.see('of $100.00', '.stats');
-    await ui.see(/Store\s+[\d.]+ [kM]B/i, '.stats');
+    await ui.see(/Store\s+[\d.]+ [kM]B/i, '.view');
   });
 
   it('find a failed message and retry it, with its markup as text', async () => {

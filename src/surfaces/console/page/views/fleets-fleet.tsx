@@ -54,7 +54,6 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
           counter('Completed', 'completed'),
           counter('Failed', 'failed', 'bad'),
           ...budgetStats(one.budget).map((stat) => ({ ...stat, href: messagesLink(name) })),
-          { label: 'Store', value: formatBytes(one.storeBytes) },
         ]}
       />
       {one.connectors.length > 0 && renderConnectors(one)}
@@ -64,6 +63,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
   return (
     <>
       <PageHeader title={name} trail={[['Fleets', link('/fleets')]]} status={data && fleetBadge(data.state)}>
+        {data?.storeBytes != null && <span class="dim">Store {formatBytes(data.storeBytes)}</span>}
         {data && <SendMessage fleet={data} />}
       </PageHeader>
       <Load of={fleet}>{figures}</Load>
@@ -109,8 +109,7 @@ function budgetStats(budget: Fleet['budget']): Stat[] {
   return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', formatInteger)])];
 }
 
-function formatBytes(bytes: number | null): string {
-  if (bytes === null) return '–';
+function formatBytes(bytes: number): string {
   const power = Math.min(4, Math.floor(Math.log10(Math.max(1, bytes)) / 3));
   return `${Number((bytes / 1000 ** power).toPrecision(3))} ${['B', 'kB', 'MB', 'GB', 'TB'][power]}`;
 }
