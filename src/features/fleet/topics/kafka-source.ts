@@ -191,8 +191,8 @@ class KafkaReader {
     }
   }
 
-  async #committed(name: string): Promise<Map<number, number>> {
-    const [group] = await this.#admin.listConsumerGroupOffsets({ groups: [name] });
+  async #committed(groupId: string): Promise<Map<number, number>> {
+    const [group] = await this.#admin.listConsumerGroupOffsets({ groups: [groupId] });
     const partitions = group?.topics.find(({ name }) => name === this.#source.topic)?.partitions ?? [];
     return new Map(
       partitions.filter((one) => one.committedOffset >= 0n).map((one) => [one.partitionIndex, Number(one.committedOffset)]),
