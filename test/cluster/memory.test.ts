@@ -49,6 +49,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a fleet's memory", { tim
     };
     const seen = { database, fleet: node.fleet, home: node.home, cipher: () => node.cipher(), report() {}, monitor() {} };
     Object.defineProperty(seen, 'view', { get: () => node.view });
+    Object.assign(seen, { serve: (handlers) => node.serve(handlers) });
     const store = await startMemory(seen, notes, signal);
     onTestFinished(() => store.close());
     return Object.assign(one, { store, memory: await store.open() });
