@@ -156,7 +156,7 @@ test('send sets the options of a message, and signal and cancel take its chosen 
     ['--priority 0x10', 'integer'],
     ['--attribute a', 'NAME=VALUE'],
     ['--attribute a=1 --attribute a=2', 'twice'],
-    ['--attribute 1=2', 'attributes'],
+    ['--attribute 1=2', 'the attribute name'],
     ['--queue --wait', 'cannot be combined'],
   ])
     expect(await skein(app, ['send', 'ask', ...flags.split(' ')])).toMatchObject({

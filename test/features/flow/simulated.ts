@@ -94,7 +94,7 @@ export class Place {
   }
 
   letters(): readonly { readonly agent: string; readonly data: Data }[] {
-    return (this.table('host', own.DEAD_TABLE) as own.DeadLetter[]).map(({ bytes, audience }) => {
+    return (this.cold('host', own.DEAD_TABLE) as own.DeadLetter[]).map(({ bytes, audience }) => {
       return { agent: audience.slice(audience.lastIndexOf('/') + 1), data: (JSON.parse(bytes!) as { data: Data }).data };
     });
   }

@@ -288,6 +288,7 @@ export const PLANTED: readonly PlantedBug[] = [
   },
   {
     bug: 'a candidate that was outscored lands as well after a restart',
+    from: 20,
     caughtBy: 'landed-once',
     plan: RIVALS,
     tamper: (ports) =>
