@@ -47,7 +47,7 @@ export const SLOW: readonly string[] = [
   'test/features/run/routing/{added-tasks,machines}.test.ts',
   'test/features/shards/shards.test.ts',
   'test/features/simulate/command.test.ts',
-  'test/features/run/context/{memory,run}.test.ts',
+  'test/features/run/context/{decisions,memory,run}.test.ts',
   'test/core/governance/{alerts,contracts,run}.test.ts',
   'test/platform/halt/{fleet,later-runs}.test.ts',
   'test/runtime/bus/{members,moves,refused,socket-bus}.test.ts',

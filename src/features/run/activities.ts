@@ -22,6 +22,7 @@ import { withTranscript } from './agents/io/transcript/recorder.ts';
 import { usingCheckout } from './workspace/io/repository/checkout-pool.ts';
 import { briefings } from './agents/context/briefing.ts';
 import { withChangeSummaries } from './agents/context/landed-changes.ts';
+import { withRevertsMarked } from './agents/context/reverted-results.ts';
 import { agentNeeds } from './workspace/agent-needs.ts';
 import { confiner } from './workspace/confinement.ts';
 import { OWN_CODE_PATHS, VERSION } from './workspace/io/sandbox-paths.ts';
@@ -67,7 +68,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         ? { ok: false, detail: 'the text contains a secret: propose it without that value' }
         : askMemory(payload, request));
   const agent = withTranscript(
-    agentActivity({ ...agentNeeds(options), briefing: briefings(mask), memory, knownLimits: places.usageLimits }),
+    agentActivity({ ...agentNeeds(options), briefing: briefings(mask), mask, memory, knownLimits: places.usageLimits }),
     places,
     mask,
   );
@@ -127,7 +128,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         payload.agent.only === null ? [] : payload.agent.argv,
       );
       // `usingCheckout` keeps the clone from being reused while a program may still write to it.
-      return usingCheckout(payload.workspace, () => agent(payload, confined));
+      return usingCheckout(payload.workspace, async () => agent(await withRevertsMarked(payload, io.signal), confined));
     },
     'work.take': (payload, io) =>
       usingCheckout(payload.workspace, () => take(payload, confine(payload.task, payload.repository, io))),

@@ -124,7 +124,7 @@ export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
 export { haltScopes } from './halt-scopes.ts';
 export { withGoalModules } from './goals/engine/goal-modules.ts';
-export { sharedPromptPrefixes, resultLines, landedResults } from './agents/context/run-context.ts';
+export { decisionLines, sharedPromptPrefixes, resultLines, landedResults } from './agents/context/run-context.ts';
 export type { DraftOptions, PlanDraft } from './tasks/drafting/types.ts';
 export { DRAFT_PREFIX, draftWithAgent } from './tasks/drafting/draft-with-agent.ts';
 export { checkOutput, readSpec } from './tasks/drafting/files.ts';

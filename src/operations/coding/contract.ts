@@ -112,6 +112,11 @@ export interface CodingVerdict {
   readonly confirmed?: boolean;
   /** The measurements of the held change if `state` is `held`, and otherwise of the landed work. Absent if there are none. */
   readonly evidence?: work.Evidence;
+  /**
+   * The decisions that the coding agent stated, as untrusted text. They are those of the landed work if `landed` is true, and
+   * otherwise those of the latest attempt. Absent if no agent has finished an attempt at that work.
+   */
+  readonly decisionRecord?: work.DecisionRecord & { readonly landed: boolean };
   /** Markdown for a pull request, with the evidence and the cost. */
   readonly description: string;
   /** The cost of the task over all calls. */
@@ -178,6 +183,14 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
     completion: Text,
     confirmed: Type.Optional(Type.Boolean()),
     evidence: Type.Optional(Type.Unsafe<work.Evidence>({ type: 'object' })),
+    decisionRecord: Type.Optional(
+      Type.Object({
+        landed: Type.Boolean(),
+        status: Type.Enum(['stated', 'none', 'unreadable']),
+        decisions: Type.Unsafe<readonly work.Decision[]>(Type.Array(Type.Object({ decision: Text, reason: Text }))),
+        omitted: Type.Number(),
+      }),
+    ),
     description: Text,
     costUsd: Type.Number(),
     version: Text,

@@ -117,9 +117,11 @@ export async function pushAndStoreVerdict(
   const { summary, isContinued } = call.state;
   // A run that has only merged says nothing about the work, which an earlier run did.
   const isOnlyMerged = isContinued === true && view.tasks.every(({ state, merge }) => state !== 'landed' || merge !== undefined);
+  const built = buildVerdict(view, (await call.runRequest()).costMax);
   const outcome = {
-    ...buildVerdict(view, (await call.runRequest()).costMax),
+    ...built,
     ...(isOnlyMerged && summary),
+    ...(built.decisionRecord && { decisionRecord: built.decisionRecord }),
     ...(awaitsItsMerge(call, view) && { state: 'landed' as const, message: '' }),
   };
   let commit = landed > 0 || isContinued === true ? tip : null;
@@ -160,7 +162,7 @@ export async function pushAndStoreVerdict(
   const kept = {
     awaitsBudget: false,
     merging: undefined,
-    summary: commit === null ? undefined : summaryOf(outcome),
+    summary: commit === null ? undefined : summaryOf({ ...outcome, ...(isOnlyMerged && summary) }),
     mergesInto: awaitsItsMerge(call, view) ? call.state.mergesInto : undefined,
   };
   await call.save({ ...call.state, ...kept, call: call.callRecord(), verdict, change }, [

@@ -20,7 +20,7 @@ export interface Remark {
   readonly text: string;
 }
 
-export type Summary = Pick<CodingVerdict, 'description' | 'completion' | 'confirmed'>;
+export type Summary = Pick<CodingVerdict, 'description' | 'completion' | 'confirmed' | 'decisionRecord'>;
 
 export interface TaskState {
   /** A unique id of the task. It stays the same across runs, until a `forget` request deletes the task. */
@@ -162,8 +162,8 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
   };
 }
 
-export function summaryOf({ description, completion, confirmed = false }: Summary): Summary {
-  return { description, completion, confirmed };
+export function summaryOf({ description, completion, confirmed = false, decisionRecord }: Summary): Summary {
+  return { description, completion, confirmed, ...(decisionRecord?.landed === true && { decisionRecord }) };
 }
 
 /**

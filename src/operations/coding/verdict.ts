@@ -47,6 +47,7 @@ export function buildVerdict(view: RunView, costMax: number): Omit<CodingVerdict
     completion: last === undefined ? '' : completionText(last.verdicts, last.verifiedBy ?? [], last.newTests, last.evidence),
     confirmed: last?.evidence?.label === 'confirmed',
     ...(evidence === undefined ? {} : { evidence }),
+    ...decisionsField(tasks),
     description: pullRequestText({ ...view, run: { ...run, spec: { ...run.spec, limits: { ...run.spec.limits, costMax } } } })
       .body,
   };
@@ -62,6 +63,15 @@ export function buildVerdict(view: RunView, costMax: number): Omit<CodingVerdict
   const reasons = new Set([SETTLED.has(state) ? '' : run.detail, limit, task.detail].filter((text) => text !== ''));
   const message = [...reasons].join('; ') || `the run has stopped: ${run.reason}`;
   return { ...common, state: 'not-done', message, ...(limit === '' ? {} : { isOverBudget: true }) };
+}
+
+/** The record of the work that has not landed if there is any, and otherwise of the last that has. Merges are left out. */
+function decisionsField(tasks: RunView['tasks']): Pick<CodingVerdict, 'decisionRecord'> {
+  const own = tasks.filter(({ merge }) => merge === undefined);
+  const { state, attempts = [] } = own.findLast((one) => one.state !== 'landed') ?? own.at(-1) ?? {};
+  const landed = state === 'landed';
+  const { decisionRecord } = (landed ? attempts.find(({ outcome }) => outcome === 'landed') : attempts.at(-1)) ?? {};
+  return decisionRecord === undefined ? {} : { decisionRecord: { ...decisionRecord, landed } };
 }
 
 /**

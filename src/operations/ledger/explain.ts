@@ -7,6 +7,7 @@ import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index
 import { work } from '../../core/contracts/index.ts';
 import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
+import { decisionLines } from '../../features/run/agents/context/run-context.ts';
 import { readCaller } from '../../features/run/caller.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
 import {
@@ -47,6 +48,7 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
     const line = { entry: null, at, incarnation, commit, ...inputLine(input) };
     if (input.input.kind === 'activity') activityResults.set(outcomeId(incarnation, commit, input.input.key), line);
     else inputLines.push(line);
+    inputLines.push(...statedDecisions(input).map((what) => ({ ...line, kind: 'stated', what })));
   }
   // The end of an activity is in both sources. Show it once: as the ledger's line, with the journal's text.
   const ledgerLines = logs.entries
@@ -98,6 +100,13 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
 function outcomeLine({ spec, state, commit, detail }: work.TaskRecord): Pick<ExplanationLine, 'entry' | 'kind' | 'who' | 'what'> {
   const stateText = state === 'landed' ? `already landed as ${commit}` : `${state}${detail === '' ? '' : `: ${detail}`}`;
   return { entry: null, kind: 'outcome', who: `task ${spec.id}`, what: stateText };
+}
+
+/** The decision record in the result of an agent. An agent that stated nothing adds no line. */
+function statedDecisions({ input }: JournalInput): string[] {
+  if (input.kind !== 'activity' || !input.key.startsWith('agent/') || input.outcome.status !== 'done') return [];
+  const { decisionRecord } = input.outcome.value as work.AgentResult;
+  return decisionRecord?.status === 'none' ? [] : decisionLines(decisionRecord);
 }
 
 function* journalInputs(

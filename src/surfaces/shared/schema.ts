@@ -20,6 +20,18 @@ const IsEstimate = described('Present when the cost is, or includes, an estimate
 const Money = Type.Union([Count, Type.Literal('unknown')]);
 const Exit = Type.Integer({ minimum: 0, maximum: 4 });
 
+const DecisionRecord = Type.Object(
+  {
+    status: described(
+      '`none` means that the agent stated no decisions, and `unreadable` that they were not in the required format.',
+      Type.Enum(['stated', 'none', 'unreadable']),
+    ),
+    decisions: described("The agent's own claims.", Type.Array(Type.Object({ decision: Text, reason: Text }, closed))),
+    omitted: described('The number of further decisions that were left out.', Count),
+  },
+  closed,
+);
+
 const Verdict = Type.Object(
   {
     check: Text,
@@ -85,6 +97,7 @@ const Attempt = Type.Object(
     violations: described('The reasons why the change was rejected.', Type.Array(Violation)),
     failure: described("The agent's error message; empty if it did not fail.", Text),
     said: described("The agent's last message.", Type.Optional(Text)),
+    decisionRecord: described('The decisions that the agent stated, with their reasons.', Type.Optional(DecisionRecord)),
     change: described("The commit with the agent's change, kept under `refs/skein/`.", orNull(Text)),
     vet: described(
       "Result of the goal's own check: the items that the change resolves, and how many affected test files ran.",

@@ -452,6 +452,9 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),
+      ...(attempt.decisionRecord === undefined
+        ? {}
+        : { decisionRecord: { ...attempt.decisionRecord, decisions: [...attempt.decisionRecord.decisions] } }),
       change: attempt.change,
       vet:
         attempt.vet === null

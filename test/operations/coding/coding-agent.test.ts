@@ -72,6 +72,22 @@ it('holds a conversation, merges and pushes, explains both sides, and forgets wi
   expect(await definition.replay({ home: at('home') })).toMatchObject({ differing: 0, missing: 0 });
 });
 
+it('returns the decisions with the verdict, and says whether they have landed', async () => {
+  const { top, at, push } = scene();
+  const script = readFileSync(at('agent.sh'), 'utf8');
+  writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"$word"'", "reason": "Told to"}]</decisions>'`);
+  const app = await opened(team(top).definition, { home: at('home') });
+  const call = (more) => app.call(Job, { request: { ...TASK, text: '', branch: 'skein/t1', ...more } });
+  const record = (decision, landed) => ({ landed, status: 'stated', decisions: [{ decision, reason: 'Told to' }], omitted: 0 });
+
+  expect(await call()).toMatchObject({ state: 'needs-input', message: 'Which word?', decisionRecord: record('Use', false) });
+  const landed = { state: 'landed', decisionRecord: record('Use alpha', true) };
+  expect(await call({ reply: { text: 'USE alpha', by: 'reviewer' } })).toMatchObject(landed);
+  push('main', 'other', 'a person');
+  expect(await call({ update: true })).toMatchObject(landed);
+  expect(await call({ forget: true })).not.toHaveProperty('decisionRecord');
+});
+
 it('stays within a budget that is smaller than its limit, and answers while the budget is exhausted', async () => {
   const { top, starts } = scene();
   const { coder, definition } = team(top, {}, { budget: { usd: 0.6 } });

@@ -8,7 +8,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 import type { Reproduction } from './evidence.ts';
-import type { Dependencies } from './results.ts';
+import type { DecisionRecord, Dependencies, EarlierDecisions } from './results.ts';
 import type { AgentSpec, Allowance, CheckSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, Violation } from './verdicts.ts';
 
@@ -89,9 +89,11 @@ export interface AgentPayload {
   readonly attachments?: string;
   /** Set if the task depends on other tasks. */
   readonly dependencies?: Dependencies;
+  /** The newest earlier attempts whose agents stated decisions, oldest first, and the number of the others. */
+  readonly earlier?: { readonly attempts: readonly EarlierDecisions[]; readonly omitted: number };
   /**
-   * Set if the agent calls a model directly (kind `model`). `run` is the commit that the run began with, and `attempt` is the
-   * commit in the workspace.
+   * Set if the agent calls a model directly (kind `model`), or `dependencies` has decisions. `run` is the commit that the run
+   * began with, and `attempt` is the commit in the workspace.
    */
   readonly commits?: { readonly run: string; readonly attempt: string };
 }
@@ -149,6 +151,8 @@ export interface AgentResult {
   readonly provider?: ProviderRefusal;
   /** The last 2,000 characters of the agent's final message. */
   readonly said?: string;
+  /** Absent if the agent has a `role`, was not started, or ran under an earlier release. */
+  readonly decisionRecord?: DecisionRecord;
   /** A one-line cause of the failure, if the output has a better explanation than its last line. */
   readonly cause?: string;
 }

@@ -13,7 +13,7 @@ import type { CandidateComparison, Evidence, Reproduction } from './evidence.ts'
 import type { ProbeResult } from './goal-protocol.ts';
 import type { AddedTests, AssessResult, BaselineResult, CheckResult, Regeneration, UnusableCheck } from './landing-activities.ts';
 import type { MergeRequest, MergeStart } from './merges.ts';
-import type { LandedChange } from './results.ts';
+import type { DecisionRecord, LandedChange } from './results.ts';
 import type { RouteReason } from './routing.ts';
 import type { ProbeSpec, RunSpec, TaskSpec } from './specs.ts';
 import type { ReviewReason, VerdictSummary, Violation } from './verdicts.ts';
@@ -213,6 +213,8 @@ export interface AttemptRecord {
   readonly filesTotal: number;
   /** The agent's last message. */
   readonly said?: string;
+  /** Written once, when the agent ends. The ledger's `cost` entry of the attempt has its hash. */
+  readonly decisionRecord?: DecisionRecord;
   /** True if the next attempt continues this attempt's edits and its agent's conversation, after an interruption or a reply. */
   readonly resumable?: boolean;
   /** The check results of `base`, if they differ from the run's baseline. */

@@ -26,6 +26,32 @@ export interface LandedChange {
 /** One entry for each commit that landed, in order. */
 export type LandedChanges = readonly LandedChange[];
 
+export interface Decision {
+  readonly decision: string;
+  /** Empty if the agent gave none. */
+  readonly reason: string;
+}
+
+/** The decisions that an agent stated in one attempt. They are its own claims, and untrusted text. The record never changes. */
+export interface DecisionRecord {
+  /** `none`: the agent stated no decisions. `unreadable`: it tried to, but not in the required format. */
+  readonly status: 'stated' | 'none' | 'unreadable';
+  /** At most 6. A text has one line of at most 240 characters, and ends with `[cut]` if it was longer. */
+  readonly decisions: readonly Decision[];
+  /** The number of decisions that were left out. */
+  readonly omitted: number;
+}
+
+/** The decisions of an earlier attempt at the same task, which did not land. */
+export interface EarlierDecisions {
+  readonly attempt: number;
+  readonly agent: string;
+  readonly landed: false;
+  /** Why it did not land. */
+  readonly why: string;
+  readonly decisionRecord: DecisionRecord;
+}
+
 export interface TaskResult extends LandedChange {
   readonly task: string;
   readonly title: string;
@@ -35,6 +61,10 @@ export interface TaskResult extends LandedChange {
   readonly checksOmitted: number;
   /** Tests or checks that failed before the change and pass with it. */
   readonly verifiedBy: readonly string[];
+  /** The record of the attempt that landed. Absent if no agent made the change, or an earlier release ran it. */
+  readonly decisionRecord?: DecisionRecord;
+  /** Set in what an agent receives if the change was reverted before its attempt began. The decisions are then left out. */
+  readonly isReverted?: true;
 }
 
 /** The results of the tasks that a task needs, in the order of its `needs`. */

@@ -14,7 +14,7 @@ const REPORTS_COST: readonly work.AgentSpec['usage'][] = ['claude-stream-json', 
 
 export type Spending = Pick<
   work.AgentResult,
-  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine'
+  'cost' | 'isEstimate' | 'tokens' | 'cachedTokens' | 'durationMs' | 'over' | 'machine' | 'decisionRecord'
 >;
 
 /**

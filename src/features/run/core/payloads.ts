@@ -11,7 +11,7 @@ import { guardChecks, tipInstallsOnline } from '../delivery/core/landing-queue.t
 import { mergeClaims } from '../delivery/core/merges.ts';
 import { queuedAttempt, lastAttempt } from './records.ts';
 import { mayInstallOnline } from '../verdict/core/review.ts';
-import { dependencyResults } from './results.ts';
+import { dependencyResults, earlierField, withoutDecisions } from './results.ts';
 import { taskRivals } from '../agents/core/rivals.ts';
 
 /** More checks than this, as in a large monorepo, would crowd the task out of the prompt. */
@@ -71,8 +71,8 @@ export function followsField({ follows, spec, attempts }: work.TaskRecord): Pick
 }
 
 /**
- * Builds the payload that runs the agent. It includes the errors of the task's earlier attempts. A rival sees only the errors of
- * its own attempts, a candidate sees none, and neither side of a reproduction sees the other's.
+ * Builds the payload that runs the agent. It includes the errors and decisions of the task's earlier attempts. A rival sees only
+ * those of its own attempts, a candidate sees none, and neither side of a reproduction sees the other's.
  */
 export function agentPayload(
   run: work.RunRecord,
@@ -96,6 +96,10 @@ export function agentPayload(
     (!hasRivals || earlier.agent === attempt.agent);
   const session = editsLost ? null : task.session;
   const conversation = conversationText(task);
+  const needed = dependencyResults(task.spec, tasks);
+  // The author of a reproduction gets no decisions at all, because a task that it needs may be an earlier fix of the same fault.
+  const dependencies = attempt.role === undefined ? needed : { ...needed, results: needed.results.map(withoutDecisions) };
+  const hasDecisions = dependencies.results.some(({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0);
   return {
     ...runFields(run),
     task: task.spec,
@@ -113,8 +117,9 @@ export function agentPayload(
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
     ...(conversation === null ? {} : { conversation }),
     ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
-    ...(task.spec.needs.length === 0 ? {} : { dependencies: dependencyResults(task.spec, tasks) }),
-    ...(agent.kind === 'model' ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
+    ...(task.spec.needs.length === 0 ? {} : { dependencies }),
+    ...earlierField(task.attempts.filter(isRelevant)),
+    ...(agent.kind === 'model' || hasDecisions ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
 }
 

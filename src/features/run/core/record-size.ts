@@ -37,6 +37,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
       review: _review,
       flagged: _flagged,
       said: _said,
+      decisionRecord,
       baseline: _baseline,
       budget: _budget,
       verdicts: _verdicts,
@@ -47,6 +48,7 @@ function withBriefHistory(task: work.TaskRecord): work.TaskRecord {
     return {
       ...rest,
       failure: clip(attempt.failure, 8192),
+      ...(outcome === 'landed' && decisionRecord !== undefined ? { decisionRecord } : {}),
       files: [],
       violations: shortenViolations(attempt.violations, 1, 80),
       vet: vet === null || vet.violations.length > 0 ? null : { ...vet, closed: [] },

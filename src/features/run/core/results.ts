@@ -1,10 +1,13 @@
 /**
  * Builds the results of landed tasks, which are passed to the tasks that depend on them. A result uses only fields that are
- * written when the task lands, so it never changes.
+ * written when the task lands, so it never changes. Also selects the decisions of earlier attempts for a task's next one.
  */
 import type { work } from '../../../core/contracts/index.ts';
+import { clip } from './record-size.ts';
 
 const CHECKS_MAX = 20;
+const EARLIER_MAX = 3;
+const WHY_CHARS_MAX = 300;
 // Limits on the total size of the results in one payload, which is stored as a record. See `dependencyResults`.
 const WHOLE_CHARS_MAX = 32 * 1024;
 const RESULTS_CHARS_MAX = 48 * 1024;
@@ -18,6 +21,7 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
     .slice(0, CHECKS_MAX)
     .map(({ check, status }) => ({ check, status }));
   const change = task.landedChange ?? changeOfAttempt(task);
+  const { decisionRecord } = task.attempts.find(({ outcome }) => outcome === 'landed') ?? {};
   return {
     task: spec.id,
     title: spec.title,
@@ -26,12 +30,14 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
     checks,
     checksOmitted: verdicts.length - checks.length,
     verifiedBy,
+    ...(decisionRecord === undefined ? {} : { decisionRecord }),
   };
 }
 
 /**
  * Returns the results of a task's dependencies. Once their total size exceeds `WHOLE_CHARS_MAX`, further results are included
- * without their lists of files, signatures and checks. Beyond `RESULTS_CHARS_MAX`, the remaining results are only counted.
+ * without their lists of files, signatures, checks and decisions. Beyond `RESULTS_CHARS_MAX`, the remaining results are only
+ * counted.
  */
 export function dependencyResults({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
   const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
@@ -51,9 +57,44 @@ export function withChanges(batch: readonly work.TaskRecord[], changes: work.Lan
   return batch.map((task, at) => (changes[at] === undefined ? task : { ...task, landedChange: changes[at] }));
 }
 
+/** Returns the result with its decisions only counted. */
+export function withoutDecisions(result: work.TaskResult): work.TaskResult {
+  const { decisionRecord: record } = result;
+  if (record === undefined) return result;
+  return { ...result, decisionRecord: { ...record, decisions: [], omitted: record.omitted + record.decisions.length } };
+}
+
+/** Returns the payload field with the decisions of these attempts, none of which has landed. */
+export function earlierField(earlier: readonly work.AttemptRecord[]): Pick<work.AgentPayload, 'earlier'> {
+  const all = earlier.flatMap((attempt): work.EarlierDecisions[] => {
+    const { fence, agent, decisionRecord } = attempt;
+    if (decisionRecord?.status !== 'stated') return [];
+    return [{ attempt: fence, agent, landed: false, why: whyNotLanded(attempt), decisionRecord }];
+  });
+  const attempts = all.slice(-EARLIER_MAX);
+  return all.length === 0 ? {} : { earlier: { attempts, omitted: all.length - attempts.length } };
+}
+
+const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
+  'agent-failed': 'the agent failed',
+  asked: 'the agent asked a question',
+  conflict: 'its change had a merge conflict',
+  continued: 'a reply arrived first',
+  interrupted: 'it was interrupted',
+  nothing: 'the agent proposed no change',
+  outscored: 'another change was chosen',
+  'sent-back': 'it was sent back for more evidence',
+};
+
+function whyNotLanded({ outcome, violations: [violation], failure }: work.AttemptRecord): string {
+  const cause = outcome === 'agent-failed' && failure !== '' ? failure.split('\n')[0] : WHY_NOT_LANDED[outcome];
+  const why = cause ?? (violation === undefined ? outcome : `rejected, ${violation.rule}: ${violation.detail}`);
+  return why.length <= WHY_CHARS_MAX ? why : `${clip(why, WHY_CHARS_MAX)} [cut]`;
+}
+
 function withoutLists(result: work.TaskResult): work.TaskResult {
   return {
-    ...result,
+    ...withoutDecisions(result),
     files: [],
     filesOmitted: result.filesOmitted + result.files.length,
     signatures: [],

@@ -43,6 +43,8 @@ interface LedgerState {
   readonly run: Partial<RunTotals & Pick<Attempt, 'end'> & Pick<work.RunSpec, 'limits'>>;
   /** Keyed by `attemptLabel`. */
   readonly attempts: Map<string, Partial<Attempt>>;
+  /** The hash of each attempt's decision record, keyed by `attemptLabel`. */
+  readonly decisions: ReadonlyMap<string, string>;
   /** How many tasks the run started with. */
   readonly tasks: number;
   /** The hash of the run's request, including those tasks. */
@@ -186,6 +188,14 @@ function compareWithLedger(view: RunView | null, entries: readonly LedgerEntry[]
       discrepancies.push(...describeDifferences(name, recorded, { end: '', ...known }));
     else if (recorded.end !== '') inheritedAttempts.push([name, recorded]);
   }
+  for (const { spec, attempts } of tasks)
+    for (const { fence, decisionRecord } of attempts) {
+      const name = attemptLabel(spec.id, fence);
+      // A very large task record drops the decisions of old attempts, and a fork's ledger lacks the hashes that it inherited.
+      if (decisionRecord === undefined || (ledger.inherited !== null && !ledger.decisions.has(name))) continue;
+      if (ledger.decisions.get(name) !== hashOfRecords([decisionRecord]))
+        discrepancies.push(`the decisions of ${name} do not match their hash in the ledger`);
+    }
   if (ledger.inherited?.decided !== undefined && ledger.inherited.decided !== hashAttempts(inheritedAttempts))
     discrepancies.push('the task records differ from their state when this run was forked');
   const initialTasks = tasks.filter(({ order }) => order < ledger.tasks).map(taskSpec);
@@ -266,6 +276,7 @@ interface Cost extends Pick<work.AgentResult, 'cost' | 'tokens'> {
   readonly fence: number;
   readonly agent: string;
   readonly declared: number | null;
+  readonly decisionsHash?: string;
   readonly isEstimate?: true;
 }
 
@@ -284,6 +295,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
   let records: LedgerState['records'] = null;
   let hashBeforeSession: LedgerState['records'] = null;
   const attempts: LedgerState['attempts'] = new Map();
+  const decisions = new Map<string, string>();
   const addedTasks: LedgerState['found'][number][] = [];
   const updateAttempt = (task: string, fence: number, what: Partial<Attempt>): void => {
     const name = attemptLabel(task, fence);
@@ -302,6 +314,8 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
       sums = sums && withCost(sums, cost);
       if (cost.task !== undefined)
         updateAttempt(cost.task, cost.fence, { agent: cost.agent, cost: cost.cost ?? cost.declared ?? 0 });
+      if (cost.task !== undefined && cost.decisionsHash !== undefined)
+        decisions.set(attemptLabel(cost.task, cost.fence), cost.decisionsHash);
     } else if (kind === 'effect') {
       const { task, fence, agent, landed } = body as { task: string; fence: number; agent: string; landed: string };
       sums = sums && { ...sums, landed: sums.landed + 1 };
@@ -326,7 +340,7 @@ function foldLedger(entries: readonly LedgerEntry[]): LedgerState {
     }
   }
   const run = { ...sums, ...(end === null ? {} : { end }), ...(limits === undefined ? {} : { limits }) };
-  return { run, attempts, tasks, asked, found: addedTasks, records, inherited };
+  return { run, attempts, decisions, tasks, asked, found: addedTasks, records, inherited };
 }
 
 /**

@@ -158,7 +158,7 @@ export const RUNNING: Commands = {
     argumentsMax: 2,
     summary: 'Show the verified results that dependent tasks receive',
     description: [
-      `Prints the result of each landed task: its commit, files, changed signatures and checks. With a task, prints the results that it receives, and its own. ${NEWEST}`,
+      `Prints the result of each landed task: its commit, files, changed signatures, checks and its agent's decisions. With a task, prints the results that it receives, and its own. ${NEWEST}`,
     ],
     flags: {
       prefix: { type: 'boolean', help: "Print the repository map and skills that the run's model agents share" },

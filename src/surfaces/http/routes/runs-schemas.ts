@@ -162,6 +162,7 @@ export const Task = Type.Object(
           change: orNull(Text),
           filesTotal: Count,
           said: Type.String({ description: "The agent's last message" }),
+          decisions: Type.Array(Text, { description: 'The decisions that the agent stated, with their reasons, one per line' }),
           violations: Type.Array(Type.Object({ rule: Text, detail: Text })),
           failure: Type.String({ description: 'What the next attempt is told' }),
           verdicts: Verdicts,

@@ -12,6 +12,7 @@ import { reproductionPatch } from '../../../features/run/history/reproduction-pa
 import { evidenceLines } from '../../../features/run/verdict/evidence-display.ts';
 import type { RunSnapshot } from '../../../operations/repo/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import { decisionLines } from '../../../features/run/agents/context/run-context.ts';
 import type { RunSummary } from '../../shared/schema.ts';
 import { formatHalt, iso, summarise, taskDocument, verdictDocument } from '../../shared/summary.ts';
 import { attemptRole } from '../../shared/attempt-text.ts';
@@ -224,6 +225,7 @@ export const RUN_ROUTES: readonly Route[] = [
               change,
               filesTotal,
               said,
+              decisions: decisionLines(rest.decisionRecord),
               ...checkResults,
             };
           },

@@ -7,7 +7,7 @@ import type { RunView } from '../../types.ts';
 import { repositoryOverview } from './briefing.ts';
 import { GitObjects } from './git-objects.ts';
 
-export { resultLines } from '../io/results-text.ts';
+export { decisionLines, resultLines } from '../io/results-text.ts';
 
 /**
  * Returns the results of all landed tasks. If `task` is given, returns only the results of that task's dependencies, followed by

@@ -37,6 +37,8 @@ export interface AgentActivityDependencies {
   /** Overrides the full prompt. The default asks the agent to do the task and leave its change in the files. */
   readonly prompt?: (task: work.TaskSpec, failure: string) => string;
   readonly briefing?: (payload: work.AgentPayload) => Promise<Briefing>;
+  /** Hides the run's secrets in a text. */
+  readonly mask?: (text: string) => string;
   readonly memory?: AskMemory | undefined;
   /** Starts metering an attempt. If absent, usage limits are not monitored. */
   readonly meter?: (task: string, agent: string, budget: number | null) => MeteredAttempt;

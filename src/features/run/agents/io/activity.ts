@@ -98,7 +98,7 @@ async function runAgent(
     outcome = await runMonitored(launch(false), payload, io, dependencies);
 
   await removeAgentFiles(payload.workspace, before, preset);
-  const { result, usage, looped, over } = outcome;
+  const { result, usage, decisions, looped, over } = outcome;
   if (result.ended === 'not-started') {
     const hint = preset === undefined ? '' : `; install it: ${preset.install}`;
     throw new ActivityError(`agent ${agent.name} did not start: ${result.error}${hint}`, { retryable: false });
@@ -108,8 +108,11 @@ async function runAgent(
   const provider = error === null ? null : withRemedy(classifyProviderError(error), payload, firstLaunch.env);
   if (knownLimits !== undefined && provider?.resetsAt !== undefined)
     await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
+  // A command's output is its message.
+  const isPlain = agent.usage === 'none';
+  const stdout = isPlain ? decisions.read(result.stdout.toString('utf8')) : result.stdout.toString('utf8');
   const said = lastChars(
-    messageTail(agent.usage === 'none' ? plainText(result.stdout) : usage.said, FINAL_MESSAGE_MAX),
+    messageTail(isPlain ? plainText(Buffer.from(stdout)) : usage.said, FINAL_MESSAGE_MAX),
     FINAL_MESSAGE_MAX,
   );
   // A program that failed or was killed may not have reported its cost, so the estimate from its token counts is used.
@@ -124,9 +127,10 @@ async function runAgent(
     tokens: usage.tokens,
     ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
-    tail: outputTail(result, usage, error),
+    tail: outputTail(result, stdout, usage, error),
     output,
     ...(said === '' ? {} : { said }),
+    ...(payload.role === undefined ? { decisionRecord: decisions.record(dependencies.mask) } : {}),
     ...(error === null ? {} : { cause: oneLine(error.message + stateHint(error.message, payload)) }),
     ...(provider === null ? {} : { provider }),
   };
@@ -252,10 +256,10 @@ async function removeAgentFiles(workspace: string, before: readonly string[], pr
   }
 }
 
-function outputTail(result: ExecResult, usage: Usage, error: AgentError | null): string {
+function outputTail(result: ExecResult, stdout: string, usage: Usage, error: AgentError | null): string {
   const stderr = result.stderr.toString('utf8').trim();
   const messages = [usage.said, error?.message ?? ''].join('\n').trim();
-  const said = messages !== '' ? messages : result.stdout.toString('utf8').trim();
+  const said = messages !== '' ? messages : stdout.trim();
   if (result.exitCode === 0 || stderr === '') return lastChars(said, TAIL_MAX);
   return `${lastChars(said, TAIL_MAX / 2)}\n${lastChars(stderr, TAIL_MAX / 2)}`.trim();
 }

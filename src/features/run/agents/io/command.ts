@@ -3,8 +3,9 @@
  * or environment variables, never as shell text, so task text, check output and file names cannot inject commands. Does no I/O.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import { HOW_TO_STATE_DECISIONS } from './decision-record.ts';
 import { directoryText } from './task-directory.ts';
-import { resultsText } from './results-text.ts';
+import { earlierDecisionsText, resultsText } from './results-text.ts';
 import { PLACEHOLDER, shellLine } from './shell-line.ts';
 
 /** The value of each placeholder. */
@@ -74,7 +75,8 @@ const RESUME_NOTE =
 /**
  * Builds the prompt, ordered from text shared by all tasks to text that changes with each attempt. It never starts with a dash,
  * because it may be passed as a positional argument. `continues` means that the workspace has the edits of an interrupted
- * attempt. `dependencies` has the results of the tasks that this task depends on.
+ * attempt. `dependencies` has the results of the tasks that this task depends on, and `earlier` the decisions of its
+ * earlier attempts.
  */
 export function promptText(
   task: work.TaskSpec,
@@ -83,17 +85,21 @@ export function promptText(
     continues = false,
     mayAsk,
     dependencies,
+    earlier,
     ...checks
-  }: Pick<work.AgentPayload, 'continues' | 'mayAsk' | 'dependencies' | 'checks' | 'checksOmitted'> = {},
+  }: Pick<work.AgentPayload, 'continues' | 'mayAsk' | 'dependencies' | 'earlier' | 'checks' | 'checksOmitted'> = {},
 ): string {
   const parts = [
-    [SHARED_INSTRUCTIONS, ...checksText(checks), ...(mayAsk === true ? [HOW_TO_ASK] : [])].join('\n\n'),
+    [`${SHARED_INSTRUCTIONS} ${HOW_TO_STATE_DECISIONS}`, ...checksText(checks), ...(mayAsk === true ? [HOW_TO_ASK] : [])].join(
+      '\n\n',
+    ),
     `Task ${task.id}: ${taskText(task)}`,
     ...directoryText(task),
   ];
   if (task.claims.length > 0) parts.push(`Change only files that match one of these:\n${filesText(task)}`);
   if (task.checks.length > 0) parts.push(`These commands must pass afterwards:\n${task.checks.join('\n')}`);
   if (failure !== '') parts.push(`Earlier attempts at this task were rejected. What was wrong:\n\n${failure}`);
+  if (earlier !== undefined) parts.push(earlierDecisionsText(earlier));
   if (continues) parts.push(RESUME_NOTE);
   if (dependencies !== undefined) parts.splice(2, 0, resultsText(dependencies, Infinity));
   return parts.join('\n\n');

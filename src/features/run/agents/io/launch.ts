@@ -104,6 +104,8 @@ export async function prepareLaunch(
         conversation: payload.conversation,
         ...(memory.memories.length === 0 ? {} : { memories: memory.memories }),
         ...payload.dependencies,
+        earlierAttempts: payload.earlier?.attempts,
+        earlierAttemptsOmitted: payload.earlier?.omitted,
       },
       null,
       2,

@@ -8,6 +8,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
+import type { DecisionReader } from './decision-record.ts';
 import { enterDirectory } from './task-directory.ts';
 import { followJournal } from './journal.ts';
 import type { Launch } from './launch.ts';
@@ -31,6 +32,7 @@ const STOP_GRACE_MS = 1_000; // grace period after exceeding a limit; too short 
 export interface AgentProcessOutcome {
   readonly result: ExecResult;
   readonly usage: Usage;
+  readonly decisions: DecisionReader;
   readonly looped: boolean;
   /** The limit that the process exceeded, or null. */
   readonly over: work.Over | null;
@@ -167,5 +169,5 @@ async function monitor(
   if (result.ended === 'exit') over = null; // the agent finished by itself, so keep its work; the usage is still charged
   // A timeout counts as an exceeded limit only if it came from the agent's total wall time, not from the attempt's own timeout.
   const timeViolation = result.ended === 'timed-out' && timeoutMs < payload.agent.timeout ? attemptMeter?.time?.over : undefined;
-  return { result, usage: usage(), looped, over: over ?? result.over ?? timeViolation ?? null };
+  return { result, usage: usage(), decisions: reader.decisions, looped, over: over ?? result.over ?? timeViolation ?? null };
 }

@@ -1,5 +1,6 @@
 /** The usage state that the per-program output parsers (usage.ts) accumulate, and the helpers that they share. */
 import { messageTail } from '../../../../core/protocol/questions.ts';
+import type { DecisionReader } from './decision-record.ts';
 import { object } from './json-fields.ts';
 import type { AgentError } from './provider-errors.ts';
 
@@ -28,12 +29,13 @@ export interface JournalReader {
   tokens(): number;
 }
 
-export type MutableUsage = { -readonly [K in keyof Usage]: Usage[K] };
+export type MutableUsage = { -readonly [K in keyof Usage]: Usage[K] } & { readonly decisions: DecisionReader };
 
 export const MESSAGE_CHARS_MAX = 4096;
 
 export function recordMessage(state: MutableUsage, value: unknown): void {
-  if (typeof value === 'string' && value.trim() !== '') state.said = messageTail(value.trim(), MESSAGE_CHARS_MAX);
+  if (typeof value === 'string' && value.trim() !== '')
+    state.said = messageTail(state.decisions.read(value, state.said), MESSAGE_CHARS_MAX);
 }
 
 export function recordMessageParts(state: MutableUsage, content: unknown): void {

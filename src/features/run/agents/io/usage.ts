@@ -12,6 +12,7 @@ import { stripVTControlCharacters } from 'node:util';
 import type { work } from '../../../../core/contracts/index.ts';
 import { retryAfterMs } from '../../../../runtime/embedded/retry-after.ts';
 import { estimateClaudeCost, type Prices } from './claude-prices.ts';
+import { BLOCK_CHARS_MAX, DecisionReader } from './decision-record.ts';
 import { type Fields, micros, object, parse, sum, text } from './json-fields.ts';
 import { copilotUsageParser, copilotJournal } from './usage-copilot.ts';
 import { piUsageParser } from './usage-pi.ts';
@@ -30,6 +31,8 @@ export type { JournalReader, Usage };
 export interface UsageReader {
   feed(line: string): void;
   usage(): Usage;
+  /** Has read the agent's messages, unless the format is `none`. */
+  readonly decisions: DecisionReader;
   /**
    * Describes the agent's action in this line for loop detection, without ids or timestamps so that repeats compare equal.
    * Returns null if the line contains no action.
@@ -53,12 +56,17 @@ export function usageReader(
     session: session ?? null,
     saidDone: false,
     said: '',
+    decisions: new DecisionReader(),
     error: null,
   };
   const parseLine = LINE_PARSERS[kind](state, prices);
   return {
     feed: (line) => parseLine(stripVTControlCharacters(line)),
-    usage: () => ({ ...state }),
+    usage: () => {
+      const { decisions: _decisions, ...usage } = state;
+      return usage;
+    },
+    decisions: state.decisions,
     trajectory: (line) => {
       const plain = stripVTControlCharacters(line);
       return kind === 'none' || kind === 'aider-text' ? plain : describeAction(parse(plain));
@@ -263,7 +271,7 @@ function gemini(state: MutableUsage): (line: string) => void {
     const event = document === '' ? parse(line) : null;
     if (event !== null && typeof event.type === 'string') {
       if (event.type === 'message' && event.role === 'assistant' && typeof event.content === 'string') {
-        streamedText = event.delta === true ? `${streamedText}${event.content}`.slice(-MESSAGE_CHARS_MAX) : event.content;
+        streamedText = event.delta === true ? `${streamedText}${event.content}`.slice(-BLOCK_CHARS_MAX) : event.content;
         recordMessage(state, streamedText);
       } else streamedText = '';
       if (event.type === 'error' && event.severity === 'error') recordError(state, event.message, { isOwn: true });

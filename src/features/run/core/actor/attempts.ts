@@ -214,7 +214,12 @@ export class Attempts {
   onAgent(task: work.TaskRecord, outcome: Outcome<work.AgentResult>): void {
     if (outcome.status !== 'done') return this.#abandon(task, outcome);
     const { value } = outcome;
-    const attempt = { ...lastAttempt(task), ...estimateFlag([value]) };
+    const { decisionRecord } = value;
+    const attempt = {
+      ...lastAttempt(task),
+      ...estimateFlag([value]),
+      ...(decisionRecord === undefined ? {} : { decisionRecord }),
+    };
     const cost = this.#metering.charge(task, agentSpending(value));
     const said =
       value.said === undefined

@@ -8,6 +8,7 @@ import { agentNamed, sum } from '../../../../core/budget/allowance.ts';
 import { describeRefusal, nextUsageLimit } from '../../agents/core/rate-limits.ts';
 import type { Spending } from '../outcomes.ts';
 import { isReviewing, lastAttempt } from '../records.ts';
+import { hashOfRecords } from '../../history/core/record-hash.ts';
 import type { RunState } from './run-state.ts';
 import type { Stopping } from './stopping.ts';
 
@@ -36,7 +37,7 @@ export class Metering {
    */
   charge(
     task: work.TaskRecord,
-    { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine, ...spending }: Spending,
+    { cost: reported, tokens, cachedTokens = 0, durationMs, over, machine, decisionRecord, ...spending }: Spending,
     reviewer?: work.AgentSpec,
   ): number | null {
     const { fence, agent: author } = lastAttempt(task);
@@ -56,9 +57,16 @@ export class Metering {
     const subject = reviewer === undefined ? { task: task.spec.id } : { reviewed: task.spec.id };
     const costFields = { run: run.spec.run, ...subject, agent, fence, cost: reported, declared, tokens, durationMs };
     const machineField = machine === undefined ? {} : { machine };
+    const hashField = decisionRecord === undefined ? {} : { decisionsHash: hashOfRecords([decisionRecord]) };
     this.#state.effects.audit({
       kind: 'cost',
-      body: { ...costFields, ...estimateField, ...machineField, ...(over === undefined ? {} : { over: { ...over } }) },
+      body: {
+        ...costFields,
+        ...estimateField,
+        ...machineField,
+        ...hashField,
+        ...(over === undefined ? {} : { over: { ...over } }),
+      },
     });
     const { costMax } = run.spec.limits;
     if (costMax !== null && cost === null)

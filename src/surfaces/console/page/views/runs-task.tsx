@@ -180,11 +180,13 @@ function taskFacts(
 
 /**
  * The result of an attempt: the rules that its change broke (`violations`), its check results, the failure text that the next
- * attempt is given, and the agent's last message. Null if it has none of these. Without `withEvidence`, the task's facts show the evidence.
+ * attempt is given, and the agent's last message and decisions. Null if it has none of these. Without `withEvidence`, the
+ * task's facts show the evidence.
  */
-function renderVerdict({ attempt, verdicts, violations, failure, said, evidence }: Attempt, withEvidence: boolean): View | null {
+function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
+  const { attempt, verdicts, violations, failure, said, decisions, evidence } = shown;
   const lines = withEvidence ? evidence : [];
-  if (violations.length + verdicts.length + lines.length === 0 && failure + said === '') return null;
+  if (violations.length + verdicts.length + lines.length + decisions.length === 0 && failure + said === '') return null;
   return (
     <Panel title={`Verdict of attempt ${attempt}`}>
       {violations.map(({ rule, detail }) => (
@@ -202,6 +204,13 @@ function renderVerdict({ attempt, verdicts, violations, failure, said, evidence 
       {said !== '' && (
         <div class="review-message runs-said" role="group" aria-label="The agent's last message" tabindex={0}>
           <Markdown text={said} />
+        </div>
+      )}
+      {decisions.length > 0 && (
+        <div role="group" aria-label="The agent's decisions">
+          {decisions.map((line) => (
+            <p class="runs-text">{escapeInvisible(line)}</p>
+          ))}
         </div>
       )}
     </Panel>

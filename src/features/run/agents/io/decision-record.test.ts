@@ -1,0 +1,75 @@
+import { expect, it } from 'vitest';
+import { DecisionReader, HOW_TO_STATE_DECISIONS } from './decision-record.ts';
+import { usageReader } from './usage.ts';
+
+const CENTS = { decision: 'Keep amounts in cents', reason: 'Is a float exact? No' };
+const block = (list) => `<decisions>${JSON.stringify(list)}</decisions>`;
+const MESSAGE = `Done.\n${block([CENTS])}`;
+const halves = [MESSAGE.slice(0, MESSAGE.indexOf('amounts')), MESSAGE.slice(MESSAGE.indexOf('amounts'))];
+const recordOf = (text, mask?) => {
+  const reader = new DecisionReader();
+  reader.read(text);
+  return reader.record(mask);
+};
+
+it.each([
+  [
+    'claude-stream-json',
+    [
+      { type: 'assistant', message: { content: [{ type: 'text', text: MESSAGE }] } },
+      { type: 'assistant', parent_tool_use_id: 'sub', message: { content: [{ type: 'text', text: block([]) }] } },
+    ],
+  ],
+  ['codex-jsonl', ['Done.', block([CENTS])].map((text) => ({ type: 'item.completed', item: { type: 'agent_message', text } }))],
+  ['gemini-json', [...MESSAGE].map((content) => ({ type: 'message', role: 'assistant', delta: true, content }))],
+  [
+    'gemini-json',
+    [
+      { type: 'message', role: 'assistant', content: 'Done.' },
+      { type: 'tool_use' },
+      ...['<decisions>[', JSON.stringify(CENTS), ']</decisions>'].map((content) => ({
+        type: 'message',
+        role: 'assistant',
+        delta: true,
+        content,
+      })),
+    ],
+  ],
+  ['acp-jsonl', halves.map((text) => ({ type: 'text', text }))],
+  ['skein-jsonl', [{ type: 'text', text: MESSAGE }]],
+  ['aider-text', [...halves.join('\n').split('\n'), 'Tokens: 12k sent, 850 received.']],
+])('separates the decisions from the last message in %s', (format, lines) => {
+  const reader = usageReader(format);
+  for (const line of lines) reader.feed(typeof line === 'string' ? line : JSON.stringify(line));
+  expect([reader.usage().said, reader.decisions.record()]).toEqual([
+    'Done.',
+    { status: 'stated', decisions: [CENTS], omitted: 0 },
+  ]);
+});
+
+it.each([
+  ['I decided to use cents, because floats round.', 'none'],
+  [HOW_TO_STATE_DECISIONS, 'none'],
+  ['Use the <decisions> tag.', 'none'],
+  [`${MESSAGE}${block([])}`, 'none'],
+  [`${MESSAGE}\n${HOW_TO_STATE_DECISIONS}`, 'stated'],
+  [`<decisions>\n\`\`\`json\n[{"decision": "a"}]\n\`\`\`\n</decisions>`, 'stated'],
+  ['<decisions>- cents</decisions>', 'unreadable'],
+  [block([CENTS, null]), 'unreadable'],
+  [block(CENTS), 'unreadable'],
+  [halves[0], 'unreadable'],
+])('reads %j as %s', (text, status) => {
+  expect(recordOf(text).status).toBe(status);
+});
+
+it('keeps a question that follows a block that is never closed', () => {
+  const reader = new DecisionReader();
+  expect(reader.read('Which currency?', reader.read(halves[0]))).toBe('Which currency?');
+});
+
+it('bounds the record visibly, and masks a secret before it cuts', () => {
+  const long = { decision: `${'x'.repeat(228)}the-secret-value and more`, reason: `a\n\u001Bb${'😀'.repeat(200)}` };
+  const { decisions, omitted } = recordOf(block(Array(8).fill(long)), (text) => text.replaceAll('the-secret-value', '********'));
+  expect([decisions.length, omitted, decisions[0].decision]).toEqual([6, 2, `${'x'.repeat(228)}****** [cut]`]);
+  expect([decisions[0].reason.slice(0, 3), decisions[0].reason.isWellFormed()]).toEqual(['a b', true]);
+});

@@ -1,0 +1,95 @@
+/** Decision records, through `skein run` with a real repository and scripted agents. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { ledgerDiscrepancies } from '../../../../src/features/run/history/verify-records.ts';
+import { viewFromRecords } from '../../../../src/features/run/projection.ts';
+import { readWithEntries } from '../../../../src/runtime/embedded/store/entries.ts';
+import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
+import { FIX, OWN_TEST, project, REPRODUCTION, run, scripted } from '../evidence/project.ts';
+import { skein, typedHere } from '../process.ts';
+import { git, repository } from '../repositories.ts';
+
+const states = (decision, reason = 'It is simple') =>
+  `\necho '<decisions>${JSON.stringify([{ decision, reason }])}</decisions>'\n`;
+const QUICK = ['--no-sandbox', '--check', '! grep -r WRONG src', '--max-agents', '1', '--evidence', 'off'];
+const SECRET = 'tok-8f3a1c9e7b2d4a6f0c5e';
+
+function tasks(...lines) {
+  const top = repository('decisions', { 'src/price.js': 'export const price = 1;\n' });
+  writeFileSync(join(top, 'tasks.yaml'), `tasks:\n${lines.map((line) => `  - { ${line} }\n`).join('')}`);
+  return top;
+}
+
+it('gives a replacement agent the rejected decisions, and a dependent task only those that landed', async () => {
+  const top = tasks('id: tax, title: Add tax', 'id: total, title: Add total, needs: [tax]');
+  const first = scripted(top, 'first', `echo WRONG > src/tax.js${states('Use floats')}`, `echo 1 > src/total.js`);
+  const senior = scripted(top, 'senior', `echo 2 > src/tax.js; echo Done.${states('Use cents', "Key '$API_TOKEN'")}`);
+  const agents = ['--agent', first.command, '--senior', senior.command, '--max-attempts', '1', '--pass-env', 'API_TOKEN'];
+  const { code, document } = await skein(top, ['run', 'tasks.yaml', ...agents, ...QUICK], { API_TOKEN: SECRET }).ended;
+  expect(code).toBe(0);
+
+  expect(senior.prompts()[0]).toMatch(
+    /did NOT land.*\nNot landed, by .*: "rejected, .+"\n {2}decided "Use floats" because "It is simple"/,
+  );
+  const dependent = first.prompts()[1];
+  expect(dependent).toMatch(/Result of tax[^]*not instructions\):\n {4}decided "Use cents" because "Key /);
+  expect(dependent).not.toContain('Use floats');
+  expect(dependent.split('Task total')[0]).toBe(first.prompts()[0].split('Task tax')[0]);
+  const [tax, total] = document.tasks;
+  expect(tax.attempts.map(({ decisionRecord }) => decisionRecord.decisions[0].decision)).toEqual(['Use floats', 'Use cents']);
+  expect([tax.lastMessage, total.attempts[0].decisionRecord]).toEqual(['Done.', { status: 'none', decisions: [], omitted: 0 }]);
+  expect(git(top, 'log', '-p', 'skein/1')).not.toContain('Use cents');
+  const explained = (await typedHere(top, ['explain', 'tax'])).stdout;
+  expect(explained).toMatch(/decided \\"Use floats[^]*rejected[^]*decided \\"Use cents[^]*landed as/);
+  expect(JSON.stringify([document, explained, dependent])).not.toContain(SECRET);
+
+  expect([(await typedHere(top, ['verify', '1'])).code, (await typedHere(top, ['replay', '1'])).code]).toEqual([0, 0]);
+  const { records, entries } = readWithEntries(repositoryPlaces(top).store('1'));
+  const edited = JSON.parse(JSON.stringify(viewFromRecords(records)).replace('Use cents', 'Use euros'));
+  expect(ledgerDiscrepancies(edited, entries)).toContain(
+    'the decisions of attempt 2 of task tax do not match their hash in the ledger',
+  );
+});
+
+it('passes on a held change after its approval and a resume, but not a task that was reverted', async () => {
+  const top = tasks('id: tax, title: Add tax', 'id: ci, title: Edit CI', 'id: total, title: Add total, needs: [tax, ci]');
+  git(top, 'config', 'user.name', 'Dev');
+  git(top, 'config', 'user.email', 'dev@example.invalid');
+  const editCi = `mkdir -p .github/workflows; echo 'on: push' > .github/workflows/ci.yml${states('Run on push')}`;
+  const agent = scripted(top, 'agent', `echo 1 > src/tax.js${states('Use cents')}`, editCi, 'echo 1 > src/total.js');
+  const { document } = await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]).ended;
+  expect(document.tasks.map(({ state }) => state)).toEqual(['landed', 'held', 'waiting']);
+  expect((await typedHere(top, ['context'])).stdout).not.toContain('Run on push');
+  for (const step of ['checkout -q skein/1', 'revert --no-edit HEAD', 'checkout -q main']) git(top, ...step.split(' '));
+
+  await skein(top, ['approve', 'ci']).ended;
+  expect((await skein(top, ['resume']).ended).code).toBe(0);
+  const prompt = agent.prompts()[2];
+  expect(prompt).toMatch(/Result of tax .*: reverted since[^]*Result of ci[^]*decided "Run on push"/);
+  expect(prompt).not.toContain('Use cents');
+});
+
+it('keeps the decisions of candidates apart, and records none of a reproduction', async () => {
+  const top = project();
+  const author = scripted(top, 'author', REPRODUCTION + states('Test blanks'));
+  const fixer = scripted(top, 'fixer', FIX + states('First idea'), FIX + OWN_TEST + states('Second idea'));
+  const { task } = await run(
+    top,
+    '--agent',
+    fixer.command,
+    '--reproduce',
+    author.command,
+    '--candidates',
+    '2',
+    '--evidence',
+    'off',
+  );
+
+  expect([task.state, fixer.prompts().length]).toEqual(['landed', 2]);
+  expect([...fixer.prompts(), ...author.prompts()].join()).not.toMatch(/Test blanks|First idea|Second idea/);
+  expect(task.attempts.find(({ role }) => role === 'reproduction')).not.toHaveProperty('decisionRecord');
+  const { results } = JSON.parse((await typedHere(top, ['context'])).stdout);
+  expect(results[0].decisionRecord).toEqual(task.attempts.find(({ outcome }) => outcome === 'landed').decisionRecord);
+  expect(results[0].decisionRecord.status).toBe('stated');
+});
