@@ -12,6 +12,7 @@ export type {
   MemberOutcome,
   MemberSelector,
   MeshMember,
+  RevokedKey,
 } from './features/fleet/mesh/types.ts';
 export type { CascadeOptions, CascadePhase, CascadeResult, HandlerGatherOptions } from './features/flow/mesh-types.ts';
 export type { MemberConflict, MeshHealth, SectorHealthReport } from './features/mesh/core/members/types.ts';

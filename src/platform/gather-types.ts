@@ -136,6 +136,8 @@ export interface GatherTarget {
   readonly idempotent: boolean;
   /** Asks the member. `signal` is aborted once the answer is no longer needed; the promise need not settle then. */
   call(signal: AbortSignal): Promise<unknown>;
+  /** @internal Called, before the gather ends, if an answer violates the contract's schema. */
+  readonly onInvalid?: (() => void) | undefined;
 }
 
 /** Finds the members that offer the request's contract, without calling them. `signal` is aborted when the gather ends. */

@@ -17,7 +17,7 @@ import { ClockReport, scheduleAgent } from './schedules/schedules.ts';
 import { toolAgent } from './calls/tool-calls.ts';
 import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
-import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
+import { agentFleets, meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
 interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget'> {
   readonly shared: SharedFlowOptions;
@@ -128,6 +128,7 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
         const address = agentAddress(name, agent.name);
         // A metered agent, such as a coding agent, looks up its memory here to pass it on to the programs that it starts.
         if (agent.isMetered === true) fleetMemories.set(ctx, { store: memory.of?.(address) ?? memory, fleet: name, cluster });
+        if (mesh !== undefined && !agentFleets.has(ctx.runtime)) agentFleets.set(ctx.runtime, { fleet: name, partition, mesh });
         return {
           ...memoryMethods(memory, ctx, address, beforeCommit),
           ...callMethods(offered, ctx, address),

@@ -35,7 +35,7 @@ export { askNodes, readClusterStatus, readOutlines, type ClusterStatus } from '.
 export { decodeError, type FleetRequest, type FleetSummary, type SignalState } from './client/wire.ts';
 export { CONTRACT_ROLES, type ListedContract } from './catalog/contract-list.ts';
 export { ResultWaiters } from './client/results.ts';
-export type { ActOptions, ActResult, FleetMesh, MeshMember } from './mesh/types.ts';
+export type { ActOptions, ActResult, FleetMesh, MeshMember, RevokedKey } from './mesh/types.ts';
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
@@ -78,7 +78,7 @@ export { REQUEST_ENDED, withTimeLimit } from './client/abort.ts';
 export { type ClientReceipt, connectQueueing, type QueueingConnection } from './backlog/client.ts';
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
-export { matchesAnswer } from './inspect/proof-senders.ts';
+export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';
 export { readErasures } from './users/node-data.ts';
 export type { UserReport } from './users/report-types.ts';

@@ -425,6 +425,7 @@ class Restore {
       if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
     this.#keepHalts();
     this.#keepErasures();
+    this.#keepMemberKeys();
     const id = `${links.at(-1)!.sha256}/${restoredAtSeconds}/${process.pid}`;
     await flushTree(this.#stagingDirectory);
     writeFileSync(join(this.#stagingDirectory, RESTORE_MARKER), id, { flush: true });
@@ -516,6 +517,19 @@ class Restore {
     for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : [])
       if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#stagingDirectory, path))))
         appendFileSync(join(this.#stagingDirectory, path), readFileSync(join(this.#targetDirectory, path)), { mode: 0o600 });
+  }
+
+  /** Appends the local registries of members' keys, so that a key that was rotated or revoked since the backup stays so. */
+  #keepMemberKeys(): void {
+    const wholeLines = (file: string): Buffer => {
+      const content = existsSync(file) ? readFileSync(file) : Buffer.alloc(0);
+      return content.subarray(0, content.lastIndexOf('\n') + 1);
+    };
+    for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : []) {
+      const restored = join(this.#stagingDirectory, path);
+      if (!path.endsWith('/member-keys.jsonl') || !existsSync(dirname(restored))) continue;
+      writeFileSync(restored, Buffer.concat([restored, join(this.#targetDirectory, path)].map(wholeLines)), { mode: 0o600 });
+    }
   }
 
   /**

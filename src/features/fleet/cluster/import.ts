@@ -14,6 +14,8 @@ import { fleetHeads } from '../../../runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
 import { type ImportedStore, importStore, storeFingerprint } from '../../../runtime/postgres/import.ts';
 import { type Database, trialCommit } from '../../../runtime/postgres/index.ts';
+import { KeyFile } from '../keys/key-file.ts';
+import { KeyTable } from '../keys/key-table.ts';
 import { aFleetName, partitionDirectory } from '../names.ts';
 import { openDatabase } from './client.ts';
 import { importControl } from './control/import.ts';
@@ -66,6 +68,7 @@ export async function importFleet({ home, fleet, store, security = {} }: ImportO
           throw new SkeinError('not-migrated', `${cause.message}; nothing is lost: ${next}`, { cause });
         });
     await importMemory(database, settings, home);
+    await KeyTable.merge(database, fleet, await new KeyFile(partitionDirectory(home, fleet, 0)).read());
     return { database: database.name, copied };
   } finally {
     await database.close();

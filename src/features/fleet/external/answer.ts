@@ -2,8 +2,11 @@
  * Shared code of the external handlers (`command`, `worker`, `http`, `a2a`), which pass a message to another program: their type,
  * the metadata that they send, and how the program's answer becomes a result or emitted messages.
  */
+import { hash, randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import {
+  canonicalJson,
+  copyJson,
   describeValue,
   InvalidDataError,
   InvalidOptionError,
@@ -15,6 +18,9 @@ import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-c
 import type { Contract, Validator } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
+import type { ExternalResult } from '../keys/signed-results.ts';
+import type { RequestFields } from '../keys/statement.ts';
+import { agentFleets } from '../mesh/handler-methods.ts';
 
 const EXCERPT_CHARS_MAX = 500;
 
@@ -57,6 +63,28 @@ export function attemptMetadata({ runtime, message, idempotencyKey, attempt }: A
 export function traceFor(message: AgentContext['message']): TraceContext {
   const active = activeTrace();
   return active.traceparent === undefined ? pickTraceContext(message) : active;
+}
+
+/** Asks another program to sign its result with its own key. */
+export interface SignatureRequest {
+  readonly fields: RequestFields;
+  /** Rejects if the signature is wrong, or is missing although the agent has a key. */
+  accept(label: string, signed: ExternalResult['signed']): Promise<void>;
+}
+
+/** Returns null where no key registry runs, as in a simulation. `isPerNode` means that each node starts its own program. */
+export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: boolean): SignatureRequest | null {
+  const found = agentFleets.get(ctx.runtime);
+  if (found?.mesh.acceptResult === undefined) return null;
+  const [{ fleet, partition, mesh }, salt] = [found, randomUUID()];
+  const fields = { fleet, salt, digest: hash('sha256', salt + canonicalJson(copyJson(data ?? null, 'the message'))) };
+  const request = {
+    agent: ctx.runtime.name,
+    partition,
+    isPerNode,
+    context: { ...fields, id: ctx.message.id, contract: ctx.message.type },
+  };
+  return { fields, accept: (label, signed) => ctx.busy(mesh.acceptResult!({ ...request, label, signed })) };
 }
 
 /** The schema of the result that the caller of this message expects, if there is one. */

@@ -1,6 +1,7 @@
 /** A handler that passes each message to an HTTP endpoint. */
 import { checkOptions } from '../../../core/kernel/index.ts';
-import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer } from './answer.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import { applyAnswer, expectsAnswer, external, type ExternalHandler, parseAnswer, requestSignature } from './answer.ts';
 import {
   ENDPOINT_RULES,
   type EndpointOptions,
@@ -30,8 +31,25 @@ export function http(url: string | URL, options: HttpOptions = {}): ExternalHand
     const { signal } = ctx;
     const headers = await buildRequestHeaders(ctx, options);
     for (const name of ['content-type', 'accept']) if (!headers.has(name)) headers.set(name, 'application/json');
+    const signature = requestSignature(data, ctx, false);
+    for (const [name, value] of Object.entries(signature?.fields ?? {})) headers.set(`skein-${name}`, value);
     const answered = await request(target, { method: 'POST', headers, body: JSON.stringify(data), signal });
     if (!answered.response.ok) throw await responseError(target, answered, signal);
-    return expectsAnswer(ctx) ? applyAnswer(label, parseAnswer(label, answered.body), ctx) : undefined;
+    const { response, body } = answered;
+    const answer = expectsAnswer(ctx) ? parseAnswer(label, body) : undefined;
+    const header = response.headers.get('skein-signature');
+    await signature?.accept(
+      label,
+      header === null ? null : { presented: parseSignature(label, header), json: body, value: answer ?? null },
+    );
+    return expectsAnswer(ctx) ? applyAnswer(label, answer, ctx) : undefined;
   });
+}
+
+function parseSignature(label: string, header: string): unknown {
+  try {
+    return JSON.parse(Buffer.from(header, 'base64').toString());
+  } catch {
+    throw new NonRetryableError(`the result of ${label} was refused: its skein-signature header is not JSON in base 64`);
+  }
 }

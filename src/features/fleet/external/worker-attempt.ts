@@ -13,7 +13,15 @@ import { describeValue, NonDeterminismError } from '../../../core/kernel/index.t
 import type { Contract } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import { checkResult, emitOutput, withNonRetryableValidation, attemptMetadata } from './answer.ts';
+import {
+  checkResult,
+  emitOutput,
+  withNonRetryableValidation,
+  attemptMetadata,
+  parseAnswer,
+  requestSignature,
+  type SignatureRequest,
+} from './answer.ts';
 import {
   describeError,
   type Line,
@@ -43,6 +51,7 @@ export class WorkerAttempt {
   /** The errors that requests were answered with, by request number. */
   readonly #errors = new Map<unknown, unknown>();
   #outcome: { readonly result: unknown } | { readonly error: unknown } | null = null;
+  #signed: Parameters<SignatureRequest['accept']>[1] = null;
   #wake: (() => void) | null = null;
   /**
    * Whether the worker has declared itself concurrent. Such a worker sends `idle` once all its branches are blocked on replies.
@@ -74,10 +83,12 @@ export class WorkerAttempt {
    */
   async run(data: unknown): Promise<unknown> {
     const { now, state } = this.#ctx;
+    const signature = requestSignature(data, this.#ctx, true);
     this.#send('message', {
       protocol: PROTOCOL_VERSION,
       revision: PROTOCOL_REVISION,
       ...attemptMetadata(this.#ctx),
+      ...signature?.fields,
       now,
       state,
       data,
@@ -91,6 +102,7 @@ export class WorkerAttempt {
       if (pause !== undefined) await pause;
     }
     if ('error' in this.#outcome) throw this.#outcome.error;
+    await signature?.accept(this.#label, this.#signed);
     return this.#outcome.result;
   }
 
@@ -126,7 +138,7 @@ export class WorkerAttempt {
   #apply(line: Line): boolean {
     const ctx = this.#ctx;
     const { type, request } = line;
-    if (type === 'done') this.#finish({ result: checkResult(this.#label, line['result'], ctx) });
+    if (type === 'done') this.#finish({ result: checkResult(this.#label, this.#readResult(line), ctx) });
     // A worker that rethrows the error of a request fails with that same error, as an in-process handler would.
     else if (type === 'error')
       this.fail(this.#errors.has(request) ? this.#errors.get(request) : reportedError(this.#label, line));
@@ -142,6 +154,16 @@ export class WorkerAttempt {
     else if (type === 'idle') this.#handleIdle(line['replies']);
     else return false;
     return true;
+  }
+
+  /** A signed result comes as JSON text, because the signature covers exact bytes. */
+  #readResult({ result, json, signed }: Line): unknown {
+    if (signed == null) return result;
+    if (typeof json !== 'string' || !json.isWellFormed())
+      throw new NonRetryableError(`${this.#label} sent "signed" without the result's JSON text in "json"`);
+    const value = parseAnswer(this.#label, Buffer.from(json));
+    this.#signed = { presented: signed, json, value: value ?? null };
+    return value;
   }
 
   #spend(line: Line): void {

@@ -8,7 +8,7 @@ import { excerpt } from './answer.ts';
 
 export const PROTOCOL_VERSION = 1;
 /** Counts the backward-compatible additions to this version of the protocol. A worker may ignore it. */
-export const PROTOCOL_REVISION = 3;
+export const PROTOCOL_REVISION = 4;
 
 /** A line of the protocol. Only `type` and `id` have been checked. */
 export type Line = Readonly<Record<string, unknown>> & { readonly type: string; readonly id: string };

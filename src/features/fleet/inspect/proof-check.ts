@@ -17,9 +17,11 @@ import { readKeys, verifySignature } from '../../../runtime/embedded/store/host-
 import { recordBlobRefs } from '../../../runtime/embedded/store/journal-check.ts';
 import { digestOfLeaves, hashPart } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
+import { SignatureError } from '../keys/verify.ts';
 import { type SectorReport, signedBytes, type SignedReport } from '../mesh/sector-report.ts';
 import { MESSAGE_PROOF, type MessageProof } from './proof.ts';
 import { reportedMessages, type SentMessage, sentMessages, type SignedRecord } from './proof-senders.ts';
+import { type Contradiction, findContradictions, memberSignatures } from './proof-statements.ts';
 
 export interface ProvedFact {
   readonly time: number;
@@ -39,6 +41,8 @@ export type ProofVerdict =
       readonly signedBy: readonly string[];
       readonly facts: readonly ProvedFact[];
       readonly sent: readonly SentMessage[];
+      /** The members that have signed two different answers to one call. Absent if there are none. */
+      readonly contradictions?: readonly Contradiction[];
       /** The sectors' reports that were ignored, because their keys are not trusted. */
       readonly untrustedReports: number;
     }
@@ -70,12 +74,13 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
       }),
       ...proof.entries.map(verify).map(({ header: { time, kind }, body }) => ({ time, kind, key: null, value: body })),
     ];
-    const reports = (proof.reports ?? []).map((report) => verifyReport(report, keys));
-    const reported = reports.flatMap((messages) => messages ?? []);
-    const untrustedReports = reports.filter((messages) => messages === null).length;
-    for (const { signedBy } of reported) signers.add(signedBy);
+    const reports = (proof.reports ?? []).map((report) => verifyReport(report, keys, proof.revocations));
+    const reported = reports.flatMap((report) => report?.sent ?? []);
+    const contradictions = reports.flatMap((report) => report?.contradictions ?? []);
+    const untrustedReports = reports.filter((report) => report === null).length;
+    for (const report of reports) if (report !== null) signers.add(report.signedBy);
     requireValid(
-      facts.length + reported.length > 0,
+      facts.length + reported.length + contradictions.length > 0,
       untrustedReports > 0 ? 'no known key signed its reports' : 'it proves nothing',
     );
     for (const [name, content] of Object.entries(proof.blobs))
@@ -85,6 +90,7 @@ export function checkMessageProof(text: string, trusted: string | null): ProofVe
       signedBy: [...signers],
       facts: facts.toSorted((a, b) => a.time - b.time),
       sent: [...sentMessages(records), ...reported],
+      ...(contradictions.length > 0 && { contradictions }),
       untrustedReports,
     };
   } catch (error) {
@@ -111,14 +117,29 @@ function verifiedShardName({ shard }: MessageProof, signer: string): string | nu
  * Verifies a sector's report and returns its messages, or null if its key is not trusted. Keys are compared by their bytes,
  * because a node's single key is listed under the name of each ledger that the node has signed.
  */
-function verifyReport({ text, key, signature }: SignedReport, keys: readonly NoteKey[]): SentMessage[] | null {
+function verifyReport(
+  { text, key, signature }: SignedReport,
+  keys: readonly NoteKey[],
+  revocations: MessageProof['revocations'],
+): { signedBy: string; sent: SentMessage[]; contradictions: Contradiction[] } | null {
   const [claimed] = readKeys(key);
   const isSigned =
     claimed !== undefined && verifySignature(claimed.publicKey, signedBytes(text), Buffer.from(signature, 'base64'));
   requireValid(isSigned, "a sector's report was changed");
   const same = keys.filter(({ publicKey, witness }) => witness !== true && equalBytes(publicKey, claimed.publicKey));
   const trusted = same.find(({ name }) => name === claimed.name) ?? same[0];
-  return trusted === undefined ? null : reportedMessages(JSON.parse(text) as SectorReport, noteKey(trusted, sha256));
+  if (trusted === undefined) return null;
+  const [report, signedBy] = [JSON.parse(text) as SectorReport, noteKey(trusted, sha256)];
+  try {
+    const signatures = memberSignatures(report, revocations);
+    return {
+      signedBy,
+      sent: reportedMessages(report, signedBy, signatures),
+      contradictions: findContradictions(report, signatures),
+    };
+  } catch (error) {
+    throw error instanceof SignatureError ? new InvalidProofError(`a member's statement is invalid: ${error.message}`) : error;
+  }
 }
 
 interface VerifiedEntry {

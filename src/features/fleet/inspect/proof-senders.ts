@@ -2,9 +2,11 @@
  * Attributes the messages in a verified proof (see `skein proof`) to the agents that sent them. Only a record that the sender's
  * own host signed counts, because a receiver could write any name into its copy. Does no I/O.
  */
-import type { Json } from '../../../core/kernel/index.ts';
+import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
 import type { Envelope } from '../../../core/protocol/index.ts';
+import { textHash } from '../keys/verify.ts';
 import { answerHash, type SectorReport } from '../mesh/sector-report.ts';
+import type { MemberSignature } from './proof-statements.ts';
 
 /** A record in a verified commit. */
 export interface SignedRecord {
@@ -40,6 +42,8 @@ export interface SentMessage {
   readonly toPartitions: readonly number[];
   /** The address to which a shard sent it. */
   readonly to?: string;
+  /** The member's own signatures of its commit, or of its answers in this gather. Absent if it has no key. */
+  readonly memberSignatures?: readonly MemberSignature[];
 }
 
 /**
@@ -57,10 +61,18 @@ export function sentMessages(records: readonly SignedRecord[]): SentMessage[] {
   }));
 }
 
-export function reportedMessages({ time, kind, id, type, salt, members }: SectorReport, signedBy: string): SentMessage[] {
+export function reportedMessages(
+  { time, kind, id, type, salt, members }: SectorReport,
+  signedBy: string,
+  signatures: ReadonlyMap<string, readonly MemberSignature[]>,
+): SentMessage[] {
   return Object.entries(members).flatMap(([value, names]) => {
     const data = kind === 'answer' ? { salt, sha256: value } : value;
-    return names.map((agent) => ({ time, agent, kind, id, type, data, signedBy, toPartitions: [] }));
+    return names.map((agent) => {
+      // Of the outcomes, a member signs only a commit.
+      const memberSignatures = kind === 'answer' || value === 'committed' ? signatures.get(agent) : undefined;
+      return { time, agent, kind, id, type, data, signedBy, toPartitions: [], ...(memberSignatures && { memberSignatures }) };
+    });
   });
 }
 
@@ -70,6 +82,18 @@ export function reportedMessages({ time, kind, id, type, salt, members }: Sector
  */
 export function matchesAnswer({ kind, data }: SentMessage, answer: Json): boolean {
   return kind === 'answer' && answerHash(asFields(data)['salt'] as string, answer) === asFields(data)['sha256'];
+}
+
+/**
+ * Keeps only the member's signatures that cover `answer`. They cover a text, so `json`, the caller's spelling of the answer, is
+ * tried besides the usual ones.
+ */
+export function withSignaturesOf(message: SentMessage, answer: Json, json: string): SentMessage {
+  const spellings = [canonicalJson(answer), JSON.stringify(answer), json];
+  const memberSignatures = message.memberSignatures?.filter(({ answer: signed }) =>
+    spellings.some((text) => signed !== undefined && textHash(signed.salt, text) === signed.sha256),
+  );
+  return { ...message, ...(memberSignatures && { memberSignatures }) };
 }
 
 /**

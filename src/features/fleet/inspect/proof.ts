@@ -17,7 +17,7 @@ import { recordBlobRefs } from '../../../runtime/embedded/store/journal-check.ts
 import { type JournalPartContent, digestId, journalParts } from '../../../runtime/embedded/store/journal-parts.ts';
 import type { JournalRow } from '../../../runtime/embedded/store/journal-rows.ts';
 import type { EntryProof } from '../../../runtime/embedded/store/proof.ts';
-import { reportKey, type SignedReport } from '../mesh/sector-report.ts';
+import { reportKey, type SectorReport, type SignedReport } from '../mesh/sector-report.ts';
 import { idsOfContent, idsOfEntry } from '../users/ownership.ts';
 import { Facts } from './facts.ts';
 import type { FleetSource, PartitionReader, StoredOutline } from './source.ts';
@@ -39,6 +39,8 @@ export interface MessageProof {
   readonly commits: { readonly entry: EntryProof; readonly parts: readonly (string | readonly [salt: string, text: string])[] }[];
   /** Signed reports of what the mesh's members answered or did. */
   readonly reports: SignedReport[];
+  /** The members' keys in the reports that have since been revoked, according to the ledger. */
+  readonly revocations?: readonly { readonly key: string; readonly at: number }[];
   /** The name of the shard whose commits these are. A verifier checks it against the name of the signed ledger. */
   readonly shard?: string;
   /** Large payloads by their SHA-256, in base 64. */
@@ -74,7 +76,31 @@ export async function proveMessage(
   if (!isMessage && !hasReports) return null;
   if (isMessage && facts.messages.size + facts.envelopes.size === 0)
     proof.missing.push('its inputs and results were erased or pruned');
-  return { ...proof, keys: [...new Set(proof.keys)], missing: [...new Set(proof.missing)] };
+  const revocations = await findRevocations(proof.reports, source);
+  return {
+    ...proof,
+    ...(revocations.length > 0 && { revocations }),
+    keys: [...new Set(proof.keys)],
+    missing: [...new Set(proof.missing)],
+  };
+}
+
+/** Finds the ledger entries that revoke the keys with which members have signed. */
+async function findRevocations(
+  reports: readonly SignedReport[],
+  { partitions }: FleetSource,
+): Promise<NonNullable<MessageProof['revocations']>> {
+  const keys = new Set(
+    reports.flatMap(({ text }) => ((JSON.parse(text) as SectorReport).statements ?? []).map(({ key }) => key)),
+  );
+  const revoked = new Map<string, number>();
+  for (const partition of partitions)
+    for (const { body } of (await readAllMentions(partition, Array.from(keys, reportKey))).entries) {
+      const text = body === null ? '{}' : Buffer.from(body).toString();
+      const { event, public_key: key, at } = JSON.parse(text) as { event?: string; public_key: string; at: number };
+      if (event === 'revoked' && keys.has(key)) revoked.set(key, at);
+    }
+  return Array.from(revoked, ([key, at]) => ({ key, at }));
 }
 
 async function addPartition(

@@ -5,6 +5,8 @@ import { type PresentedKey, ROTATIONS_MAX, type SignedStatement, type Statement,
 
 const ROTATE_AFTER_MS = 30 * 86_400_000;
 
+let lastChange: Promise<unknown> = Promise.resolve();
+
 type PrivateKey = Parameters<typeof crypto.subtle.sign>[1];
 
 /** The stored form. A rotation replaces it in one write, so a crash leaves either the old key or the new one with its proof. */
@@ -39,7 +41,7 @@ export class SigningKey {
   static async open(storage?: KeyStorage): Promise<SigningKey> {
     if (storage === undefined) return SigningKey.#parse(JSON.stringify(await generate()), null);
     const stored = openKeyStorage(storage);
-    if ((await stored.read()) === null) await stored.create(JSON.stringify(await generate()));
+    await exclusively(async () => (await stored.read()) ?? stored.create(JSON.stringify(await generate())));
     return SigningKey.#parse(await stored.read(), stored);
   }
 
@@ -65,11 +67,20 @@ export class SigningKey {
 
   /** Returns the key that is stored now. Another process that shares the storage may have rotated it. */
   async reload(): Promise<SigningKey> {
-    return this.#stored === null ? this : SigningKey.#parse(await this.#stored.read(), this.#stored);
+    const text = (await this.#stored?.read()) ?? null;
+    return text === null ? this : SigningKey.#parse(text, this.#stored);
   }
 
   /** Generates the next key, signs its public key with this one, and stores both. The fleet learns of it at its first use. */
-  async rotate(): Promise<SigningKey> {
+  rotate(): Promise<SigningKey> {
+    return exclusively(async () => {
+      // A key must not get two successors, because the fleet would accept only one of them.
+      const stored = await this.reload();
+      return stored.publicKey === this.publicKey ? this.#rotate() : stored;
+    });
+  }
+
+  async #rotate(): Promise<SigningKey> {
     const next = await generate();
     const rotation = await this.sign({ type: 'rotation', next: next.publicKey });
     const text = JSON.stringify({ ...next, rotations: [...this.#record.rotations, rotation].slice(-ROTATIONS_MAX) });
@@ -93,6 +104,18 @@ export class SigningKey {
 export async function saltedHash(salt: string, text: string): Promise<string> {
   const bytes = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(salt + text)));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
+/** Runs one change of a stored key at a time: in this process and, in a browser, in all tabs. */
+function exclusively<T>(change: () => Promise<T>): Promise<T> {
+  const { navigator, process } = globalThis as {
+    readonly navigator?: { readonly locks?: { request(name: string, run: () => Promise<T>): Promise<T> } };
+    readonly process?: unknown;
+  };
+  const locks = process === undefined ? navigator?.locks : undefined;
+  const done = lastChange.then(() => locks?.request('skein-member-key', change) ?? change());
+  lastChange = done.catch(() => {});
+  return done;
 }
 
 async function generate(): Promise<KeyRecord> {

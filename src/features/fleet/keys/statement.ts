@@ -17,6 +17,9 @@ export interface SigningContext {
   readonly digest: string;
 }
 
+/** The fields that a request has in addition, for a signer. */
+export type RequestFields = Pick<SigningContext, 'fleet' | 'salt' | 'digest'>;
+
 export interface AnswersStatement extends SigningContext {
   readonly type: 'answers';
   readonly answers: readonly (readonly [call: number, member: string, sha256: string])[];

@@ -175,27 +175,29 @@ export class MeshAccounts {
    * reports.
    */
   attest(replied: MemberReplies): void {
-    if (replied.replies.length === 0) return;
+    if (replied.replies.length === 0 && replied.contradicted === undefined) return;
     this.#writes.add(
-      storeReport(this.#fleet.name, this.#place, replied).then(
-        ({ entry, blob }) => this.#write(replied.id, entry, blob),
-        (error: unknown) => this.#warn(`the members' replies in ${replied.id} were not signed: ${errorMessage(error)}`),
+      this.store(replied).catch((error: unknown) =>
+        this.#warn(`the members' replies in ${replied.id} were not signed: ${errorMessage(error)}`),
       ),
     );
   }
 
-  /** Wraps a gather's targets so that their answers are passed to `attest` when the gather ends. */
-  attestGather({ id, type }: GatherRequest, targets: readonly GatherTarget[], ended: AbortSignal): GatherTarget[] {
-    const replies: [string, Json][] = [];
-    ended.addEventListener('abort', () => this.attest({ id, type, kind: 'answer', replies }));
-    return targets.map((target) => ({
-      ...target,
-      async call(signal) {
-        const answer = await target.call(signal);
-        replies.push([target.name, answer as Json]);
-        return answer;
-      },
-    }));
+  /** Like `attest`, but resolves once the report is durable, and rejects if it cannot be stored. */
+  async store(replied: MemberReplies): Promise<void> {
+    await this.#sendCharge(replied.id, await storeReport(this.#fleet.name, this.#place, replied));
+  }
+
+  /** Writes a ledger entry that belongs to no operation. Resolves with whether it is durable. */
+  record(entry: Json, idempotencyKey: string): Promise<boolean> {
+    const writing = this.#write('', entry, idempotencyKey);
+    this.#writes.add(writing);
+    return writing;
+  }
+
+  /** Makes `written` wait for other work too. */
+  track(work: Promise<unknown>): void {
+    this.#writes.add(work);
   }
 
   #span(kind: string, id: string, type: string, parent: TraceContext = {}): Span | null {
@@ -204,11 +206,13 @@ export class MeshAccounts {
     return span;
   }
 
-  async #write(id: string, entry: Json, blob?: Json): Promise<void> {
+  async #write(id: string, entry: Json, idempotencyKey?: string): Promise<boolean> {
     try {
-      await this.#sendCharge(id, { entry, ...(blob !== undefined && { blob }) });
+      await this.#sendCharge(id, { entry }, idempotencyKey);
+      return true;
     } catch (error) {
       this.#warn(`${JSON.stringify(entry)} was not recorded: ${errorMessage(error)}`);
+      return false;
     }
   }
 

@@ -11,7 +11,7 @@ import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import type { GatherMethod } from './gather-method.ts';
 import { aContractType, anyLabels } from './member-lines.ts';
-import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember } from './types.ts';
+import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 
@@ -25,6 +25,7 @@ export type MeshRequest = { readonly op: 'mesh' } & (
   | { readonly do: 'members' }
   | { readonly do: 'status' }
   | { readonly do: 'quarantine'; readonly members: readonly string[] }
+  | { readonly do: 'revoke'; readonly targets: readonly string[] }
   | { readonly do: 'heal'; readonly members?: readonly string[] | undefined }
 );
 
@@ -127,6 +128,10 @@ export function meshFromTransport(
     async quarantine(members) {
       checkArgument('quarantine', 'members', members, someNames);
       return (await send({ op: 'mesh', do: 'quarantine', members })) as readonly string[];
+    },
+    async revoke(targets) {
+      checkArgument('revoke', 'targets', targets, someNames);
+      return (await send({ op: 'mesh', do: 'revoke', targets })) as readonly RevokedKey[];
     },
     async heal(members) {
       checkArgument('heal', 'members', members, is.optional(someNames));

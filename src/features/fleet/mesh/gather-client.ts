@@ -56,10 +56,16 @@ export async function remoteTargets(
   if (opened === null || ended.aborted) return []; // an unused session expires by itself
   const session = new RemoteSession(exchange, opened.address, ended);
   ended.addEventListener('abort', () => cleanups.add(session.close()));
-  return opened.members.map((member, index) => ({ ...member, call: (signal) => session.call(index, signal) }));
+  return opened.members.map((member, index) => ({
+    ...member,
+    call: (signal) => session.call(index, signal),
+    onInvalid: () => void session.invalid.push(index),
+  }));
 }
 
 class RemoteSession {
+  /** The indexes of the members whose answers were invalid. */
+  readonly invalid: number[] = [];
   readonly #exchange: GatherExchange;
   readonly #address: SessionAddress;
   readonly #ended: AbortSignal;
@@ -93,7 +99,7 @@ class RemoteSession {
   }
 
   close(): Promise<unknown> {
-    return this.#request({ do: 'close' }, AbortSignal.timeout(CLEANUP_MS));
+    return this.#request({ do: 'close', invalid: this.invalid }, AbortSignal.timeout(CLEANUP_MS));
   }
 
   #wake(): void {

@@ -2,10 +2,11 @@
  * Makes the members that have joined this node from other processes targets of a gather (a scatter-gather request), subject to
  * their circuit breakers and the fleet's budgets.
  */
-import { type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { InvalidDataError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { invite } from '../../mesh/gather/options.ts';
+import type { SignedStatement } from '../keys/statement.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { AnsweredCall, Answerers } from './answerers.ts';
 import { acceptAnswer } from './gather-method.ts';
@@ -14,7 +15,7 @@ import type { MeshHealth } from '../../mesh/core/index.ts';
 /**
  * Returns the targets. Circuit breakers apply only to a gather with a priority, which is when `admission` is present. A half-open
  * breaker admits only the lead of a cluster, as a probe. `calls` collects the outcomes that update the breakers when the gather
- * ends.
+ * ends. The members' answers are then also judged, and stored in a signed report.
  */
 export async function joinedTargets(
   joined: Answerers,
@@ -30,16 +31,32 @@ export async function joinedTargets(
   const calls: AnsweredCall[] | undefined = admission && [];
   if (calls !== undefined) ended.addEventListener('abort', () => calls.length > 0 && joined.record(calls));
   let refusal: (() => string | null) | undefined;
+  const [isValid, statements] = [new Map<string, boolean>(), new Set<SignedStatement>()];
+  const replies: [string, Json][] = [];
+  ended.addEventListener('abort', () => {
+    accounts.track(joined.judge(type, isValid));
+    accounts.attest({ id, type, kind: 'answer', replies, statements: [...statements] });
+  });
   return members.map((member) => ({
     name: member.name,
     node: member.node,
     labels: member.labels,
     idempotent: member.idempotent,
+    onInvalid: () => void isValid.set(member.name, false),
     async call(signal) {
       const reason = (refusal ??= accounts.watch(id, ended))();
       if (reason !== null) throw new Error(reason);
       try {
-        return acceptAnswer(await joined.call(member, type, data as Json, { id, signal, calls }), member.name, contract);
+        const value = await joined.call(member, type, data as Json, { id, signal, calls, statements });
+        try {
+          const answer = acceptAnswer(value, member.name, contract);
+          if (!isValid.has(member.name)) isValid.set(member.name, true);
+          replies.push([member.name, answer as Json]);
+          return answer;
+        } catch (error) {
+          if (error instanceof InvalidDataError) isValid.set(member.name, false);
+          throw error;
+        }
       } finally {
         await accounts.reports.pending(id);
       }

@@ -34,8 +34,10 @@ export class GatherSession {
   async answer(request: SessionRequest): Promise<readonly CallOutcome[] | null> {
     this.#expiry.refresh();
     if (request.do === 'read') return this.#outcomesAfter(request.after);
-    if (request.do === 'close') this.close();
-    else {
+    if (request.do === 'close') {
+      for (const member of request.invalid ?? []) this.#targets[member]?.onInvalid?.();
+      this.close();
+    } else {
       for (const [i, member] of request.calls.entries())
         if (request.first + i >= this.#nextCallNumber) this.#call(request.first + i, member);
       for (const call of request.aborts) {

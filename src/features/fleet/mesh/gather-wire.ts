@@ -17,7 +17,8 @@ export type SessionRequest =
   | { readonly do: 'call'; readonly first: number; readonly calls: readonly number[]; readonly aborts: readonly number[] }
   /** Long-polls for the outcomes after the first `after`. It answers as soon as there is one, or after a short timeout. */
   | { readonly do: 'read'; readonly after: number }
-  | { readonly do: 'close' };
+  /** `invalid` has the indexes of the members whose answers violate the caller's contract. */
+  | { readonly do: 'close'; readonly invalid?: readonly number[] };
 
 export interface SessionAddress {
   readonly session: string;

@@ -156,10 +156,9 @@ export class FleetGathers {
       joinedTargets(joined, accounts, request, contract, ended),
       isLocal ? [] : this.#targetsOnOtherNodes(request, ended),
     ]);
-    const localTargets = accounts.attestGather(request, joinedMembers, ended);
-    if (isLocal) return localTargets;
+    if (isLocal) return joinedMembers;
     const agentTargets = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
-    const targets = [...agentTargets, ...localTargets, ...remoteMembers];
+    const targets = [...agentTargets, ...joinedMembers, ...remoteMembers];
     // While the mesh is degraded, it admits only gathers that are important or small enough.
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     return accounts.observeGather(request, targets, ended);

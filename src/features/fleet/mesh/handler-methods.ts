@@ -13,6 +13,7 @@ import type { Agent, AgentContext } from '../../flow/index.ts';
 import { agent, NonRetryableError } from '../../flow/open.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
+import type { ExternalResult } from '../keys/signed-results.ts';
 import { handlerOperationId } from '../names.ts';
 import { ACT_RULES, CASCADE_RULES } from './api.ts';
 import type { ActResult, CascadeResult } from './types.ts';
@@ -48,6 +49,8 @@ export interface HandlerMesh {
   run(operation: HandlerOperation, signal: AbortSignal): Promise<unknown>;
   /** Cancels whatever earlier calls of `run` have left unfinished for this operation. */
   abort(operation: HandlerOperation): Promise<void>;
+  /** Checks the result of an external agent against its key, and stores its signature. Absent in a simulation. */
+  acceptResult?(result: ExternalResult): Promise<void>;
 }
 
 const MeshCall: Contract<Request> = defineContract(
@@ -67,6 +70,12 @@ const MeshCall: Contract<Request> = defineContract(
  * message, so the gather looks it up here to validate answers.
  */
 export const gatheredContracts: Map<string, Contract> = new Map();
+
+/** The fleet in which an agent runs, for the handlers of external agents. */
+export const agentFleets: WeakMap<
+  AgentContext['runtime'],
+  { readonly fleet: string; readonly partition: number; readonly mesh: HandlerMesh }
+> = new WeakMap();
 
 const RULES = {
   act: handlerOptionRules(ACT_RULES),

@@ -24,6 +24,9 @@ import type { Telemetry } from '../../../core/ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
+import type { KeyRegistry } from '../keys/registry.ts';
+import { SectorKeys } from '../keys/sector-keys.ts';
+import type { MeshAccounts } from './accounts.ts';
 import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
 import type { Answerers } from './answerers.ts';
@@ -35,7 +38,6 @@ import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from '.
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
-import type { MemberReplies } from './sector-report.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
@@ -48,8 +50,6 @@ export interface MeshNodeOptions {
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
-  /** Receives the outcomes of this node's members in an action, to be signed and stored. */
-  readonly attest?: (replied: MemberReplies) => void;
 }
 
 type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health'>>;
@@ -66,7 +66,8 @@ export class MeshNode implements Sector {
   readonly labels: Sector['labels'];
   readonly agents: readonly string[];
   readonly warn: Sector['warn'];
-  readonly spending: Sector['spending'];
+  readonly spending: MeshAccounts;
+  readonly keys: SectorKeys;
   readonly #options: MeshNodeOptions;
   readonly #coordinator: Coordinator;
   readonly #driver: Driver<protocol.CoordinatorInput, protocol.CoordinatorEffect>;
@@ -82,7 +83,7 @@ export class MeshNode implements Sector {
   #lastId = 0;
   #closedError: ClosedError | null = null;
 
-  constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: Sector['spending']) {
+  constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: MeshAccounts, registry: KeyRegistry) {
     const { definition, home, link } = options;
     this.#options = options;
     this.warn = warn;
@@ -96,8 +97,17 @@ export class MeshNode implements Sector {
       node: link?.node ?? 'local',
       hasRoot: link !== undefined,
       redactReason,
+      screen: (host, name) => this.keys.screen(this.#hosts.get(host)?.holder, name),
     });
     this.#driver = new Driver(this.#coordinator, this.clock, (effect) => this.#perform(effect));
+    this.keys = new SectorKeys(registry, {
+      fleet: definition.name,
+      accounts: spending,
+      warn,
+      handle: (input) => this.#driver.handle(input),
+      holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
+      findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
+    });
   }
 
   /** Resolves once the acting agents of this node are members. */
@@ -194,7 +204,13 @@ export class MeshNode implements Sector {
     const { definition, link } = this.#options;
     const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
     const others = (await this.#survey({})).members.map((info) => publicMember(info, link !== undefined));
-    return [...handling, ...others].toSorted(byName);
+    await this.keys.registry.refresh().catch(() => {}); // the members can be listed during an outage of the database
+    const { state } = this.keys.registry;
+    const withKey = (member: MeshMember): MeshMember => {
+      const key = state.names.get(member.name)?.key;
+      return key === undefined || state.ended.has(key) ? member : { ...member, key };
+    };
+    return [...handling, ...others].map(withKey).toSorted(byName);
   }
 
   /** Heals or quarantines members. Resolves with the names of those whose state has changed. */
@@ -207,11 +223,21 @@ export class MeshNode implements Sector {
         `the ${how} is in force, but ${failed.name} could not store it and keeps trying: ${failed.storeError}`,
       );
     // `absent` lists quarantined members that are not connected at the moment.
-    return [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)].toSorted();
+    const changed = [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)];
+    const shared = how === 'heal' ? await this.keys.registry.heal(names && [...names, ...changed]) : [];
+    return [...changed, ...shared.filter((name) => !changed.includes(name))].toSorted();
   }
 
   async status(): Promise<protocol.MeshHealth> {
-    const { members, sectors = [] } = await this.#survey({}, { health: true });
+    const { members, sectors: reported = [] } = await this.#survey({}, { health: true });
+    // A quarantine in the key registry belongs to no sector, so the members that are not connected are listed under this one.
+    const shared = this.keys.registry.quarantined();
+    const connected = new Set(shared.length === 0 ? [] : await this.keys.findConnected(shared));
+    const sectors = reported.map((sector) =>
+      sector.name === `sector/${this.#options.link?.node ?? 'local'}` && shared.length > 0
+        ? { ...sector, absent: [...new Set([...(sector.absent ?? []), ...shared.filter((name) => !connected.has(name))])] }
+        : sector,
+    );
     const conflicts = members
       .flatMap(({ conflict }) => conflict ?? [])
       .toSorted((a, b) => b.priority - a.priority || a.at - b.at);
@@ -223,6 +249,9 @@ export class MeshNode implements Sector {
    * `record` tells the coordinator which calls succeeded or failed.
    */
   readonly answerers: Answerers = {
+    judge: async (type, answers) => {
+      for (const [name, isValid] of answers) this.keys.judge(name, type, isValid);
+    },
     record: (calls) => this.#driver.handle({ type: 'answered', calls }),
     list: async (type, selector) => {
       const connections = new Map([...this.#connections].map((one) => [one.id, one]));
@@ -305,7 +334,13 @@ export class MeshNode implements Sector {
       case 'quarantined':
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':
-        return this.#options.attest?.({ id: effect.id, type: effect.action, kind: 'outcome', replies: effect.outcomes });
+        return this.spending.attest({
+          id: effect.id,
+          type: effect.action,
+          kind: 'outcome',
+          replies: effect.outcomes,
+          statements: this.keys.takeCommits(effect.id),
+        });
       case 'tripped':
         return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
       case 'store-sector':

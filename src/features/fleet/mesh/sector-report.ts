@@ -14,6 +14,7 @@ import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import { signerBeside } from '../../../runtime/embedded/store/host-key.ts';
 import { ledgerOrigin } from '../../../runtime/embedded/store/partition.ts';
 import type { ClusterNode } from '../cluster/types.ts';
+import type { SignedStatement } from '../keys/statement.ts';
 import { operationCaller, partitionDirectory } from '../names.ts';
 
 /** How long a report waits for an unavailable database. */
@@ -31,6 +32,10 @@ export interface SectorReport {
   readonly salt: string;
   /** The members' names, grouped by what they replied: by their outcome in an action, or by the `answerHash` of their answer. */
   readonly members: Readonly<Record<string, readonly string[]>>;
+  /** What members have signed with their own keys. The node thereby states that those were their keys. */
+  readonly statements?: readonly SignedStatement[];
+  /** The members of which `statements` has two different answers to one call. */
+  readonly contradicted?: readonly string[];
 }
 
 export interface SignedReport {
@@ -40,7 +45,7 @@ export interface SignedReport {
   readonly signature: string;
 }
 
-export interface MemberReplies extends Pick<SectorReport, 'id' | 'type' | 'kind'> {
+export interface MemberReplies extends Pick<SectorReport, 'id' | 'type' | 'kind' | 'statements' | 'contradicted'> {
   readonly replies: readonly (readonly [member: string, value: Json])[];
 }
 
@@ -54,14 +59,15 @@ export interface ReportPlace {
 export async function storeReport(
   fleet: string,
   place: ReportPlace,
-  { replies, ...operation }: MemberReplies,
+  { replies, statements = [], ...operation }: MemberReplies,
 ): Promise<{ entry: Json; blob: Json }> {
   const { signer, blobs } = await openSignerAndBlobs(fleet, place);
   const [salt, node] = [randomUUID(), place.cluster?.name ?? null];
   const members: Record<string, string[]> = {};
   for (const [name, value] of replies)
     (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= []).push(name);
-  const text = JSON.stringify({ fleet, node, ...operation, time: Date.now(), salt, members } satisfies SectorReport);
+  const signed = statements.length === 0 ? {} : { statements };
+  const text = JSON.stringify({ fleet, node, ...operation, time: Date.now(), salt, members, ...signed } satisfies SectorReport);
   const signature = Buffer.from(signer.sign(signedBytes(text))).toString('base64');
   const blob = await blobs.put(JSON.stringify({ text, key: noteKey(signer, sha256), signature } satisfies SignedReport));
   const caller = operationCaller(operation.id)?.message ?? null;
@@ -73,7 +79,7 @@ export async function storeReport(
   };
 }
 
-/** Converts an operation's id to the form of a message id, which the index of the ledger can look up. */
+/** Converts an operation's id or a member's key to the form of a message id, which the index of the ledger can look up. */
 export function reportKey(id: string): string {
   return hash('sha256', id).slice(0, 32);
 }

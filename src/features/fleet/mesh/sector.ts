@@ -3,6 +3,7 @@
  * the coordinated actions of a group of members: the instances of an agent, or the members of a joined process.
  */
 import type { Frame } from '../../mesh/core/index.ts';
+import type { KeyHolder, SectorKeys } from '../keys/sector-keys.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
 import type { SpendBatch, SpendReports } from './spend-reports.ts';
@@ -10,6 +11,7 @@ import type { SpendBatch, SpendReports } from './spend-reports.ts';
 export interface Sector {
   readonly clock: MeshClock;
   readonly guard: MemberGuard;
+  readonly keys: SectorKeys;
   /** The node's labels. */
   readonly labels: Readonly<Record<string, string>>;
   /** The names of the fleet's agents. */
@@ -22,6 +24,8 @@ export interface Sector {
 }
 
 export interface AttachedHost {
+  /** Present if the members are in another process. */
+  readonly holder?: KeyHolder;
   receive(frame: Frame): void;
   /** Called when the coordinator has removed the host because it sent an invalid frame. */
   dropped(reason: string): void;

@@ -26,12 +26,15 @@ import type { FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller } from '../names.ts';
 import type { MeshAccounts } from './accounts.ts';
+import type { KeyRegistry, RegistryCluster } from '../keys/registry.ts';
+import type { ExternalResult } from '../keys/signed-results.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends MeshNodeOptions, Pick<FleetGathersOptions, 'cluster'> {
+export interface MeshServiceOptions extends MeshNodeOptions {
+  readonly cluster?: (FleetGathersOptions['cluster'] & RegistryCluster) | undefined;
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
@@ -45,6 +48,7 @@ export class MeshService implements HandlerMesh {
   readonly #admitting = new Map<string, AbortController>();
   #node: Promise<MeshNode> | null = null;
   #accounts: Promise<MeshAccounts> | null = null;
+  #registry: Promise<KeyRegistry> | null = null;
   #stopListening: (() => void) | null = null;
   #isDraining = false;
   #closing: Promise<void> | null = null;
@@ -58,6 +62,7 @@ export class MeshService implements HandlerMesh {
       accounts: () => this.#openAccounts(),
       health: async () => (await this.#ensureStarted()).status(),
       joined: {
+        judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
         list: async (...args) => (await this.#node)?.answerers.list(...args) ?? [],
         call: async (...args) => (await this.#ensureStarted()).answerers.call(...args),
@@ -93,6 +98,11 @@ export class MeshService implements HandlerMesh {
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
   async answer(incoming: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
+    if (incoming.do === 'revoke') {
+      const revoked = await (await this.#openRegistry()).revoke(incoming.targets);
+      await (await this.#openAccounts()).written();
+      return revoked;
+    }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
     if (incoming.do === 'members') return node.members();
     if (incoming.do === 'status') return node.status();
@@ -137,6 +147,15 @@ export class MeshService implements HandlerMesh {
     for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
   }
 
+  async acceptResult(result: ExternalResult): Promise<void> {
+    const [{ acceptResult }, registry, accounts] = await Promise.all([
+      import('../keys/signed-results.ts'),
+      this.#openRegistry(),
+      this.#openAccounts(),
+    ]);
+    return acceptResult(registry, accounts, this.#options.cluster?.name, result);
+  }
+
   /** Starts no more operations, and waits for those that were started here. */
   async drain(timeoutMs: number): Promise<void> {
     this.#isDraining = true;
@@ -158,6 +177,7 @@ export class MeshService implements HandlerMesh {
       const node = await this.#node?.catch(() => null);
       await waitAtMost(ABORT_MS, (await node?.close())?.aborted);
       await (await this.#accounts)?.written();
+      await (await this.#registry?.catch(() => null))?.close();
     })());
   }
 
@@ -183,6 +203,18 @@ export class MeshService implements HandlerMesh {
     ));
   }
 
+  #openRegistry(): Promise<KeyRegistry> {
+    const open = async (): Promise<KeyRegistry> => {
+      const [{ KeyRegistry }, accounts] = await Promise.all([import('../keys/registry.ts'), this.#openAccounts()]);
+      if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+      return KeyRegistry.open({ ...this.#options, record: accounts.record.bind(accounts) });
+    };
+    return (this.#registry ??= open().catch((error: unknown) => {
+      this.#registry = null;
+      throw error;
+    }));
+  }
+
   readonly #warn = (detail: string): void => {
     const { onEvent } = this.#options;
     if (onEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
@@ -204,8 +236,8 @@ export class MeshService implements HandlerMesh {
 
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
-    const options = { ...this.#options, attest: accounts.attest.bind(accounts) };
-    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts);
+    const registry = await this.#openRegistry();
+    const node = new (await import('./node.ts')).MeshNode(this.#options, this.#warn, accounts, registry);
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();

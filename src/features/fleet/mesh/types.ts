@@ -51,8 +51,25 @@ export interface FleetMesh {
    * quarantined.
    */
   quarantine(members: readonly string[]): Promise<readonly string[]>;
+  /**
+   * Revokes the keys of these members or external agents, or these public keys, for good. Every member of such a key is
+   * disconnected, and needs a new key and a new token.
+   *
+   * @throws SkeinError with the code `not-found` if a name has no key. Nothing is revoked then.
+   */
+  revoke(targets: readonly string[]): Promise<readonly RevokedKey[]>;
   /** The operating mode of the mesh, the health of each sector, and the unresolved conflicts that members have reported. */
   status(): Promise<MeshHealth>;
+}
+
+/** A key that `FleetMesh.revoke` has revoked, now or earlier. */
+export interface RevokedKey {
+  /** The public key, in base 64. */
+  readonly key: string;
+  /** The names that it was registered for. */
+  readonly members: readonly string[];
+  /** In milliseconds since the epoch. */
+  readonly revokedAt: number;
 }
 
 /** A member as `FleetMesh.members` lists it. A measurement is null until there is one. */
@@ -68,6 +85,8 @@ export interface MeshMember {
   readonly node: string | null;
   /** A quarantined member takes part in no new action or gather until `heal` releases it. */
   readonly state: 'up' | 'quarantined';
+  /** The public key that it signs with, in base 64. Absent if it has none. */
+  readonly key?: string;
   /** Why it is quarantined. */
   readonly reason?: string;
   /**

@@ -4,7 +4,7 @@
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import { copyJson, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import { checkMessageProof } from '../../../features/fleet/inspect/proof-check.ts';
-import { matchesAnswer } from '../../../features/fleet/inspect/proof-senders.ts';
+import { matchesAnswer, type SentMessage, withSignaturesOf } from '../../../features/fleet/inspect/proof-senders.ts';
 import { proveHistory } from '../../../operations/history.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -43,11 +43,16 @@ export async function proofCommand(flags: Parsed, surface: Surface): Promise<Exi
   return proof.missing.length === 0 ? 0 : 1;
 }
 
-function readExpectedAnswer(flags: Parsed): Json | undefined {
+interface ExpectedAnswer {
+  readonly text: string;
+  readonly value: Json;
+}
+
+function readExpectedAnswer(flags: Parsed): ExpectedAnswer | undefined {
   const text = flags.text('answer');
   if (text === null) return undefined;
   try {
-    return copyJson(parseExactJson(text), 'the value');
+    return { text, value: copyJson(parseExactJson(text), 'the value') };
   } catch (error) {
     throw failure('usage', `--answer is not JSON: ${errorMessage(error)}`, `write a string as '"yes"'`);
   }
@@ -64,12 +69,17 @@ function checkProof(
   proof: string,
   keys: string | null,
   sender: string | null,
-  answer: Json | undefined,
+  answer: ExpectedAnswer | undefined,
   hasDetails: boolean,
 ): Reply {
   const verdict = checkMessageProof(proof, keys);
   const fromSender = verdict.sound ? verdict.sent.filter(({ agent }) => sender === null || agent === sender) : [];
-  const sent = fromSender.filter((one) => answer === undefined || matchesAnswer(one, answer));
+  const sent =
+    answer === undefined
+      ? fromSender
+      : fromSender
+          .filter((one) => matchesAnswer(one, answer.value))
+          .map((one) => withSignaturesOf(one, answer.value, answer.text));
   const lacksSender = sender !== null && sent.length === 0;
   const text: Reply['text'] = (style) => {
     if (!verdict.sound) return [style.paint('alarm', `the proof does not hold: ${clean(verdict.finding)}`)];
@@ -78,7 +88,12 @@ function checkProof(
         ? []
         : [`ignored ${plural(verdict.untrustedReports, 'sector report')} that no known key signed`];
     const lacking = answer === undefined ? `nothing that ${sender} sent` : `no such answer of ${sender}`;
-    if (lacksSender) return [style.paint('alarm', `the proof holds, but shows ${clean(lacking)}`), ...ignored];
+    const contradictions = (verdict.contradictions ?? [])
+      .filter(({ agent }) => sender === null || agent === sender)
+      .map(({ agent, id, key }) =>
+        style.paint('alarm', clean(`${agent} signed two different answers to one call of ${id}, with ${key}`)),
+      );
+    if (lacksSender) return [style.paint('alarm', `the proof holds, but shows ${clean(lacking)}`), ...contradictions, ...ignored];
     // A proof of a shard or of mesh members has only what they sent.
     const summary = sender === null && !hasDetails ? summarizeFacts(verdict.facts) : [];
     return [
@@ -88,11 +103,13 @@ function checkProof(
           `${iso(time)}  ${clean(`${kind}  ${key === null ? '' : `${key}  `}${JSON.stringify(value)}`)}`,
       ),
       ...(summary.length === 0 ? sent : sent.filter(({ kind }) => kind === 'answer' || kind === 'outcome')).flatMap(
-        ({ time, agent, kind, id, type, data, signedBy }) => [
+        ({ time, agent, kind, id, type, data, signedBy, memberSignatures }) => [
           `${iso(time)}  ${clean(`${agent} ${ACTION_LABELS[kind]}${type === null ? '' : ` ${type}`} ${id}  ${JSON.stringify(data)}`)}`,
+          ...describeSignatures(memberSignatures),
           style.paint('dim', `  its host signed with ${clean(signedBy)}`),
         ],
       ),
+      ...contradictions,
       ...ignored,
       ...(summary.length === 0
         ? []
@@ -109,4 +126,13 @@ function checkProof(
     text,
     exit: verdict.sound && !lacksSender ? 0 : 1,
   };
+}
+
+function describeSignatures(signatures: SentMessage['memberSignatures']): string[] {
+  if (signatures?.length === 0) return ['  its own signature is for another text: give --answer exactly as the member wrote it'];
+  const lines = (signatures ?? []).map(
+    ({ key, revokedAt }) =>
+      `  it signed with its own key ${key}${revokedAt === undefined ? '' : `, which was revoked later, at ${iso(revokedAt)}`}`,
+  );
+  return [...new Set(lines)];
 }

@@ -148,6 +148,7 @@ const GATHER: Flags = {
 /** The flags that each subcommand for a fleet's members accepts. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
+  ['revoke', Object.keys(FLEET)],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
 ]);

@@ -27,7 +27,7 @@ function strategy(...own: readonly string[]): FlagType {
 export const MESH: Commands = {
   mesh: {
     usage:
-      '[status | members | act | gather | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
+      '[status | members | act | gather | revoke | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
     argumentsMax: 1000,
     summary: 'Start, stop and administer a mesh of agents',
     description: [
@@ -40,6 +40,7 @@ export const MESH: Commands = {
       ['members', "List a fleet's members, with the mesh's mode, breakers and conflicts"],
       ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
+      ['revoke <name | key>...', 'Revoke the key of a member or external agent for good, and disconnect its members'],
       ['up', 'Start a mesh in the foreground'],
       ['down', 'Stop the mesh'],
       ['freeze [target]', 'Accept no new work. For a fleet: quarantine a member, cluster or sector'],

@@ -1,5 +1,5 @@
 /**
- * `skein mesh members`, `skein heal`, `skein mesh freeze` and `skein mesh thaw` for the named members of a running fleet.
+ * `skein mesh members`, `skein heal`, `skein mesh freeze`, `thaw` and `revoke` for the named members of a running fleet.
  * Freezing *quarantines* a member, which is then not invited to actions or gathers until it is *healed* (or thawed). Each cluster
  * and sector of members also has a circuit breaker, which healing resets.
  */
@@ -79,6 +79,20 @@ export function changeMembers(
     emit(surface, json, { schema: 'skein.mesh-healed.v1', fleet, dryRun, healed }, () => [
       clean(healed.length === 0 ? nothingHealedText : healedText),
       ...(tripped === 0 ? [] : [`${dryRun ? 'would reset' : 'reset'} the breakers of ${plural(tripped, 'cluster')}`]),
+    ]);
+    return 0;
+  });
+}
+
+export function revokeKeys(targets: readonly string[], flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const revoked = await createMeshClient(connection).revoke(targets);
+    emit(surface, json, { schema: 'skein.mesh-revoked.v1', fleet: connection.fleet.name, revoked }, () => [
+      ...revoked.map(({ key, members }) => {
+        const names = members.length > ROWS_MAX ? `${members.length} members; --json lists them` : members.join(', ');
+        return clean(`revoked ${key}, the key of ${names || 'no member'}`);
+      }),
+      'to come back, a member needs a new key and a new token',
     ]);
     return 0;
   });

@@ -53,6 +53,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           kind: Type.Enum(['agent', 'joined']),
           node: Node,
           state: Type.Enum(['up', 'quarantined']),
+          key: Type.Optional(Type.String()),
           reason: Type.Optional(Type.String()),
           sector: Type.Optional(Type.String()),
           cluster: Type.Optional(Type.String()),
@@ -143,6 +144,19 @@ export const MEMBER_ROUTES: readonly Route[] = [
     response: Changed,
     handle: async ({ context, params, body }) => ({
       members: await createMeshClient(await context.fleet(params.fleet)).heal(body.members),
+    }),
+  }),
+  route({
+    id: 'revokeKeys',
+    method: 'POST',
+    path: '/fleets/:fleet/mesh/revoke',
+    summary: 'Revoke the keys of members or external agents, and disconnect those members',
+    role: 'operator',
+    params: FleetParams,
+    body: Type.Object({ targets: Type.Array(Type.String(), { minItems: 1, description: 'Names or public keys' }) }, closed),
+    response: Type.Object({ revoked: Type.Array(Type.Object({ key: Type.String(), members: Names, revokedAt: Type.Number() })) }),
+    handle: async ({ context, params, body }) => ({
+      revoked: await createMeshClient(await context.fleet(params.fleet)).revoke(body.targets),
     }),
   }),
   route({

@@ -85,6 +85,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return this.#sector.roster.select(selection).map((member) => this.#describe(member, now));
   }
 
+  /** The host of a connected member. */
+  hostOf(name: string): string | undefined {
+    return this.#sector.roster.select({ members: [name] })[0]?.host;
+  }
+
   handle(input: CoordinatorInput, now: number): void {
     switch (input.type) {
       case 'host-frame':
@@ -120,6 +125,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
         this.#sector.store.touch();
         return names.length > 0 ? emit({ type: 'tripped', names }) : undefined;
       }
+      case 'isolate':
+        this.#sector.roster.isolateName(input.name, { reason: input.reason });
+        return this.#sector.store.touch();
+      case 'shared-quarantine':
+        return this.#sector.roster.setSharedQuarantine(input.name, input.quarantine);
       case 'cancel':
         this.#remote?.requests.cancel(input.id);
         return this.#local?.requests.cancel(input.id);
@@ -259,7 +269,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     if (!isHostMessage(message)) return this.#dropHost(host, 'it sent an invalid message', now);
     if (message.type === 'join') {
       const [members, taken]: [string[], string[]] = [[], []];
-      for (const spec of message.members) (roster.join(host, spec) ? members : taken).push(spec.name);
+      for (const spec of message.members) {
+        const verdict = this.#options.screen?.(host, spec.name) ?? null;
+        const hasJoined = verdict !== 'refused' && roster.join(host, spec);
+        if (hasJoined && verdict !== null) roster.setSharedQuarantine(spec.name, verdict);
+        (hasJoined ? members : taken).push(spec.name);
+      }
       hosts.send(host, { type: 'joined', members, taken });
     } else if (message.type === 'leave') for (const name of message.members) roster.leave(host, name);
     else if (this.#runs.get(message.run)?.receive(host, message, now) === false)

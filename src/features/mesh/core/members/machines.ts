@@ -9,7 +9,16 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
-import type { ActRequest, ActResult, MemberSpec, OperationRecords, SectorRecord, SurveyAnswer, SurveyRequest } from './types.ts';
+import type {
+  ActRequest,
+  ActResult,
+  MemberSpec,
+  OperationRecords,
+  Quarantine,
+  SectorRecord,
+  SurveyAnswer,
+  SurveyRequest,
+} from './types.ts';
 
 /**
  * A driver passes inputs to `handle`, calls `poll` soon afterwards (once for many inputs), performs the effects in order, and
@@ -127,6 +136,8 @@ export interface CoordinatorOptions extends MachineOptions {
    * returns the text to record instead, or null to keep the messages.
    */
   readonly redactReason?: (operation: string) => string | null;
+  /** Lets the driver refuse a member that joins, or give it a quarantine that the driver stores for all nodes. */
+  readonly screen?: (host: string, name: string) => Quarantine | 'refused' | null;
 }
 
 export type CoordinatorInput =
@@ -155,6 +166,10 @@ export type CoordinatorInput =
   | { readonly type: 'stop'; readonly id: string; readonly reason: string }
   /** The outcomes of a scatter-gather's calls, for the circuit breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
+  /** Quarantines a name on this node until it is healed. */
+  | { readonly type: 'isolate'; readonly name: string; readonly reason: string }
+  /** Starts or ends the quarantine of a connected member that the driver stores for all nodes. */
+  | { readonly type: 'shared-quarantine'; readonly name: string; readonly quarantine: Quarantine | null }
   /** A member query. Without a root, it covers only this sector. */
   | SurveyRequest
   | StoreInput;

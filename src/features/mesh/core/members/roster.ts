@@ -73,6 +73,8 @@ export class Roster {
   readonly #members = new Map<string, Member>();
   /** Quarantines by member name, whether or not the member is connected. */
   readonly #quarantines = new Map<string, Quarantine>();
+  /** The quarantines that `setSharedQuarantine` has set. */
+  readonly #shared = new WeakSet<Quarantine>();
   /**
    * For each member that left its cluster while the breaker was tripped: the breaker's `openUntil`. If the member rejoins, its
    * new cluster's breaker is tripped until then.
@@ -174,6 +176,21 @@ export class Roster {
   isolate(member: Member, quarantine: Quarantine): void {
     this.#quarantines.set(member.name, quarantine);
     member.quarantine = (this.#members.get(member.name) ?? member).quarantine = quarantine;
+  }
+
+  /** Like `isolate`, for a member that may have left. */
+  isolateName(name: string, quarantine: Quarantine): void {
+    const member = this.#members.get(name);
+    if (member === undefined) this.#quarantines.set(name, quarantine);
+    else this.isolate(member, quarantine);
+  }
+
+  /** Starts or ends a quarantine that is stored elsewhere. Any other quarantine of the member stays. */
+  setSharedQuarantine(name: string, quarantine: Quarantine | null): void {
+    const member = this.#members.get(name);
+    if (member === undefined || (member.quarantine !== null && !this.#shared.has(member.quarantine))) return;
+    if (quarantine !== null) this.#shared.add(quarantine);
+    member.quarantine = quarantine;
   }
 
   /** Quarantines the selected members, and returns those that had no stored quarantine before. */

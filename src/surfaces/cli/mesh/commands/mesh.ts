@@ -56,6 +56,7 @@ const ACTIONS = [
   'members',
   'act',
   'gather',
+  'revoke',
 ];
 const SHUTDOWN_POLL_MS = 100;
 const SHUTDOWN_POLLS_MAX = 600; // one minute, because a mesh that is still starting completes its start before it stops
@@ -69,6 +70,9 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'members':
       if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
       return (await import('../members.ts')).listMembers(flags, surface);
+    case 'revoke':
+      if (first === undefined) throw failure('usage', 'revoke needs a name or a public key', 'skein mesh members --json');
+      return (await import('../members.ts')).revokeKeys(words, flags, surface);
     case 'act':
     case 'gather':
       return (await import('../member-calls.ts'))[action](flags, surface);

@@ -1,0 +1,34 @@
+/** The stored rows of the key registry, and the interface of their store. */
+import type { Json } from '../../../core/kernel/index.ts';
+
+/** The row `name/<name>`. */
+export interface NameRow {
+  readonly key: string;
+  /** When the key was registered or rotated. */
+  readonly since: number;
+  readonly isTemporary?: true;
+  /** When an earlier key of the name was last revoked. A token from before then admits no new key. */
+  readonly notBefore?: number;
+  /** Why the member is quarantined on every node. */
+  readonly quarantine?: string;
+}
+
+/** The row `key/<public key>`, which exists once the key may no longer be used. */
+export interface EndedKey {
+  readonly ended: 'rotated' | 'revoked';
+  readonly at: number;
+}
+
+/** A row by its id; null deletes it. The row `entry/<uuid>` is a ledger entry that has not been written yet. */
+export type KeyRow = readonly [id: string, value: NameRow | EndedKey | Json];
+
+export interface KeyRowStore {
+  /** Returns the rows that were written since the last call of either method; at first, all of them. */
+  read(): Promise<readonly KeyRow[]>;
+  /** Reads like `read`, and durably writes the rows that `decide` returns. Nobody else writes in between. */
+  write(decide: (unread: readonly KeyRow[]) => readonly KeyRow[]): Promise<void>;
+}
+
+export function isRevocation(value: KeyRow[1] | undefined): boolean {
+  return (value as Partial<EndedKey> | null | undefined)?.ended === 'revoked';
+}

@@ -1,0 +1,192 @@
+/**
+ * The contents of the key registry, and its rules: which key may use which name, and what registering, rotating and revoking
+ * change. docs/reference/member-keys.md states them. Does no I/O.
+ */
+import { type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { reportKey } from '../mesh/sector-report.ts';
+import type { RevokedKey } from '../mesh/types.ts';
+import type { EndedKey, KeyRow, NameRow } from './key-rows.ts';
+import type { VerifiedKey } from './verify.ts';
+
+const NAMES_PER_ENTRY = 100;
+
+export type KeyRefusal = 'key-mismatch' | 'key-revoked';
+
+export class KeyState {
+  readonly names: Map<string, NameRow> = new Map();
+  readonly ended: Map<string, EndedKey> = new Map();
+  readonly #namesByKey = new Map<string, Set<string>>();
+
+  /** Applies a row, and returns the row that undoes it. */
+  apply([id, value]: KeyRow): KeyRow {
+    const subject = id.slice(id.indexOf('/') + 1);
+    if (id.startsWith('key/')) {
+      const before = this.ended.get(subject) ?? null;
+      if (value === null) this.ended.delete(subject);
+      else this.ended.set(subject, value as EndedKey);
+      return [id, before];
+    }
+    if (!id.startsWith('name/')) return [id, null];
+    const [before, row] = [this.names.get(subject), value as NameRow | null];
+    const former = before && this.#namesByKey.get(before.key);
+    if (former?.delete(subject) === true && former.size === 0) this.#namesByKey.delete(before!.key);
+    if (row === null) this.names.delete(subject);
+    else {
+      this.names.set(subject, row);
+      this.#namesByKey.set(row.key, (this.#namesByKey.get(row.key) ?? new Set<string>()).add(subject));
+    }
+    return [id, before ?? null];
+  }
+
+  namesOf(key: string): string[] {
+    return [...(this.#namesByKey.get(key) ?? [])];
+  }
+
+  /** When the key was revoked, or null. */
+  revokedAt(key: string): number | null {
+    const ended = this.ended.get(key);
+    return ended?.ended === 'revoked' ? ended.at : null;
+  }
+
+  /** Why a key may not be used at all, or null. A key that a revoked key was rotated to inherits none of its names. */
+  refuseKey({ key, earlier }: VerifiedKey): KeyRefusal | null {
+    if (this.ended.has(key)) return this.revokedAt(key) === null ? 'key-mismatch' : 'key-revoked';
+    return !this.#namesByKey.has(key) && earlier.some((one) => this.revokedAt(one) !== null) ? 'key-revoked' : null;
+  }
+
+  /**
+   * Why `key` may not use a name, or null if it may. `key` is null for a signer without one. `issuedAt` is when its token was
+   * created, or `Infinity` if it needs none. `replaceable` is a temporary key that may be replaced.
+   */
+  refuseName(name: string, key: string | null, issuedAt: number, replaceable?: string): KeyRefusal | null {
+    const row = this.names.get(name);
+    if (row === undefined) return null;
+    const revokedAt = this.revokedAt(row.key);
+    if (row.key === key) return revokedAt === null ? null : 'key-revoked';
+    if (revokedAt === null && (key === null || row.isTemporary !== true || row.key !== replaceable)) return 'key-mismatch';
+    return issuedAt > (revokedAt ?? row.notBefore ?? -Infinity) ? null : 'key-revoked';
+  }
+
+  /** The earlier keys whose names have not moved to this key yet. */
+  unrotated({ earlier }: VerifiedKey): string[] {
+    return earlier.filter((one) => this.#namesByKey.has(one) && !this.ended.has(one));
+  }
+}
+
+/** One transaction on a `KeyState`. Its changes are visible there until `undo`. */
+export class KeyChange {
+  readonly state: KeyState;
+  readonly rows: Map<string, KeyRow[1]> = new Map();
+  readonly entries: Json[] = [];
+  readonly #now: number;
+  readonly #undo: KeyRow[] = [];
+
+  constructor(state: KeyState, now: number) {
+    [this.state, this.#now] = [state, now];
+  }
+
+  undo(): void {
+    for (const row of this.#undo.toReversed()) this.state.apply(row);
+  }
+
+  /** Moves the names of the earlier keys to this key, unless it is refused. */
+  rotate(verified: VerifiedKey): KeyRefusal | null {
+    const [{ key }, refusal] = [verified, this.state.refuseKey(verified)];
+    for (const previous of refusal === null ? this.state.unrotated(verified) : []) {
+      const names = this.state.namesOf(previous);
+      for (const name of names) this.put(`name/${name}`, { ...this.state.names.get(name)!, key, since: this.#now });
+      this.put(`key/${previous}`, { ended: 'rotated', at: this.#now });
+      this.#log('rotated', key, names, { previous });
+    }
+    return refusal;
+  }
+
+  /** Registers the key for the names that admit it. Returns the others. `replaceable` maps names to their temporary keys. */
+  register(
+    verified: VerifiedKey,
+    names: readonly string[],
+    issuedAt: number,
+    replaceable: ReadonlyMap<string, string>,
+  ): Map<string, KeyRefusal> {
+    const { key, isTemporary } = verified;
+    const [refused, added, keyRefusal] = [new Map<string, KeyRefusal>(), [] as string[], this.rotate(verified)];
+    for (const name of names) {
+      const refusal = keyRefusal ?? this.state.refuseName(name, key, issuedAt, replaceable.get(name));
+      const before = this.state.names.get(name);
+      if (refusal !== null) refused.set(name, refusal);
+      else if (before?.key !== key) {
+        const notBefore = before && (this.state.revokedAt(before.key) ?? before.notBefore);
+        this.put(`name/${name}`, {
+          key,
+          since: this.#now,
+          ...(isTemporary && { isTemporary }),
+          ...(notBefore !== undefined && { notBefore }),
+          ...(before?.quarantine !== undefined && { quarantine: before.quarantine }),
+        });
+        added.push(name);
+      }
+    }
+    if (added.length > 0) this.#log('registered', key, added, { temporary: isTemporary });
+    return refused;
+  }
+
+  /**
+   * Revokes public keys, and the keys of names. An agent's name also stands for its workers on each node.
+   *
+   * @throws SkeinError with the code `not-found`, before anything is changed.
+   */
+  revoke(targets: readonly string[]): RevokedKey[] {
+    const { state } = this;
+    const keys = targets.flatMap((target) => {
+      if (state.ended.has(target) || state.namesOf(target).length > 0) return [target];
+      const found = [...state.names].filter(([name]) => name === target || name.startsWith(`${target}@`));
+      if (found.length > 0) return found.map(([, { key }]) => key);
+      throw new SkeinError('not-found', `nothing was revoked: "${target}" is neither a name with a key nor a registered key`);
+    });
+    return [...new Set(keys)].map((key) => {
+      const members = state.namesOf(key).toSorted();
+      if (state.revokedAt(key) === null) {
+        this.put(`key/${key}`, { ended: 'revoked', at: this.#now });
+        this.#log('revoked', key, members);
+      }
+      return { key, members, revokedAt: state.revokedAt(key)! };
+    });
+  }
+
+  /** Starts or, with a null `reason`, ends the quarantine of names that have a key. Returns those that have changed. */
+  quarantine(names: readonly string[], reason: string | null): string[] {
+    const changed = [...new Set(names)].filter((name) => {
+      const row = this.state.names.get(name);
+      return row !== undefined && (row.quarantine === undefined) !== (reason === null);
+    });
+    for (const name of changed) {
+      const { quarantine: _, ...row } = this.state.names.get(name)!;
+      this.put(`name/${name}`, reason === null ? row : { ...row, quarantine: reason });
+      this.#log(reason === null ? 'healed' : 'quarantined', row.key, [name], { reason });
+    }
+    return changed;
+  }
+
+  /** Forgets the temporary and rotated keys that are older than `maxAgeMs`. */
+  prune(maxAgeMs: number): void {
+    const { state } = this;
+    for (const [key, { ended, at }] of state.ended)
+      if (ended === 'rotated' && at < this.#now - maxAgeMs) this.put(`key/${key}`, null);
+    for (const [name, { key, since, isTemporary, quarantine, notBefore }] of state.names) {
+      const isRestricted = (quarantine ?? notBefore ?? state.revokedAt(key)) !== null;
+      if (isTemporary === true && !isRestricted && since < this.#now - maxAgeMs) this.put(`name/${name}`, null);
+    }
+  }
+
+  put(id: string, value: KeyRow[1]): void {
+    this.rows.set(id, value);
+    this.#undo.push(this.state.apply([id, value]));
+  }
+
+  #log(event: string, key: string, names: readonly string[], details: Readonly<Record<string, Json>> = {}): void {
+    for (let first = 0; first === 0 || first < names.length; first += NAMES_PER_ENTRY) {
+      const members = names.slice(first, first + NAMES_PER_ENTRY);
+      this.entries.push({ member_key: reportKey(key), event, public_key: key, members, at: this.#now, ...details });
+    }
+  }
+}

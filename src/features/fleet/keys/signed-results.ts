@@ -1,0 +1,58 @@
+/** Verifies the result of an external agent against the key registry, and stores its signature for `skein proof`. */
+import { copyJson, errorMessage, type Json } from '../../../core/kernel/index.ts';
+import { NonRetryableError } from '../../flow/open.ts';
+import type { MeshAccounts } from '../mesh/accounts.ts';
+import { handlerOperationId } from '../names.ts';
+import type { KeyRegistry } from './registry.ts';
+import type { SigningContext } from './statement.ts';
+import { requireContext, SignatureError, textHash, verifyPresented } from './verify.ts';
+
+export interface ExternalResult {
+  readonly agent: string;
+  readonly partition: number;
+  /** Names the program in errors. */
+  readonly label: string;
+  /** Whether each node runs a program of its own, with its own key. */
+  readonly isPerNode: boolean;
+  readonly context: SigningContext;
+  /** Null for an unsigned result. `json` has the signed bytes, and `value` their parsed form. */
+  readonly signed: { readonly presented: unknown; readonly json: string | Uint8Array; readonly value: unknown } | null;
+}
+
+/** @throws NonRetryableError if the result is refused. Another attempt would repeat the program's side effects. */
+export async function acceptResult(
+  registry: KeyRegistry,
+  accounts: MeshAccounts,
+  node: string | undefined,
+  { agent, partition, label, isPerNode, context, signed }: ExternalResult,
+): Promise<void> {
+  const name = isPerNode && node !== undefined ? `${agent}@${node}` : agent;
+  const refuse = (why: string): never => {
+    throw new NonRetryableError(`the result of ${label} was refused: ${why}`);
+  };
+  const next = `if its key is lost, run skein mesh revoke ${name}`;
+  if (signed === null) {
+    if (registry.state.refuseName(name, null, Infinity) !== null) refuse(`it is not signed, and ${name} has a key; ${next}`);
+    return;
+  }
+  let verified: ReturnType<typeof verifyPresented<'answers'>>;
+  let value: Json;
+  try {
+    value = copyJson(signed.value, 'the result');
+    verified = verifyPresented(signed.presented, 'answers');
+    requireContext(verified.statement, context);
+    if (JSON.stringify(verified.statement.answers) !== JSON.stringify([[0, agent, textHash(context.salt, signed.json)]]))
+      throw new SignatureError(`"answers" must be [[0, "${agent}", the hash of the result]]`);
+  } catch (error) {
+    return refuse(errorMessage(error));
+  }
+  // The fleet itself has called this program, so any key may replace a temporary one.
+  const present = registry.state.names.get(name)?.key;
+  const refused = await registry.register(verified, [name], Infinity, new Map(present === undefined ? [] : [[name, present]]));
+  if (refused.get(name) === 'key-revoked') refuse(`its key ${verified.key} is revoked: delete it, so that it generates another`);
+  if (refused.has(name)) refuse(`it is signed with ${verified.key}, which is not the key of ${name}; ${next}`);
+  // The id names the message, so that the report is found, erased and pruned with it.
+  const id = handlerOperationId({ agent, message: context.id, partition }, 'result');
+  const replies = [[agent, value] as const];
+  await accounts.store({ id, type: context.contract, kind: 'answer', replies, statements: [verified.signed] });
+}
