@@ -82,6 +82,7 @@ export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: bo
     agent: ctx.runtime.name,
     partition,
     isPerNode,
+    sentAt: Date.now(),
     context: { ...fields, id: ctx.message.id, contract: ctx.message.type },
   };
   return { fields, accept: (label, signed) => ctx.busy(mesh.acceptResult!({ ...request, label, signed })) };

@@ -17,6 +17,8 @@ export interface NameRow {
 export interface EndedKey {
   readonly ended: 'rotated' | 'revoked';
   readonly at: number;
+  /** The key that it was rotated to. */
+  readonly next?: string;
 }
 
 /** A row by its id; null deletes it. The row `entry/<uuid>` is a ledger entry that has not been written yet. */

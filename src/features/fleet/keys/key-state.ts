@@ -95,7 +95,7 @@ export class KeyChange {
     for (const previous of refusal === null ? this.state.unrotated(verified) : []) {
       const names = this.state.namesOf(previous);
       for (const name of names) this.put(`name/${name}`, { ...this.state.names.get(name)!, key, since: this.#now });
-      this.put(`key/${previous}`, { ended: 'rotated', at: this.#now });
+      this.put(`key/${previous}`, { ended: 'rotated', at: this.#now, next: key });
       this.#log('rotated', key, names, { previous });
     }
     return refusal;

@@ -7,6 +7,9 @@ import type { KeyRegistry } from './registry.ts';
 import type { SigningContext } from './statement.ts';
 import { requireContext, SignatureError, textHash, verifyPresented } from './verify.ts';
 
+/** How far the clock of the node that registers a rotation may be behind this one's. */
+const CLOCK_SKEW_MS = 5_000;
+
 export interface ExternalResult {
   readonly agent: string;
   readonly partition: number;
@@ -15,6 +18,8 @@ export interface ExternalResult {
   /** Whether each node runs a program of its own, with its own key. */
   readonly isPerNode: boolean;
   readonly context: SigningContext;
+  /** When the request was sent, in milliseconds since the epoch. */
+  readonly sentAt: number;
   /** Null for an unsigned result. `json` has the signed bytes, and `value` their parsed form. */
   readonly signed: { readonly presented: unknown; readonly json: string | Uint8Array; readonly value: unknown } | null;
 }
@@ -24,7 +29,7 @@ export async function acceptResult(
   registry: KeyRegistry,
   accounts: MeshAccounts,
   node: string | undefined,
-  { agent, partition, label, isPerNode, context, signed }: ExternalResult,
+  { agent, partition, label, isPerNode, context, sentAt, signed }: ExternalResult,
 ): Promise<void> {
   const name = isPerNode && node !== undefined ? `${agent}@${node}` : agent;
   const refuse = (why: string): never => {
@@ -50,7 +55,14 @@ export async function acceptResult(
   const present = registry.state.names.get(name)?.key;
   const refused = await registry.register(verified, [name], Infinity, new Map(present === undefined ? [] : [[name, present]]));
   if (refused.get(name) === 'key-revoked') refuse(`its key ${verified.key} is revoked: delete it, so that it generates another`);
-  if (refused.has(name)) refuse(`it is signed with ${verified.key}, which is not the key of ${name}; ${next}`);
+  // A result that was signed just before a rotation may arrive after one that was signed with the next key.
+  const { next: successor, at = 0 } = registry.state.ended.get(verified.key) ?? {};
+  const wasOvertaken =
+    successor !== undefined &&
+    successor === registry.state.names.get(name)?.key &&
+    registry.state.revokedAt(successor) === null &&
+    sentAt <= at + CLOCK_SKEW_MS;
+  if (refused.has(name) && !wasOvertaken) refuse(`it is signed with ${verified.key}, which is not the key of ${name}; ${next}`);
   // The id names the message, so that the report is found, erased and pruned with it.
   const id = handlerOperationId({ agent, message: context.id, partition }, 'result');
   const replies = [[agent, value] as const];

@@ -1,0 +1,321 @@
+// Members and external agents with keys of their own, on a real embedded fleet.
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import { appendFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { expect, onTestFinished, test } from 'vitest';
+import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
+import { KeyRegistry } from '../../../../src/features/fleet/keys/registry.ts';
+import { agent, connectFleet, defineContract, fleet, http, Type, worker } from '../../../../src/fleet.ts';
+import { openResponseSigner } from '../../../../src/member.ts';
+import { backUp, restore } from '../../../../src/operations/backup/index.ts';
+import { startApi } from '../../../surfaces/http/fixture.ts';
+import { newHome } from '../running-fleets.ts';
+import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from './key-holders.ts';
+import { checkSender } from './member-proofs.ts';
+import { command, idle, joined, lineClient, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
+import { LONG_LEASE, rawClient, remote } from './remote-members.ts';
+
+const DAY_MS = 86_400_000;
+const voter = { offers: [Vote], answer: (_, { member }) => `${member} agrees` };
+
+async function open(agents = [idle], home = join(newHome(), '.skein')) {
+  const app = await fleet({ name: 'edge', agents }).open({ home, onEvent() {} });
+  onTestFinished(() => app.close());
+  return app;
+}
+
+async function serve() {
+  const api = await startApi({ fleets: [fleet({ name: 'edge', agents: [idle] })] });
+  onTestFinished(() => api.close());
+  const [app] = api.fleets;
+  const newToken = async () => (await app.createMemberToken({ members: ['*'], ...LONG_LEASE })).token;
+  return { app, newToken, url: api.origin, token: await newToken() };
+}
+
+async function prove({ home }, id: string) {
+  await expect.poll(async () => (await command(home, 'proof', id)).code, PATIENT).toBe(0);
+  return JSON.parse((await command(home, 'proof', id)).out);
+}
+
+const left = (app, name) => expect.poll(() => memberNamed(app, name), PATIENT).toBeUndefined();
+
+test("the reference's test vector is a valid statement", () => {
+  const page = readFileSync(join(import.meta.dirname, '../../../../docs/reference/member-keys.md'), 'utf8');
+  const ask = { fleet: 'edge', id: 'g1', contract: 'app.intent.vote.v1', salt: 's1', calls: [{ call: 1, member: 'gate' }] };
+  const signed = signedAnswer(newKey(Buffer.alloc(32, 1)), { ...ask, digest: hash('sha256', 's1{"text":"ship?"}') }, 'sí');
+  expect(page).toContain(`key        ${signed.key}\ntext       ${signed.text}\nsignature  ${signed.signature}\n`);
+});
+
+test('members of one connection share signatures, and a proof shows their key and its later revocation', async () => {
+  const { app, url, token, newToken } = await serve();
+  const members = Array.from({ length: 200 }, (_, i) => `m${i}`);
+  const key = join(newHome(), 'member.key');
+  const { joined: all, errors } = await remote({ url, token, key, members, ...voter, actions: [Switch], commit() {} });
+  expect(statSync(key).mode & 0o777).toBe(0o600);
+  expect(await memberNamed(app, 'm7')).toMatchObject({ key: all.publicKey });
+
+  const [gathered, acted] = [await app.mesh.gather(Vote, {}), await app.mesh.act(Switch, { version: 1 }, SAFE)];
+  expect([gathered.answers.length, acted.counts.committed]).toEqual([200, 200]);
+  const proof = await prove(app, gathered.id);
+  expect(JSON.parse(proof.reports[0].text).statements.length).toBeLessThan(5);
+  expect(JSON.stringify(proof)).not.toContain('agrees');
+  expect((await checkSender(proof, 'm7', '--answer', '"m7 agrees"')).sent).toMatchObject([{ memberSignatures: [{ key: all.publicKey }] }]);
+  expect((await checkSender(await prove(app, acted.id), 'm7')).sent).toMatchObject([
+    { data: 'committed', memberSignatures: [{ key: all.publicKey }] },
+  ]);
+
+  expect((await command(app.home, 'mesh', 'revoke', 'm7', 'nobody')).code).not.toBe(0);
+  expect(all.isConnected).toBe(true);
+  const { revoked } = JSON.parse((await command(app.home, 'mesh', 'revoke', 'm7')).out);
+  expect(revoked).toMatchObject([{ key: all.publicKey, members: members.toSorted() }]);
+  expect(await memberNamed(app, 'm8')).toBeUndefined();
+  await expect.poll(() => errors, PATIENT).toEqual(['key-revoked']);
+  const [{ memberSignatures }] = (await checkSender(await prove(app, gathered.id), 'm7')).sent;
+  expect(memberSignatures).toMatchObject([{ revokedAt: revoked[0].revokedAt }]);
+
+  const again = { url, members: ['m7'], ...voter };
+  await expect(remote({ ...again, token: await newToken(), key })).rejects.toMatchObject({ code: 'key-revoked' });
+  await expect(remote({ ...again, token })).rejects.toMatchObject({ code: 'key-revoked' });
+  await remote({ ...again, token: await newToken() });
+  expect((await app.mesh.gather(Vote, {})).answers).toHaveLength(1);
+});
+
+test('a token alone takes neither a name with a stored key nor that of a connected member', async () => {
+  const { app, url, token } = await serve();
+  const key = join(newHome(), 'member.key');
+  const owner = await remote({ url, token, key, members: ['gate'], ...voter });
+  await expect(remote({ url, token, members: ['gate'], ...voter })).rejects.toMatchObject({ code: 'key-mismatch' });
+  const unsigned = await rawClient(url);
+  await unsigned.admit(token);
+  unsigned.send({ type: 'join', members: ['gate'] });
+  expect(await unsigned.next('error')).toMatchObject({ code: 'key-mismatch', message: expect.stringContaining('skein mesh revoke gate') });
+  expect([owner.joined.isConnected, owner.errors]).toEqual([true, []]);
+  await owner.joined.leave();
+  await left(app, 'gate');
+  await expect(joined(app, { members: ['gate'], ...voter })).rejects.toThrow('gate');
+  expect((await remote({ url, token, key, members: ['gate'], ...voter })).joined.publicKey).toBe(owner.joined.publicKey);
+
+  await joined(app, { members: ['local'], ...voter });
+  await expect(remote({ url, token, members: ['local'], ...voter })).rejects.toMatchObject({ code: 'name-taken' });
+  expect(await memberNamed(app, 'local')).not.toHaveProperty('key');
+
+  const page = await remote({ url, token, members: ['page'], ...voter });
+  const rival = await presenting(app, newKey(), 'page');
+  await rival.next('identified');
+  expect(await rival.next('error')).toMatchObject({ code: 'key-in-use' });
+  await page.joined.leave();
+  const reloaded = await remote({ url, token, members: ['page'], ...voter });
+  expect(reloaded.joined.publicKey).not.toBe(page.joined.publicKey);
+});
+
+test('a key is rotated on request without losing work, and by itself after 30 days', async () => {
+  const { app, url, token } = await serve();
+  const items = new Map();
+  const key = { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
+  const [asked, answer] = [Promise.withResolvers(), Promise.withResolvers()];
+  const slow = { offers: [Vote], answer: () => (asked.resolve(), answer.promise) };
+  const { joined: member, errors } = await remote({ url, token, key, members: ['gate'], ...slow });
+  const [first, stale] = [member.publicKey, new Map(items)];
+  const gathering = app.mesh.gather(Vote, {});
+  await asked.promise;
+  await member.rotateKey();
+  answer.resolve('yes');
+  expect(member.publicKey).not.toBe(first);
+  expect([(await gathering).answers.length, (await app.mesh.gather(Vote, {})).answers.length, errors]).toEqual([1, 1, []]);
+  const second = (await memberNamed(app, 'gate')).key;
+  expect(second).toBe(member.publicKey);
+  await member.leave();
+
+  const old = { getItem: (name) => stale.get(name), setItem() {} };
+  await expect(remote({ url, token, key: old, members: ['gate'], ...voter })).rejects.toMatchObject({ code: 'key-mismatch' });
+  for (const [name, value] of items) items.set(name, JSON.stringify({ ...JSON.parse(value), createdAt: Date.now() - 31 * DAY_MS }));
+  const aged = await remote({ url, token, key, members: ['gate'], ...voter });
+  await expect.poll(async () => (await memberNamed(app, 'gate')).key, PATIENT).not.toBe(second);
+  expect((await memberNamed(app, 'gate')).key).toBe(aged.joined.publicKey);
+});
+
+test('rotations that the fleet has missed are applied later, unless they are forged or start at a revoked key', async () => {
+  const app = await open();
+  const [first, second, third, thief] = [newKey(), newKey(), newKey(), newKey()];
+  const rotation = (from, to) => from.sign({ type: 'rotation', next: to.key });
+  await disconnect(app, await keyHolder(app, first, 'gate'), 'gate');
+  const forged = await presenting(app, thief, 'gate', { rotations: [{ ...rotation(thief, thief), key: first.key }] });
+  expect(await forged.next('error')).toMatchObject({ code: 'bad-signature' });
+  await keyHolder(app, third, 'gate', { rotations: [rotation(first, second), rotation(second, third)] });
+  await app.mesh.revoke([third.key]);
+  const escaping = await presenting(app, thief, 'gate', { rotations: [rotation(third, thief)] });
+  expect(await escaping.next('error')).toMatchObject({ code: 'key-revoked' });
+});
+
+test('a forged, replayed or unsigned answer does not count, and nobody is quarantined for it', async () => {
+  const app = await open();
+  const [key, other] = [newKey(), newKey()];
+  const forgeries = [
+    (ask) => signedAnswer(other, ask, 'yes'),
+    (ask) => ({ ...signedAnswer(other, ask, 'yes'), key: key.key }),
+    (ask) => ({ ...signedAnswer(key, ask, 'yes'), values: ['"no"'] }),
+    (ask) => signedAnswer(key, ask, 'yes', { id: 'an earlier gather' }),
+    (ask) => signedAnswer(key, ask, 'yes', { digest: 'another request' }),
+    (ask) => signedAnswer(key, { ...ask, calls: [{ ...ask.calls[0], member: 'innocent' }] }, 'yes'),
+    (ask) => ({ type: 'answer', call: ask.calls[0].call, value: 'yes' }),
+  ];
+  await joined(app, { members: ['innocent'], ...voter });
+  for (const forge of forgeries) {
+    const client = await keyHolder(app, key, 'gate');
+    const gathering = app.mesh.gather(Vote, {}, { members: ['gate'] });
+    client.send(forge(await client.next('ask')));
+    expect(await client.next('error')).toMatchObject({ code: 'bad-signature' });
+    expect(await gathering).toMatchObject({ reached: false, answers: [] });
+  }
+  await keyHolder(app, key, 'gate');
+  expect((await app.mesh.members()).filter(({ state }) => state !== 'up')).toEqual([]);
+});
+
+test('two different signed answers to one call quarantine the member through a restart, and are kept as evidence', async () => {
+  let app = await open();
+  const key = newKey();
+  const client = await keyHolder(app, key, 'gate', { temporary: true });
+  const answer = async (...values) => {
+    const gathering = app.mesh.gather(Vote, {});
+    const ask = await client.next('ask');
+    client.send(signedAnswer(key, ask, values[0]));
+    const { id } = await gathering;
+    client.send(signedAnswer(key, ask, values[1]));
+    return id;
+  };
+  await answer('yes', 'yes');
+  await answer('no', 'no');
+  const id = await answer('yes', 'no');
+  await expect.poll(() => memberNamed(app, 'gate'), PATIENT).toMatchObject({ state: 'quarantined', reason: expect.stringContaining(id) });
+  await app.close();
+  expect(await checkSender(await prove(app, id), 'gate')).toMatchObject({ contradictions: [{ agent: 'gate', id, key: key.key }] });
+
+  app = await open([idle], app.home);
+  await disconnect(app, await keyHolder(app, newKey(), 'gate', { temporary: true }), 'gate');
+  const last = newKey();
+  const returned = await keyHolder(app, last, 'gate');
+  expect(await memberNamed(app, 'gate')).toMatchObject({ state: 'quarantined' });
+  await disconnect(app, returned, 'gate');
+  expect(JSON.parse((await command(app.home, 'heal', 'gate')).out).healed).toEqual(['gate']);
+  await keyHolder(app, last, 'gate');
+  expect(await memberNamed(app, 'gate')).toMatchObject({ state: 'up' });
+});
+
+test('three invalid answers in a row quarantine a member, also when only a client has the contract; errors do not', async () => {
+  const app = await open();
+  const client = await connectFleet({ home: app.home, fleet: 'edge' });
+  onTestFinished(() => client.close());
+  let round = 0;
+  const answers = { broken: () => 7, flaky: () => (round === 2 ? 'yes' : 7), dissenter: () => 'no', down: () => Promise.reject(new Error('down')) };
+  await joined(app, { members: Object.keys(answers), offers: [Vote], answer: (_, { member }) => answers[member]() });
+  const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
+  for (; round < 5; round++)
+    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1)) await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
+  expect(await quarantined()).toEqual(['broken']);
+});
+
+test('a restore keeps a later revocation, and a torn last line of the registry is dropped', async () => {
+  let app = await open();
+  const [{ home }, key, file] = [app, newKey(), join(newHome(), 'backup')];
+  await keyHolder(app, key, 'gate');
+  await keyHolder(app, newKey(), 'other');
+  await app.close();
+  expect(await backUp(home, { home, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({ ok: true, value: { left: [] } });
+  appendFileSync(join(partitionDirectory(home, 'edge', 0), 'member-keys.jsonl'), '[["name/ga');
+  app = await open([idle], home);
+  await app.mesh.revoke(['gate']);
+  await app.close();
+  expect(await restore(home, { home, file, passphrase: null, replace: true, onStep() {} })).toMatchObject({ ok: true });
+  app = await open([idle], home);
+  expect(await (await presenting(app, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });
+  const unsigned = lineClient(app);
+  unsigned.send({ type: 'join', members: ['other'] });
+  expect(await unsigned.next('error')).toMatchObject({ code: 'key-mismatch' });
+});
+
+test('the registry writes a ledger entry that a crash has left out, and prunes only old temporary keys', async () => {
+  const [home, entries] = [newHome(), []];
+  const definition = { name: 'edge', retention: { maxAgeMs: 1 } };
+  const register = (registry, name, isTemporary) => registry.register({ key: newKey().key, earlier: [], isTemporary }, [name], Infinity, new Map());
+  let registry = await KeyRegistry.open({ definition, home, record: async () => false });
+  await Promise.all([register(registry, 'stored', false), register(registry, 'page', true), register(registry, 'revoked', true)]);
+  await registry.revoke(['revoked']);
+  await registry.close();
+  const path = join(partitionDirectory(home, 'edge', 0), 'member-keys.jsonl');
+  writeFileSync(path, readFileSync(path, 'utf8').replaceAll(/"since":\d+/g, '"since":1'));
+  registry = await KeyRegistry.open({ definition, home, record: async (entry) => entries.push(`${entry.event} ${entry.members[0]}`) > 0 });
+  await register(registry, 'new', true);
+  await registry.close();
+  expect(entries).toEqual(['registered stored', 'registered page', 'registered revoked', 'revoked revoked', 'registered new']);
+  expect([...registry.state.names.keys()].toSorted()).toEqual(['new', 'revoked', 'stored']);
+});
+
+const Quote = defineContract('quote', Type.Object({ who: Type.String() }), { result: Type.Unknown(), user: 'who' });
+
+test("an HTTP agent's signature is proved until its user is erased, and a result without it is refused", async () => {
+  let signer = await openResponseSigner(join(newHome(), 'quote.key'));
+  const { publicKey } = signer;
+  const server = createServer((request, response) => {
+    void text(request).then(async (body) => {
+      const { who } = JSON.parse(body);
+      const headers = who === 'unsigned' ? {} : await signer.sign(request.headers, '{"usd": 5}');
+      response.writeHead(200, headers).end(who === 'changed' ? '{"usd": 6}' : '{"usd": 5}');
+    });
+  }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  onTestFinished(() => void server.close());
+  const app = await open([agent('quote', { offers: [Quote], breaker: false }, http(`http://127.0.0.1:${server.address().port}`))]);
+  expect(await app.call(Quote, { who: 'unsigned' })).toEqual({ usd: 5 });
+  const { id } = await app.send(Quote, { who: 'ann' });
+  expect(await app.result(id)).toEqual({ usd: 5 });
+  await expect(app.call(Quote, { who: 'unsigned' })).rejects.toThrow('it is not signed');
+  await expect(app.call(Quote, { who: 'changed' })).rejects.toThrow('the hash of the result');
+  signer = await openResponseSigner();
+  await expect(app.call(Quote, { who: 'bob' })).rejects.toThrow('not the key of quote');
+  await app.mesh.revoke(['quote']);
+  expect(await app.call(Quote, { who: 'bob' })).toEqual({ usd: 5 });
+  await app.close();
+
+  const proof = await prove(app, id);
+  const signaturesOf = async (answer) => (await checkSender(proof, 'quote', '--answer', answer)).sent[0].memberSignatures;
+  expect(await signaturesOf('{"usd": 5}')).toMatchObject([{ key: publicKey, revokedAt: expect.any(Number) }]);
+  expect(await signaturesOf('{"usd":5}')).toEqual([]);
+  await command(app.home, 'forget', '--user', 'ann', '--yes');
+  expect(JSON.parse((await command(app.home, 'proof', id)).out).reports ?? []).toEqual([]);
+});
+
+test('a worker signs its results, also across a rotation that overtakes one of them', async () => {
+  const script = `
+    import { hash } from 'node:crypto';
+    import { createInterface } from 'node:readline';
+    import { SigningKey } from ${JSON.stringify(join(import.meta.dirname, '../../../../src/features/fleet/keys/signing-key.ts'))};
+    let key = await SigningKey.open(${JSON.stringify(join(newHome(), 'worker.key'))});
+    let held;
+    for await (const line of createInterface({ input: process.stdin })) {
+      const { id, fleet, messageId, contract, salt, digest, agent, data } = JSON.parse(line);
+      if (data === undefined) continue;
+      if (data.who === 'rotate') key = await key.rotate();
+      const json = JSON.stringify(key.publicKey);
+      const answers = [[0, agent, hash('sha256', salt + json)]];
+      const signed = await key.present({ type: 'answers', fleet, id: messageId, contract, salt, digest, answers });
+      const done = JSON.stringify({ type: 'done', id, signed, json: data.who === 'changed' ? '1' : json });
+      if (data.who === 'hold') held = done;
+      console.log(data.who === 'hold' ? JSON.stringify({ type: 'status', id, request: 1, value: 'held', run: null, alone: true }) : done);
+      if (data.who === 'release') console.log(held);
+    }`;
+  const app = await open([agent('quote', { offers: [Quote] }, worker([process.execPath, '--input-type=module', '-e', script]))]);
+  const first = await app.call(Quote, { who: 'ann' });
+  const { id } = await app.send(Quote, { who: 'hold' });
+  await expect.poll(async () => JSON.stringify(await app.describe(id)), PATIENT).toContain('held');
+  expect(await app.call(Quote, { who: 'rotate' })).not.toBe(first);
+  await app.call(Quote, { who: 'release' });
+  expect(await app.result(id)).toBe(first);
+  await expect(app.call(Quote, { who: 'changed' })).rejects.toThrow('was refused');
+  await app.close();
+  expect((await checkSender(await prove(app, id), 'quote', '--answer', JSON.stringify(first))).sent).toMatchObject([
+    { memberSignatures: [{ key: first }] },
+  ]);
+});
