@@ -1,4 +1,4 @@
-/** The types of `describe`, `find`, `stream` and `createUserToken`, which `skein/fleet` and `skein/client` both export. */
+/** The types of `describe`, `find`, `stream` and the tokens, which `skein/fleet` and `skein/client` both export. */
 export type {
   Attributes,
   ChunkEvent,
@@ -16,4 +16,10 @@ export type {
   StreamOptions,
   UserView,
 } from './features/flow/index.ts';
-export type { UserToken, UserTokenMethods, UserTokenOptions } from './features/fleet/users/token-types.ts';
+export type {
+  MemberToken,
+  MemberTokenOptions,
+  UserToken,
+  UserTokenMethods,
+  UserTokenOptions,
+} from './features/fleet/users/token-types.ts';

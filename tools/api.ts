@@ -4,5 +4,5 @@ import { apiPage } from './api/page.ts';
 
 writeFileSync(
   'docs/reference/api.md',
-  apiPage('src/index.ts', 'src/deprecated.ts', 'src/shards.ts', 'src/features/decide/core/index.ts'),
+  apiPage('src/index.ts', 'src/deprecated.ts', 'src/shards.ts', 'src/member.ts', 'src/features/decide/core/index.ts'),
 );

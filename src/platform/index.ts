@@ -49,7 +49,7 @@ export { callHostsDirectly, findDirectCall } from './direct-commands.ts';
 export { askHost, changeStored, type HostCommands, serveCommands } from './host-commands.ts';
 export { schemaLibrary } from '../runtime/embedded/schema-library.ts';
 export { listen } from '../runtime/embedded/health-server.ts';
-export { createGuardedServer, type GuardOptions, isLoopback } from '../runtime/embedded/http-guard.ts';
+export { createGuardedServer, type GuardOptions, isLoopback, refuseUpgrade } from '../runtime/embedded/http-guard.ts';
 export { readStore } from '../runtime/embedded/store/reading.ts';
 export { createStateDirectory } from '../runtime/embedded/state-directory.ts';
 export { isAlive, type ProcessIdentity, readProcessIdentity } from '../runtime/embedded/process-identity.ts';

@@ -19,11 +19,12 @@ An entry point loads only what its capability needs. Each one but \`skein/shards
 |---|---|
 | \`skein/fleet\` | [Fleets](#fleets) and [flows](#flows) |
 | \`skein/client\` | The [client](#client) of the HTTP API, for any runtime with \`fetch\` |
+| \`skein/member\` | [Remote members](#remote-members) of a mesh, for any runtime with \`WebSocket\` |
 | \`skein/testing\` | The simulator, replay and fuzzing, for [testing](#testing) |
 | \`skein/memory\` | [Memory](#memory) |
 | \`skein/mesh\` | The [mesh](#mesh) |
 | \`skein/runs\` | [Runs](#runs) and [goals](#goals) |
-| \`skein\` | Everything on this page except a fleet's shards, the decision blocks and the adapters |
+| \`skein\` | Everything on this page except a fleet's shards, remote members, the decision blocks and the adapters |
 | \`skein/ai-sdk\` | The adapter for the [AI SDK](#ai-sdk), and [chats](#models-and-chats) |
 | \`skein/openai-agents\` | The adapter for the [OpenAI Agents SDK](#openai-agents-sdk), and [chats](#models-and-chats) |
 | \`skein/shards\` | Only [shards in a fleet](#shards-in-a-fleet) |

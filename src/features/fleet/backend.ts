@@ -10,6 +10,7 @@ import type { MeshService, MeshServiceOptions } from './mesh/service.ts';
 import type { ConnectorMonitor } from './monitoring/vitals.ts';
 import type { OutputLog } from './subscriptions.ts';
 import type { FleetDefinition, FleetEvent, OpenFleetOptions, RunningFleet } from './types.ts';
+import type { ServedTokens } from './users/methods.ts';
 import type { UserMethods } from './users/types.ts';
 
 /**
@@ -37,7 +38,8 @@ export interface FleetBackend {
 /** A running backend. `log` holds the fleet's output messages for subscribers, and `flags` stores its feature flags. */
 export interface StartedFleet {
   readonly methods: Omit<Flow, 'tell' | 'said' | 'drain' | 'close' | 'forUser'> &
-    Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | 'createUserToken' | keyof UserMethods>;
+    Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | 'createUserToken' | 'createMemberToken' | keyof UserMethods>;
+  readonly answerToken: ServedTokens;
   readonly log: OutputLog;
   readonly flags: FlagStore;
   /** Resolves once the positions of a source are durable. */

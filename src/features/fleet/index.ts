@@ -37,6 +37,10 @@ export { CONTRACT_ROLES, type ListedContract } from './catalog/contract-list.ts'
 export { ResultWaiters } from './client/results.ts';
 export type { ActOptions, ActResult, FleetMesh, MeshMember } from './mesh/types.ts';
 export { joinMesh } from './mesh/join.ts';
+export { LINE_BYTES_MAX } from './mesh/lines.ts';
+export { findMemberSocket } from './mesh/socket.ts';
+export { fleetOfMemberToken } from './users/tokens.ts';
+export type { MemberToken, MemberTokenOptions } from './users/token-types.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
 export {

@@ -76,7 +76,7 @@ async function startInstance(
   const close = (): Promise<void> => (closing ??= closeAll());
   try {
     const started = await backend.start(mesh);
-    await mesh.open();
+    await mesh.open(started.answerToken);
     const hasTopics = how.topics !== false && definition.sources.length + definition.sinks.length > 0;
     const fleet: RunningFleet = {
       ...started.methods,

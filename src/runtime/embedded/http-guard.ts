@@ -1,5 +1,6 @@
 /** The checks that every Skein HTTP server applies before it handles a request: Host, Origin, size, rate and timeouts. */
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { Clients } from './http-guard-clients.ts';
 
 export interface GuardOptions {
@@ -33,6 +34,11 @@ export interface GuardOptions {
   readonly cors?: (request: IncomingMessage) => Readonly<Record<string, string>> | null;
   /** Writes an error. Default: `{"error": message}`. */
   readonly refuse?: (response: ServerResponse, status: number, message: string) => void;
+  /** Takes over the connections of the upgrade requests that it `accepts`, once they have passed the checks. */
+  readonly upgrade?: {
+    accepts(request: IncomingMessage): boolean;
+    handle(request: IncomingMessage, socket: Duplex, head: Buffer): void;
+  };
   /** Receives what the listener throws. The client gets a 500 without details. */
   readonly onError?: (error: unknown) => void;
 }
@@ -104,15 +110,59 @@ export function createGuardedServer(
   }
 
   const headersTimeout = Math.min(HEADERS_MS_MAX, requestMsMax);
-  const limits = { requestTimeout: requestMsMax, headersTimeout, connectionsCheckingInterval: Math.ceil(headersTimeout / 2) };
+  const { upgrade } = options;
+  const settings = {
+    ...(upgrade && { IncomingMessage: upgradingOnly((request) => upgrade.accepts(request)) }),
+    requestTimeout: requestMsMax,
+    headersTimeout,
+    connectionsCheckingInterval: Math.ceil(headersTimeout / 2),
+  };
   // Loaded lazily: a static import of node:http would add 50 ms to every startup.
   const server =
     tls === null
-      ? process.getBuiltinModule('node:http').createServer(limits)
-      : process.getBuiltinModule('node:https').createServer({ ...limits, ...tls, handshakeTimeout: headersTimeout });
+      ? process.getBuiltinModule('node:http').createServer(settings)
+      : process.getBuiltinModule('node:https').createServer({ ...settings, ...tls, handshakeTimeout: headersTimeout });
   server.maxConnections = CONNECTIONS_MAX;
   server.on('request', (request: IncomingMessage, response: ServerResponse) => void handleRequest(request, response));
+  if (upgrade !== undefined)
+    server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
+      socket.on('error', () => socket.destroy());
+      // The checks need a response for their headers and its end. It is never sent.
+      const response = new (process.getBuiltinModule('node:http').ServerResponse)(request);
+      const refusal = checkRequest(request, response);
+      response.statusCode = refusal?.[0] ?? 101;
+      response.emit('close');
+      if (refusal === null) upgrade.handle(request, socket, head);
+      else refuseUpgrade(socket, ...refusal);
+    });
   return server;
+}
+
+export function refuseUpgrade(socket: Duplex, status: number, error: string): void {
+  const body = `${JSON.stringify({ error })}\n`;
+  const headers = `connection: close\r\ncontent-type: application/json\r\ncontent-length: ${Buffer.byteLength(body)}`;
+  const reason = process.getBuiltinModule('node:http').STATUS_CODES[status];
+  socket.end(`HTTP/1.1 ${status} ${reason}\r\n${headers}\r\n\r\n${body}`, () => socket.destroy());
+}
+
+/**
+ * A request class whose `upgrade` is true only for the accepted requests. Once a server listens for upgrades, Node otherwise stops
+ * serving every request with an `Upgrade` header, and some HTTP clients offer `h2c` in all of theirs. Node 22 has no
+ * `shouldUpgradeCallback`.
+ */
+function upgradingOnly(accepts: (request: IncomingMessage) => boolean): typeof IncomingMessage {
+  return class extends process.getBuiltinModule('node:http').IncomingMessage {
+    // Not a real field, because the base class sets `upgrade` before fields are initialized.
+    declare offersUpgrade: boolean | null;
+
+    get upgrade(): boolean {
+      return this.offersUpgrade === true && (this.method === 'CONNECT' || accepts(this));
+    }
+
+    set upgrade(value: boolean | null) {
+      this.offersUpgrade = value;
+    }
+  };
 }
 
 /** Takes an IP address or a host name. */

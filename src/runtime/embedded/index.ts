@@ -81,7 +81,7 @@ export { type CommandStream, commandStream, type TwoWayStream } from './command-
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';
 export { createStateDirectory, makePrivate } from './state-directory.ts';
 export { type Readiness, serveHealth, type HealthServer, handleHealthRequest, listen } from './health-server.ts';
-export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson } from './http-guard.ts';
+export { createGuardedServer, type GuardOptions, isLoopback, refuseInJson, refuseUpgrade } from './http-guard.ts';
 export { PureThread } from './pure.ts';
 export { SqliteRegister } from './register.ts';
 export { SqliteQuery } from './query.ts';

@@ -6,6 +6,7 @@ import { type AppOptions, createApp, type Mount } from './app.ts';
 import { mountConsoleRoutes } from './console-routes.ts';
 import { type ContextOptions, openContext } from './context.ts';
 import { ApiError } from './errors.ts';
+import { MemberEndpoint } from './member-endpoint.ts';
 import { isCallback } from './routes/callbacks.ts';
 import { ROUTES } from './routes/index.ts';
 import { corsHeaders, userTokenOf } from './user-tokens/requests.ts';
@@ -51,6 +52,7 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
   // Do not replace the global `Request` and `Response`, because a fleet's own code runs in this process.
   const handleRequest = getRequestListener((request, env) => app.fetch(request, env), { overrideGlobalObjects: false });
   const isProbe = (url: string | undefined): boolean => probes !== undefined && PROBE_PATHS.has(url);
+  const members = new MemberEndpoint(options.home, access, () => server, onError);
   // The guard checks the Host and Origin headers, the body size and the request rate before any route runs.
   const guard: GuardOptions = {
     ...access.guard,
@@ -59,11 +61,12 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     // Skip the check of the Host header for health probes from other machines, and for webhook callbacks. The host names by which
     // a metrics scraper, a kubelet or a tunnel reaches this machine cannot be known here.
     anyHost: (request) => (isProbe(request.url) && !isLoopback(options.host)) || isCallback(request),
-    cors: (request) => corsHeaders(request, access.origins, USER_TOKEN_ROUTES),
+    cors: (request) => (members.allowsOrigin(request) ? {} : corsHeaders(request, access.origins, USER_TOKEN_ROUTES)),
+    upgrade: members,
     refuse,
     onError,
   };
-  const server = createGuardedServer(guard, (request, response) =>
+  const server: Server = createGuardedServer(guard, (request, response) =>
     (isProbe(request.url) && userTokenOf(request) === null ? probes! : handleRequest)(request, response),
   );
   const listening = await listen(server, options.port, options.host);
@@ -74,6 +77,7 @@ export async function serveApi(options: ServeOptions): Promise<ApiServer> {
     url: access.url(origin.replace(/\/\/(?:0\.0\.0\.0|\[::\]):/, '//localhost:')),
     server,
     async close() {
+      members.close();
       await listening.close();
       await context.close();
       stopDirectCalls();

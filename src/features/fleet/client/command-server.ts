@@ -141,6 +141,7 @@ export class CommandServer {
       case 'export-user':
         return this.#jobs.answer(request, () => flow.exportUser(request.user));
       case 'create-token':
+      case 'create-member-token':
       case 'check-token':
       case 'user-memories':
         return flow.answerToken(request);

@@ -221,6 +221,8 @@ function buildClient(transport: Transport, fleet: string, user?: string): HttpCl
         path: `${base}/users/tokens`,
         body: { ...rest, contracts: contracts?.map(nameOf), signals: signals?.map(nameOf) },
       }),
+    createMemberToken: async ({ contracts, ...rest }) =>
+      http.json({ path: `${base}/members/tokens`, body: { ...rest, contracts: contracts?.map(nameOf) } }),
   };
   return client;
 }

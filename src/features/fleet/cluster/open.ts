@@ -147,6 +147,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         readiness: async () => nodeReadiness(node, local.host.alerts),
       });
       return {
+        answerToken,
         methods: {
           ...flow,
           ...backlog.methods,

@@ -19,7 +19,7 @@ export function clusterTokenSource(node: ClusterNode, { users: partitions }: Par
   return {
     async secret() {
       // Any node may get the token's next request, and an older one would ignore its limit to one user.
-      if (!everyNodeSupports(node.view, 'user-addresses')) throw notUpgraded('user tokens cannot be used yet');
+      if (!everyNodeSupports(node.view, 'user-addresses')) throw notUpgraded('member tokens and user tokens cannot be used yet');
       return (await readKey()).key;
     },
     // A node is told of each erasure before it begins. This covers those for which it was down or unreachable.

@@ -164,6 +164,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
       // oxlint-disable-next-line typescript/unbound-method -- a fleet omits the deprecated names
       const { tell: _tell, said: _said, ...methods } = flow;
       return {
+        answerToken,
         methods: {
           ...methods,
           ...(await backlog).methods,

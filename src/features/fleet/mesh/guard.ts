@@ -27,6 +27,9 @@ export interface MemberTask {
 /** Returns why the member of this name may not do what is asked, or null if it may. */
 export type Veto = (name: string) => string | null;
 
+/** How long `version` reuses its result. Every member connection polls it, and there may be thousands. */
+const VERSION_MS = 5;
+
 export class MemberGuard {
   readonly #fleet: string;
   readonly #halts: HaltRegister;
@@ -34,6 +37,7 @@ export class MemberGuard {
   readonly #fleetScopes: readonly string[];
   readonly #agentScopes: ReadonlyMap<string, readonly string[]>;
   readonly #hasLease: () => boolean;
+  #version = { token: '', isInformed: false, until: -Infinity };
   #watch: ReturnType<typeof watchHalts> | undefined;
 
   /** @throws CannotStart if the active policy cannot be read. */
@@ -91,8 +95,17 @@ export class MemberGuard {
 
   /** A token that changes whenever a halt, the lease or the active policy does. */
   version(): string {
+    if (performance.now() < this.#version.until) return this.#version.token;
     const halts = this.#haltsInForce();
-    return `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
+    const token = `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
+    this.#version = { token, isInformed: typeof halts !== 'string', until: performance.now() + VERSION_MS };
+    return token;
+  }
+
+  /** Whether the node holds its lease and would learn of a halt. */
+  isInformed(): boolean {
+    this.version();
+    return this.#version.isInformed;
   }
 
   /**

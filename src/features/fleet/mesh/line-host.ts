@@ -15,6 +15,7 @@ import { Driver } from './driver.ts';
 import { offerLabels } from './member-info.ts';
 import { type JoinLine, type NodeLine, type ReportLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
 import { truncateReason } from './action-runner.ts';
+import type { RemoteSession } from './remote-session.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
@@ -32,10 +33,19 @@ export class LineHost {
   readonly #driver: Driver<HostInput, HostEffect>;
   readonly #link: HostLink;
   readonly #watch: VetoWatch;
+  /** Set if the client is on another machine. */
+  readonly #remote: RemoteSession | null;
   readonly #names = new Set<string>();
   readonly #runs = new Map<string, Run>();
 
-  constructor(sector: Sector, id: string, send: (line: NodeLine) => void, dropped: AttachedHost['dropped']) {
+  constructor(
+    sector: Sector,
+    id: string,
+    send: (line: NodeLine) => void,
+    dropped: AttachedHost['dropped'],
+    remote: RemoteSession | null,
+  ) {
+    this.#remote = remote;
     this.#sector = sector;
     this.#id = id;
     this.#send = send;
@@ -44,11 +54,14 @@ export class LineHost {
     const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity });
     this.#driver = new Driver(machine, sector.clock, (effect) => this.#perform(effect));
     this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped });
+    remote?.reportPathTo((path) => this.#link.measured(path));
     this.#watch = new VetoWatch(sector.guard, sector.clock, (run, names, reason) => this.#veto(run, names, reason));
   }
 
   join({ members, actions = [], offers = [], labels, idempotent = false }: JoinLine): void {
-    const spec = { actions, labels: { ...this.#sector.labels, ...labels, ...offerLabels(this.#id, offers, idempotent) } };
+    // A remote member may be on another node after a reconnect, so the node's labels do not describe it.
+    const inherited = this.#remote === null ? this.#sector.labels : {};
+    const spec = { actions, labels: { ...inherited, ...labels, ...offerLabels(this.#id, offers, idempotent) } };
     const reserved = new Set(reservedAmong(members, this.#sector.agents));
     const rejectedNames: string[] = [];
     for (const name of members)
@@ -57,7 +70,7 @@ export class LineHost {
         this.#names.add(name);
         this.#driver.handle({ type: 'join', member: { name, ...spec } });
       }
-    if (rejectedNames.length > 0) this.#send(nameTaken(rejectedNames));
+    if (rejectedNames.length > 0) this.#reject(rejectedNames);
   }
 
   leave(names: readonly string[]): void {
@@ -66,8 +79,7 @@ export class LineHost {
 
   /**
    * Handles a client's report about one member. A report that does not match the member's current step is ignored, because the
-   * client may have sent it before it received an `abort`. The client's times are wall-clock times, and subtracting `wallSkew`
-   * converts them to the mesh's clock.
+   * client may have sent it before it received an `abort`. Subtracting `#skew` converts the client's times to the mesh's clock.
    */
   report(line: ReportLine): void {
     const { run, member: name } = line;
@@ -81,7 +93,7 @@ export class LineHost {
       if (line.type === 'aborted' && told!.delete(name)) handle({ type: 'aborted', run, name });
     } else if (step === 'commit' && line.type !== 'prepared') {
       const { clock } = this.#sector;
-      const calledAt = 'at' in line ? line.at - wallSkew(clock) : clock();
+      const calledAt = 'at' in line ? line.at - this.#skew() : clock();
       told!.delete(name);
       if (line.type === 'committed') handle({ type: 'committed', run, name, calledAt });
       else if (line.type === 'failed')
@@ -105,12 +117,12 @@ export class LineHost {
     if (effect.type === 'joined') return this.#send({ type: 'joined', members: effect.names });
     if (effect.type === 'name-taken') {
       for (const name of effect.names) this.#names.delete(name);
-      return this.#send(nameTaken(effect.names));
+      return this.#reject(effect.names);
     }
     const { run, id, action: contract, payload } = effect.operation;
     if (!this.#runs.has(run)) this.#runs.set(run, { told: new Map(), vetoes: new Map() });
     const { told, vetoes } = this.#runs.get(run)!;
-    const skew = wallSkew(this.#sector.clock);
+    const skew = this.#skew();
     if (effect.type === 'finished') {
       this.#runs.delete(run);
       // Stop watching for vetoes now.
@@ -118,7 +130,12 @@ export class LineHost {
     } else if (effect.type === 'abort') {
       const members = effect.names.filter((name) => told.has(name));
       if (members.length > 0) this.#send({ type: 'abort', run, members, reason: effect.reason });
+      // The outcome is settled, so the operation does not wait for a remote member's confirmation.
+      if (this.#remote !== null) for (const name of members) told.delete(name);
       for (const name of effect.names) if (!told.has(name)) this.#driver.handle({ type: 'aborted', run, name });
+    } else if (effect.type === 'commit' && this.#remote?.canReachBy(effect.at) === false) {
+      const reason = 'the decision could not reach it before the target time';
+      for (const name of effect.names) this.#driver.handle({ type: 'refused', run, name, reason, missed: true });
     } else if (effect.type === 'commit') {
       // `check` returns the members that have no veto.
       const members = this.#watch.check(run, effect.names);
@@ -130,8 +147,19 @@ export class LineHost {
       const members = this.#watch.add(run, { id, type: contract, payload }, effect.names, Infinity);
       for (const name of members) told.set(name, 'prepare');
       const at = effect.at === null ? null : effect.at + skew;
-      if (members.length > 0) this.#send({ type: 'prepare', run, id, contract, payload, members, at });
+      if (members.length > 0)
+        this.#send({ type: 'prepare', run, id, contract, payload, members, at, ticket: this.#remote?.ticket(id) });
     }
+  }
+
+  /** A local client's times are on the machine's wall clock. A remote client's are on the mesh's clock. */
+  #skew(): number {
+    return this.#remote === null ? wallSkew(this.#sector.clock) : 0;
+  }
+
+  #reject(members: readonly string[]): void {
+    this.#remote?.release(members.filter((name) => !this.#names.has(name)));
+    this.#send({ type: 'error', code: 'name-taken', message: nameTakenMessage(members), members });
   }
 
   #veto(run: string, names: readonly string[], reason: string): void {
@@ -146,8 +174,4 @@ export class LineHost {
   #refuse(run: string, name: string, reason: string): void {
     this.#driver.handle({ type: 'refused', run, name, reason: truncateReason(reason) });
   }
-}
-
-function nameTaken(members: readonly string[]): NodeLine {
-  return { type: 'error', code: 'name-taken', message: nameTakenMessage(members), members };
 }

@@ -3,7 +3,8 @@
  * actions and gathers. Nothing that a client sends affects another connection.
  *
  * There are two kinds of client. A plain client speaks the documented JSON-lines protocol, and is served by a `LineHost`. The
- * library function `joinMesh` instead exchanges frames, the mesh's internal messages.
+ * library function `joinMesh` instead exchanges frames, the mesh's internal messages. A plain client that begins
+ * with `admit` is remote: the HTTP server relays its WebSocket, and a `RemoteSession` checks each of its lines.
  *
  * A veto is a halt or a policy that forbids a member to act; `VetoWatch` reports vetoes.
  */
@@ -11,11 +12,14 @@ import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { InvalidDataError, type Json, errorMessage } from '../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
+import { truncateReason } from './action-runner.ts';
 import type { AnsweredCall } from './answerers.ts';
 import type { MemberTask } from './guard.ts';
 import { LineHost } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
-import { type AskLine, type ClientLine, type NodeLine, parseClientLine } from './member-lines.ts';
+import { type AskLine, type ClientLine, type NodeLine, parseClientLine, type SpendLine } from './member-lines.ts';
+import type { RemoteMembers } from './remote-members.ts';
+import { RemoteSession } from './remote-session.ts';
 import type { HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
@@ -47,30 +51,45 @@ export class MemberConnection {
   readonly #calls = new Map<number, OpenCall>();
   #lastCall = 0;
   #batch: AskLine | null = null;
+  readonly #remoteMembers: RemoteMembers;
+  #remote: RemoteSession | null = null;
+  /** For a remote client: cancels the open calls that a halt or a policy forbids. */
+  #callWatch: VetoWatch | null = null;
+  #isClosed = false;
 
-  constructor(socket: Socket, sector: Sector) {
+  constructor(socket: Socket, sector: Sector, remoteMembers: RemoteMembers) {
+    this.#remoteMembers = remoteMembers;
     this.#socket = socket;
     this.#sector = sector;
     socket.once('close', () => this.#handleClose());
     readLines(socket, (text) => {
-      if (text === null)
-        return this.#send({ type: 'error', code: 'line-too-long', message: `a line must be at most ${LINE_BYTES_MAX} bytes` });
+      if (this.#isClosed) return;
+      if (text === null) return this.#refuseLine('line-too-long', `a line must be at most ${LINE_BYTES_MAX} bytes`);
       try {
         this.#receive(parseClientLine(text));
       } catch (error) {
-        this.#send({ type: 'error', code: 'invalid-line', message: errorMessage(error) });
+        this.#refuseLine('invalid-line', errorMessage(error));
       }
     });
   }
 
   /** Calls a member for a gather. The calls of one gather that are made in the same tick are sent as one line. */
   ask(member: string, { id, type, payload }: MemberTask, signal: AbortSignal, answered?: AnsweredCall[]): Promise<unknown> {
+    if (this.#isClosed) return Promise.reject(new Error('its process has left the mesh'));
     const call = ++this.#lastCall;
     if (this.#batch?.id !== id) {
-      const batch: AskLine = (this.#batch = { type: 'ask', id, contract: type, payload, calls: [] });
+      const batch: AskLine = (this.#batch = {
+        type: 'ask',
+        id,
+        contract: type,
+        payload,
+        ticket: this.#remote?.ticket(id),
+        calls: [],
+      });
       queueMicrotask(() => {
         this.#batch = null;
         this.#send(batch);
+        this.#watchCalls(batch);
       });
     }
     this.#batch.calls.push({ call, member });
@@ -83,22 +102,35 @@ export class MemberConnection {
     });
   }
 
-  failCalls(id: string, reason: string): void {
+  /** Fails the open calls of the gather `id`, by default those of all members. */
+  failCalls(id: string, reason: string, members?: ReadonlySet<string>): void {
     for (const [call, open] of this.#calls) {
-      if (open.id !== id) continue;
+      if (open.id !== id || members?.has(open.member) === false) continue;
       this.#calls.delete(call);
       queueMicrotask(() => this.#send({ type: 'cancel', call }));
       open.reject(new Error(reason));
     }
   }
 
+  #watchCalls({ id, contract: type, payload, calls }: AskLine): void {
+    if (this.#remote === null || this.#isClosed) return;
+    const { guard, clock } = this.#sector;
+    this.#callWatch ??= new VetoWatch(guard, clock, (gather, names, reason) => this.failCalls(gather, reason, new Set(names)));
+    const names = calls.map(({ member }) => member);
+    this.#callWatch.add(id, { id, type, payload }, names, Infinity);
+    this.#callWatch.keepWhile(id, () => {
+      for (const open of this.#calls.values()) if (open.id === id) return true;
+      return false;
+    });
+  }
+
   /**
    * Records what members spent on the operation `id`. A report with an idempotency `key` gets a `spent` line once it is durable.
    */
-  #spend({ id, key, tokens = 0, usd = 0 }: Extract<ClientLine, { type: 'spend' }>): void {
+  #spend({ id, key, tokens = 0, usd = 0 }: SpendLine): void {
     const { spending } = this.#sector;
     if (key === undefined) return spending.reports.add(id, { tokens, usd });
-    const charging = spending.charge({ id, key, tokens, usd });
+    const charging = spending.charge({ id, key, tokens, usd }).finally(() => this.#remote?.spendEnded());
     spending.reports.track(
       id,
       charging.then((isDurable) => isDurable && this.#send({ type: 'spent', key })),
@@ -106,17 +138,33 @@ export class MemberConnection {
   }
 
   #receive(line: ClientLine): void {
+    if (this.#remote !== null) return this.#remote.receive(line);
+    const isFirst = this.#lines === null && this.#frames === null;
+    if (line.type === 'admit' && isFirst) return this.#admit(line.token);
+    if (line.type === 'hello' && isFirst) return this.#welcome(line.host);
+    this.#apply(line);
+  }
+
+  #admit(token: string): void {
+    this.#remote = new RemoteSession(token, this.#sector, this.#remoteMembers, {
+      send: (line) => this.#send(line),
+      apply: (line) => this.#apply(line),
+      end: (code, message) => this.#end(code, message),
+    });
+  }
+
+  #apply(line: ClientLine): void {
     if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'answer') return this.#settleCall(line.call, line.value ?? null, line.error);
-    if (line.type === 'hello' && this.#lines === null && this.#frames === null) return this.#welcome(line.host);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
-    if (line.type === 'hello' || line.type === 'frame' || this.#frames !== null)
+    if (line.type === 'hello' || line.type === 'frame' || line.type === 'admit' || line.type === 'ping' || this.#frames !== null)
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
     this.#lines ??= new LineHost(
       this.#sector,
       this.id,
       (sent) => this.#send(sent),
-      (reason) => this.#drop(reason),
+      (reason) => this.#end('invalid-line', reason),
+      this.#remote,
     );
     if (line.type === 'join') this.#lines.join(line);
     else if (line.type === 'leave') this.#lines.leave(line.members);
@@ -128,7 +176,7 @@ export class MemberConnection {
     this.#calls.delete(call);
     waiting?.answered?.push({ name: waiting.member, isFault: error !== undefined });
     if (error === undefined) waiting?.resolve(value);
-    else waiting?.reject(new Error(error));
+    else waiting?.reject(new Error(this.#remote === null ? error : truncateReason(error)));
   }
 
   /** Answers the `hello` of a `joinMesh` client, and from then on forwards frames and vetoes to it. */
@@ -153,7 +201,7 @@ export class MemberConnection {
       this.#send({ type: 'frame', frame });
     };
     this.id = host;
-    this.#frames = { watch, link: this.#sector.attach({ receive, dropped: (reason) => this.#drop(reason) }) };
+    this.#frames = { watch, link: this.#sector.attach({ receive, dropped: (reason) => this.#end('invalid-line', reason) }) };
     this.#send({ type: 'welcome', labels, reserved: agents });
   }
 
@@ -163,12 +211,23 @@ export class MemberConnection {
     this.#socket.destroy();
   }
 
-  #drop(reason: string): void {
-    this.#send({ type: 'error', code: 'invalid-line', message: reason });
+  #refuseLine(code: string, message: string): void {
+    if (this.#remote === null) this.#send({ type: 'error', code, message });
+    else this.#end(code, truncateReason(message));
+  }
+
+  /** Closes the connection. Its members leave at once, so that their names are free. */
+  #end(code: string, message: string): void {
+    this.#send({ type: 'error', code, message });
     this.#socket.destroySoon();
+    this.#handleClose();
   }
 
   #handleClose(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#remote?.close();
+    this.#callWatch?.close();
     this.#lines?.close();
     this.#frames?.watch.close();
     this.#frames?.link.detach();

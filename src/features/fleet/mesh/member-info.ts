@@ -37,6 +37,7 @@ export function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
     class: info.class,
     clockOffsetMs,
     clockBoundMs,
+    ...(info.roundTripMs !== undefined && { roundTripMs: info.roundTripMs }),
   };
 }
 

@@ -37,13 +37,33 @@ export type ReportLine = { readonly run: string; readonly member: string } & (
   | { readonly type: 'failed'; readonly error: string; readonly at?: number; readonly conflict?: ConflictType }
 );
 
+/** Asks for the node's time and a lease. `sent` is on the client's monotonic clock, and the rest is what it has measured. */
+export interface PingLine {
+  readonly type: 'ping';
+  readonly sent: number;
+  readonly roundTripMs?: number;
+  readonly offsetMs?: number;
+  readonly boundMs?: number;
+}
+
+export interface SpendLine {
+  readonly type: 'spend';
+  readonly id: string;
+  readonly key?: string;
+  readonly ticket?: string;
+  readonly tokens?: number;
+  readonly usd?: number;
+}
+
 /** A line from a client to the fleet. Only `joinMesh` sends `hello` and `frame`, which wraps an internal message of the mesh. */
 export type ClientLine =
   | JoinLine
   | ReportLine
   | { readonly type: 'leave'; readonly members: Names }
   | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
-  | { readonly type: 'spend'; readonly id: string; readonly key?: string; readonly tokens?: number; readonly usd?: number }
+  | SpendLine
+  | { readonly type: 'admit'; readonly token: string }
+  | PingLine
   | { readonly type: 'hello'; readonly version: number; readonly host: string }
   | { readonly type: 'frame'; readonly frame: Frame };
 
@@ -53,6 +73,7 @@ export interface AskLine {
   readonly id: string;
   readonly contract: string;
   readonly payload: Json;
+  readonly ticket?: string | undefined;
   readonly calls: { readonly call: number; readonly member: string }[];
 }
 
@@ -60,7 +81,15 @@ export interface AskLine {
 export type NodeLine =
   | { readonly type: 'spent'; readonly key: string }
   | { readonly type: 'joined'; readonly members: Names }
-  | { readonly type: 'error'; readonly code: string; readonly message: string; readonly members?: Names }
+  | {
+      readonly type: 'error';
+      readonly code: string;
+      readonly message: string;
+      readonly members?: Names;
+      readonly key?: string | undefined;
+    }
+  | { readonly type: 'admitted'; readonly leaseMs: number }
+  | { readonly type: 'pong'; readonly sent: number; readonly at: number; readonly leaseMs: number }
   | {
       readonly type: 'prepare';
       readonly run: string;
@@ -69,6 +98,7 @@ export type NodeLine =
       readonly payload: Json;
       readonly members: Names;
       readonly at: number | null;
+      readonly ticket?: string | undefined;
     }
   | { readonly type: 'commit'; readonly run: string; readonly members: Names; readonly at: number }
   | { readonly type: 'abort' | 'veto'; readonly run: string; readonly members: Names; readonly reason: string }
@@ -115,8 +145,16 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   spend: {
     id: is.required(is.matching(/^[^\p{C}]{1,256}$/u, 'the id of a prepare or ask line')),
     key: is.matching(/^[\w-]{1,64}$/, '1 to 64 letters, digits, hyphens and underscores'),
+    ticket: is.text,
     tokens: is.integer(0, 1e15),
     usd: is.number(0, 1e15),
+  },
+  admit: { token: is.required(is.text) },
+  ping: {
+    sent: is.required(is.number(-1e15, 1e15)),
+    roundTripMs: is.number(0, 1e15),
+    offsetMs: is.number(-1e15, 1e15),
+    boundMs: is.number(0, 1e15),
   },
   hello: { version: is.required(is.oneOf(FRAMES_VERSION)), host: is.required(is.text) },
   frame: { frame: is.required(is.object) },

@@ -34,6 +34,7 @@ import { MemberConnection } from './member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
+import { type CheckMemberToken, RemoteMembers } from './remote-members.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import type { MemberReplies } from './sector-report.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
@@ -48,11 +49,12 @@ export interface MeshNodeOptions {
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
+  readonly checkMemberToken: CheckMemberToken;
   /** Receives the outcomes of this node's members in an action, to be signed and stored. */
   readonly attest?: (replied: MemberReplies) => void;
 }
 
-type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health'>>;
+type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health' | 'claimedBy'>>;
 
 /** An action in progress. `digest` is the hash of its contract type and payload. */
 interface OpenAct extends PromiseWithResolvers<ActResult> {
@@ -73,6 +75,7 @@ export class MeshNode implements Sector {
   readonly #hosts = new Map<string, AttachedHost>();
   readonly #agentHosts: AgentHost[] = [];
   readonly #connections = new Set<MemberConnection>();
+  readonly #remoteMembers: RemoteMembers;
   readonly #acts = new Map<string, OpenAct>();
   readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
   /** Maps each member that `answerers.list` has returned to the connection through which it is called. */
@@ -91,6 +94,10 @@ export class MeshNode implements Sector {
     this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
     this.labels = link?.labels ?? {};
     this.agents = definition.agents.map(({ plan }) => plan.name);
+    this.#remoteMembers = new RemoteMembers(
+      options.checkMemberToken,
+      async (members) => link && this.#survey({ members }, { claimedBy: link.node }),
+    );
     this.#coordinator = new Coordinator({
       incarnation: randomUUID(),
       node: link?.node ?? 'local',
@@ -124,6 +131,7 @@ export class MeshNode implements Sector {
     this.#hosts.set(host, attached);
     return {
       send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame })),
+      measured: (path) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-measured', host, path })),
       detach: () => void (this.#hosts.delete(host) && this.#driver.handle({ type: 'host-closed', host })),
     };
   }
@@ -138,7 +146,7 @@ export class MeshNode implements Sector {
     this.guard.acknowledgeFor((name) =>
       this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
     );
-    const connection = new MemberConnection(socket, this);
+    const connection = new MemberConnection(socket, this, this.#remoteMembers);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
   }
@@ -302,6 +310,8 @@ export class MeshNode implements Sector {
       case 'members':
         this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
+      case 'claimed':
+        return this.#remoteMembers.disconnect(effect.names);
       case 'quarantined':
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':

@@ -2,7 +2,7 @@
  * The interface of a sector, the part of the mesh that runs in one fleet process, as its member hosts use it. A member host runs
  * the coordinated actions of a group of members: the instances of an agent, or the members of a joined process.
  */
-import type { Frame } from '../../mesh/core/index.ts';
+import type { Frame, RemotePath } from '../../mesh/core/index.ts';
 import type { MeshClock } from './alarm.ts';
 import type { MemberGuard } from './guard.ts';
 import type { SpendBatch, SpendReports } from './spend-reports.ts';
@@ -29,6 +29,8 @@ export interface AttachedHost {
 
 export interface HostLink {
   send(frame: Frame): void;
+  /** Marks the host's members as remote, with the latest measurements. */
+  measured(path: RemotePath): void;
   /** Disconnects the host. Its members leave the mesh. */
   detach(): void;
 }

@@ -25,13 +25,15 @@ import { listenForMembers } from './socket.ts';
 import type { FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller } from '../names.ts';
+import type { ServedTokens } from '../users/methods.ts';
+import type { MemberTokenCheck } from '../users/token-types.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends MeshNodeOptions, Pick<FleetGathersOptions, 'cluster'> {
+export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'>, Pick<FleetGathersOptions, 'cluster'> {
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
@@ -46,6 +48,7 @@ export class MeshService implements HandlerMesh {
   #node: Promise<MeshNode> | null = null;
   #accounts: Promise<MeshAccounts> | null = null;
   #stopListening: (() => void) | null = null;
+  #answerToken: ServedTokens | null = null;
   #isDraining = false;
   #closing: Promise<void> | null = null;
 
@@ -70,7 +73,8 @@ export class MeshService implements HandlerMesh {
    * Opens the member socket. If any agent takes part in coordinated actions (`acting`), it first starts the `MeshNode`, which
    * makes those agents members. Call it once this process has the fleet open.
    */
-  async open(): Promise<void> {
+  async open(answerToken: ServedTokens): Promise<void> {
+    this.#answerToken = answerToken;
     const { definition, home } = this.#options;
     if (definition.agents.some(({ acting }) => acting !== undefined)) await this.#ensureStarted();
     const listening = listenForMembers(home, definition.name, (socket) => {
@@ -204,7 +208,10 @@ export class MeshService implements HandlerMesh {
 
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
-    const options = { ...this.#options, attest: accounts.attest.bind(accounts) };
+    // Only a connection calls this, and `open` has set `#answerToken` before it accepts any.
+    const checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
+      (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
+    const options = { ...this.#options, attest: accounts.attest.bind(accounts), checkMemberToken };
     const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts);
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {

@@ -100,4 +100,6 @@ export interface MeshMember {
   readonly clockOffsetMs: number | null;
   /** The largest possible error of `clockOffsetMs`. */
   readonly clockBoundMs: number | null;
+  /** Only for a remote member: the usual round trip between it and its node, in milliseconds. */
+  readonly roundTripMs?: number;
 }

@@ -14,6 +14,7 @@ interface Watched {
   /** The members that have not been vetoed yet. */
   readonly names: Set<string>;
   until: number;
+  isNeeded?: () => boolean;
 }
 
 export class VetoWatch {
@@ -36,7 +37,7 @@ export class VetoWatch {
       this.#version = this.#guard.version();
       this.#timer = setInterval(() => this.#poll(), POLL_MS);
     }
-    const watched = this.#runs.get(run) ?? { deed: task, names: new Set<string>(), until };
+    const watched: Watched = this.#runs.get(run) ?? { deed: task, names: new Set<string>(), until };
     this.#runs.set(run, watched);
     for (const name of names) watched.names.add(name);
     return this.check(run, names);
@@ -62,6 +63,12 @@ export class VetoWatch {
     if (watched !== undefined) watched.until = until;
   }
 
+  /** Ends the watch of a run once `isNeeded` returns false. */
+  keepWhile(run: string, isNeeded: () => boolean): void {
+    const watched = this.#runs.get(run);
+    if (watched !== undefined) watched.isNeeded = isNeeded;
+  }
+
   close(): void {
     clearInterval(this.#timer);
     this.#timer = undefined;
@@ -69,7 +76,8 @@ export class VetoWatch {
   }
 
   #poll(): void {
-    for (const [run, { until }] of this.#runs) if (until < this.#clock()) this.#runs.delete(run);
+    for (const [run, { until, isNeeded }] of this.#runs)
+      if (until < this.#clock() || isNeeded?.() === false) this.#runs.delete(run);
     if (this.#runs.size === 0) return this.close();
     const before = this.#version;
     this.#version = this.#guard.version();

@@ -15,8 +15,8 @@ import type { ForgetUserOptions } from '../../memory/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { UserRequest } from './jobs.ts';
 import type { NodeData } from './node-data.ts';
-import { acceptTokenOptions } from './token-options.ts';
-import type { TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
+import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
+import type { MemberToken, MemberTokenRequest, TokenRequest, UserToken, UserTokenMethods } from './token-types.ts';
 import type { TokenSource, UserTokens } from './tokens.ts';
 import type { FleetTask, Holders, NodeTask, PartitionTask, UserErasure, UserExport, UserMethods } from './types.ts';
 
@@ -126,8 +126,10 @@ export async function askRemoteFleet(request: (asked: UserRequest) => Promise<un
 
 export type AnswerToken = (request: TokenRequest) => Promise<unknown>;
 
-/** The fleet's side of user tokens. */
-export function serveTokens(source: TokenSource): AnswerToken {
+export type ServedTokens = (request: TokenRequest | MemberTokenRequest) => Promise<unknown>;
+
+/** The fleet's side of user tokens and member tokens. */
+export function serveTokens(source: TokenSource): ServedTokens {
   let tokens: Promise<UserTokens> | undefined;
   return async (request) =>
     (await (tokens ??= import('./tokens.ts').then((code) => new code.UserTokens(source)))).answer(request);
@@ -137,6 +139,8 @@ export function tokenMethods(request: AnswerToken): UserTokenMethods {
   return {
     createUserToken: async (options) =>
       (await request({ op: 'create-token', options: acceptTokenOptions(options) })) as UserToken,
+    createMemberToken: async (options) =>
+      (await request({ op: 'create-member-token', options: acceptMemberTokenOptions(options) })) as MemberToken,
   };
 }
 

@@ -1,9 +1,11 @@
-/** Validates the argument of `createUserToken`, in the caller's process and again in the fleet's. */
+/** Validates the arguments of `createUserToken` and `createMemberToken`, in the caller's process and again in the fleet's. */
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
-import type { UserTokenOptions } from './token-types.ts';
+import { someLabels } from '../../flow/member-rules.ts';
+import type { MemberTokenOptions, UserTokenOptions } from './token-types.ts';
 
 const TOKEN_MS_MAX = 86_400_000;
+const MEMBER_TOKEN_MS_MAX = 366 * 86_400_000;
 
 /** Validates the options, and replaces contracts by their types. */
 export function acceptTokenOptions(
@@ -18,6 +20,29 @@ export function acceptTokenOptions(
     ttlMs: is.integer(1, TOKEN_MS_MAX),
   });
   if (options.contracts.length === 0) throw new InvalidOptionError('createUserToken: "contracts" is empty');
-  const nameOf = (one: Contract | string): string => (typeof one === 'string' ? one : one.type);
   return { ...options, contracts: options.contracts.map(nameOf), signals: options.signals?.map(nameOf) };
+}
+
+/** Validates the options, and replaces contracts by their types. */
+export function acceptMemberTokenOptions(
+  options: MemberTokenOptions,
+): Omit<MemberTokenOptions, 'contracts'> & { readonly contracts?: string[] } {
+  const aName = is.matching(/^(?:\*|[A-Za-z0-9][\w.-]{0,127}\*?)$/, 'the name of a member, or a prefix such as sensor-*');
+  const aContract = is.rule(
+    'a contract, or its type or name',
+    (one) => isContract(one) || (typeof one === 'string' && /^[a-z][a-z0-9.-]*$/.test(one)),
+  );
+  checkOptions<MemberTokenOptions>('createMemberToken', options, {
+    members: is.required(is.listOf(aName, 1)),
+    contracts: is.listOf(aContract, 1),
+    labels: someLabels,
+    ttlMs: is.integer(1, MEMBER_TOKEN_MS_MAX),
+    leaseMs: is.integer(1_000, 60_000),
+  });
+  const { contracts, ...rest } = options;
+  return { ...rest, ...(contracts !== undefined && { contracts: contracts.map(nameOf) }) };
+}
+
+function nameOf(one: Contract | string): string {
+  return typeof one === 'string' ? one : one.type;
 }

@@ -1,4 +1,4 @@
-/** The types of user tokens, with which one end user's browser uses the HTTP API. */
+/** The types of user tokens, with which one end user's browser uses the HTTP API, and of member tokens, which admit remote members. */
 import type { Contract } from '../../../core/protocol/index.ts';
 
 /** The argument of `createUserToken`. */
@@ -23,7 +23,47 @@ export interface UserToken {
   readonly expiresAt: number;
 }
 
-/** Creates tokens for end users. */
+/** The argument of `createMemberToken`. */
+export interface MemberTokenOptions {
+  /** The names that may join. A name that ends in `*` is a prefix, as in `sensor-*`. */
+  readonly members: readonly string[];
+  /** The contracts, or their types or names, that the members may act on or answer. Default: any. */
+  readonly contracts?: readonly (Contract | string)[] | undefined;
+  /** The members get these labels, and may claim no others. Default: they choose their own. */
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  /** The token's lifetime in milliseconds, at most 366 days. Default: a day. */
+  readonly ttlMs?: number | undefined;
+  /** How long a member may go on working without hearing from its node, from 1,000 to 60,000 milliseconds. Default: 5,000. */
+  readonly leaseMs?: number | undefined;
+}
+
+/** The result of `createMemberToken`. */
+export interface MemberToken {
+  /** The secret to pass to `connectMember`. */
+  readonly token: string;
+  /** When it expires, in milliseconds since the epoch. */
+  readonly expiresAt: number;
+}
+
+/** What a member token allows. */
+export interface MemberGrant {
+  readonly members: readonly string[];
+  readonly contracts?: readonly string[] | undefined;
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  readonly leaseMs: number;
+  readonly expiresAt: number;
+}
+
+/** `ticketKey` is a secret of the fleet's nodes, with which they recognize each other's spending tickets. */
+export type MemberTokenCheck = { readonly grant: MemberGrant; readonly ticketKey: Uint8Array } | 'expired' | 'invalid';
+
+/** Made only within the fleet's process, because the answer holds a secret. */
+export interface MemberTokenRequest {
+  readonly op: 'check-member-token';
+  readonly token: string;
+}
+
+/** Creates tokens for end users and remote members. */
 export interface UserTokenMethods {
   /**
    * Creates a short-lived token with which a browser reaches one user's messages and memories over the HTTP API. Nothing is stored.
@@ -33,6 +73,13 @@ export interface UserTokenMethods {
    * const { token } = await app.createUserToken({ user: session.userId, contracts: [Ask] });
    */
   createUserToken(options: UserTokenOptions): Promise<UserToken>;
+  /**
+   * Creates a token with which `connectMember` joins the mesh through any node. It reaches nothing else, and nothing is stored.
+   *
+   * @example
+   * const { token } = await app.createMemberToken({ members: ['sensor-*'], contracts: [Switch] });
+   */
+  createMemberToken(options: MemberTokenOptions): Promise<MemberToken>;
 }
 
 /** What a token allows. */
@@ -48,6 +95,7 @@ export interface UserGrant {
 /** `check-token` is answered with a `UserGrant`, `'expired'` or `'invalid'`. */
 export type TokenRequest =
   | { readonly op: 'create-token'; readonly options: UserTokenOptions }
+  | { readonly op: 'create-member-token'; readonly options: MemberTokenOptions }
   | { readonly op: 'check-token'; readonly token: string }
   | ({ readonly op: 'user-memories'; readonly user: string } & MemoryQuery);
 

@@ -1,5 +1,5 @@
 /**
- * Creates and checks user tokens. A token is `skein_user.<fleet>.<grant>`, where the grant is encrypted with AES-256-GCM under a key
+ * Creates and checks user tokens and member tokens. A token is `skein_<kind>.<fleet>.<grant>`, where the grant is encrypted with AES-256-GCM under a key
  * that all nodes of the fleet share. So nothing is stored for a token, and a log that has one does not have the user's id.
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
@@ -10,21 +10,41 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import type { FleetDefinition } from '../types.ts';
-import { acceptTokenOptions } from './token-options.ts';
+import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
 import { ERASURES_FILE, readErasures, type UserMemory } from './node-data.ts';
-import type { MemoryPage, MemoryQuery, TokenRequest, UserGrant, UserToken, UserTokenOptions } from './token-types.ts';
+import type {
+  MemberGrant,
+  MemberTokenCheck,
+  MemberTokenOptions,
+  MemberTokenRequest,
+  MemoryPage,
+  MemoryQuery,
+  TokenRequest,
+  UserGrant,
+  UserToken,
+  UserTokenOptions,
+} from './token-types.ts';
 import type { ErasureNote } from './types.ts';
 
 const KEY_FILE = 'user-tokens.key';
 const [KEY_BYTES, SALT_BYTES, TAG_BYTES] = [32, 16, 16];
 const NONCE = Buffer.alloc(12); // constant, because each token has a key of its own
 const TTL_MS = 15 * 60_000;
+const MEMBER_TTL_MS = 86_400_000;
+const LEASE_MS = 5_000;
 const TOKEN_CHARS_MAX = 6_000; // proxies limit a header or a URL to 8 kB
-const TOKEN = /^skein_user\.([a-z0-9-]{1,100})\.([\w-]+)$/;
+const TOKENS = { user: /^skein_user\.([a-z0-9-]{1,100})\.([\w-]+)$/, member: /^skein_member\.([a-z0-9-]{1,100})\.([\w-]+)$/ };
+
+type Kind = keyof typeof TOKENS;
 
 /** The name of the fleet that a user token is for, or null if the text does not have the form of one. */
 export function fleetOfUserToken(token: string): string | null {
-  return TOKEN.exec(token)?.[1] ?? null;
+  return TOKENS.user.exec(token)?.[1] ?? null;
+}
+
+/** Like `fleetOfUserToken`, for a member token. */
+export function fleetOfMemberToken(token: string): string | null {
+  return TOKENS.member.exec(token)?.[1] ?? null;
 }
 
 export interface TokenSource {
@@ -48,7 +68,9 @@ export class UserTokens {
     this.#source = source;
   }
 
-  answer(request: TokenRequest): Promise<unknown> {
+  answer(request: TokenRequest | MemberTokenRequest): Promise<unknown> {
+    if (request.op === 'create-member-token') return this.#createForMembers(request.options);
+    if (request.op === 'check-member-token') return this.#checkForMembers(request.token);
     if (request.op === 'user-memories') return this.#memories(request.user, request);
     return request.op === 'create-token' ? this.#create(request.options) : this.#check(request.token);
   }
@@ -59,30 +81,57 @@ export class UserTokens {
     const types = [...new Set(contracts.map((name) => resolveContract(definition, name)))];
     const [secret, erasedAt] = await Promise.all([this.#secret(), this.#lastErasure(user)]);
     const grant: SealedGrant = { user, contracts: types, signals, confirms, expiresAt: Date.now() + ttlMs, erasedAt };
-    const salt = randomBytes(SALT_BYTES);
-    const cipher = createCipheriv('aes-256-gcm', this.#tokenKey(secret, salt), NONCE);
-    const sealed = Buffer.concat([salt, cipher.update(JSON.stringify(grant)), cipher.final(), cipher.getAuthTag()]);
-    const token = `skein_user.${definition.name}.${sealed.toString('base64url')}`;
-    if (token.length <= TOKEN_CHARS_MAX) return { token, expiresAt: grant.expiresAt };
-    throw new InvalidOptionError(
-      `createUserToken: the token would have ${token.length} characters, and the limit is ${TOKEN_CHARS_MAX}: shorten the user's id or the lists`,
-    );
+    return this.#seal('user', grant, secret);
   }
 
   async #check(token: string): Promise<UserGrant | 'expired' | 'invalid'> {
-    const [, fleet, text = ''] = TOKEN.exec(token) ?? [];
+    const sealed = await this.#open<SealedGrant>('user', token);
+    if (typeof sealed === 'string') return sealed;
+    const { erasedAt, ...grant } = sealed;
+    return (await this.#lastErasure(grant.user)) > erasedAt ? 'invalid' : grant;
+  }
+
+  async #createForMembers(options: MemberTokenOptions): Promise<UserToken> {
+    const { ttlMs = MEMBER_TTL_MS, leaseMs = LEASE_MS, ...scope } = acceptMemberTokenOptions(options);
+    const grant: MemberGrant = { ...scope, leaseMs, expiresAt: Date.now() + ttlMs };
+    return this.#seal('member', grant, await this.#secret());
+  }
+
+  async #checkForMembers(token: string): Promise<MemberTokenCheck> {
+    const grant = await this.#open<MemberGrant>('member', token);
+    if (typeof grant === 'string') return grant;
+    return { grant, ticketKey: this.#deriveKey('member ticket', await this.#secret(), new Uint8Array()) };
+  }
+
+  #seal(kind: Kind, grant: { readonly expiresAt: number }, secret: Uint8Array): UserToken {
+    const salt = randomBytes(SALT_BYTES);
+    const cipher = createCipheriv('aes-256-gcm', this.#deriveKey(`${kind} token`, secret, salt), NONCE);
+    const sealed = Buffer.concat([salt, cipher.update(JSON.stringify(grant)), cipher.final(), cipher.getAuthTag()]);
+    const token = `skein_${kind}.${this.#source.definition.name}.${sealed.toString('base64url')}`;
+    if (token.length <= TOKEN_CHARS_MAX) return { token, expiresAt: grant.expiresAt };
+    const [method, next] =
+      kind === 'user'
+        ? ['createUserToken', "shorten the user's id or the lists"]
+        : ['createMemberToken', 'use a prefix, or shorten the lists'];
+    throw new InvalidOptionError(
+      `${method}: the token would have ${token.length} characters, and the limit is ${TOKEN_CHARS_MAX}: ${next}`,
+    );
+  }
+
+  async #open<Grant extends { readonly expiresAt: number }>(kind: Kind, token: string): Promise<Grant | 'expired' | 'invalid'> {
+    const [, fleet, text = ''] = TOKENS[kind].exec(token) ?? [];
     const sealed = Buffer.from(text, 'base64url');
     if (fleet !== this.#source.definition.name || sealed.length <= SALT_BYTES + TAG_BYTES) return 'invalid';
-    const decipher = createDecipheriv('aes-256-gcm', this.#tokenKey(await this.#secret(), sealed.subarray(0, SALT_BYTES)), NONCE);
+    const key = this.#deriveKey(`${kind} token`, await this.#secret(), sealed.subarray(0, SALT_BYTES));
+    const decipher = createDecipheriv('aes-256-gcm', key, NONCE);
     const json = decipher.setAuthTag(sealed.subarray(-TAG_BYTES)).update(sealed.subarray(SALT_BYTES, -TAG_BYTES));
     try {
       decipher.final();
     } catch {
       return 'invalid';
     }
-    const { erasedAt, ...grant } = JSON.parse(json.toString()) as SealedGrant;
-    if (Date.now() >= grant.expiresAt) return 'expired';
-    return (await this.#lastErasure(grant.user)) > erasedAt ? 'invalid' : grant;
+    const grant = JSON.parse(json.toString()) as Grant;
+    return Date.now() >= grant.expiresAt ? 'expired' : grant;
   }
 
   /** Leaves out the metadata, which is the application's. */
@@ -95,8 +144,9 @@ export class UserTokens {
     return { items: memories.map(({ id, text, createdAt, updatedAt }) => ({ id, text, createdAt, updatedAt })), next };
   }
 
-  #tokenKey(secret: Uint8Array, salt: Uint8Array): Buffer {
-    return Buffer.from(hkdfSync('sha256', secret, salt, `skein user token ${this.#source.definition.name}`, KEY_BYTES));
+  /** Each purpose has its own keys, so that one kind of token cannot pass as another. */
+  #deriveKey(purpose: string, secret: Uint8Array, salt: Uint8Array): Buffer {
+    return Buffer.from(hkdfSync('sha256', secret, salt, `skein ${purpose} ${this.#source.definition.name}`, KEY_BYTES));
   }
 
   /** An embedded fleet reads its file each time, so that deleting the file ends all tokens at once. */
@@ -110,7 +160,7 @@ export class UserTokens {
     }
     const secret = readFileSync(path);
     if (secret.length === KEY_BYTES) return secret;
-    throw new SkeinError('corrupt', `${path} is damaged: delete it, which ends all user tokens`);
+    throw new SkeinError('corrupt', `${path} is damaged: delete it, which ends all user tokens and member tokens`);
   }
 
   async #lastErasure(user: string): Promise<number> {

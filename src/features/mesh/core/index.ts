@@ -16,7 +16,7 @@ export { AgentActor, type AgentModel, type SimulatedWork } from './agent-actor.t
 export { HORIZON_MS, LATE_JOIN, leadSketch, planArrival, SUBSTITUTED, hedgeWinner } from './arrival.ts';
 /** Circuit breakers, agent classes, clock offsets and the conflict log. */
 export { CLASS_COUNTS, CLASSES, HUMAN, BASELINE_SERVICE_MS } from './classes.ts';
-export { ClockBound, oneWayMs } from './clock-bound.ts';
+export { ClockBound, DRIFT_PPM, oneWayMs } from './clock-bound.ts';
 export { type ConflictPage, type ConflictRecord, type ConflictType, STRATEGY } from './conflicts.ts';
 export {
   JOB_ACTIVITY,
@@ -54,6 +54,7 @@ export { AGENTS_MAX, defaultClassCounts, type Shape, SHAPE, Topology } from './t
 export { Coordinator } from './members/coordinator.ts';
 export { admissionRefusal, meshHealth } from './members/health.ts';
 export { MemberHost } from './members/host.ts';
+export { oneWayDelays } from './members/link.ts';
 export type * from './members/machines.ts';
 export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';
 export { Root } from './members/root.ts';

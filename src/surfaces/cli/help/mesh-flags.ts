@@ -8,6 +8,7 @@
 import {
   ANY_NOTATION,
   custom,
+  DELAY,
   integer,
   LABEL,
   oneOf,
@@ -98,7 +99,7 @@ const CALL: Flags = {
     multiple: true,
     value: 'NAME=VALUE',
     accepts: LABEL,
-    help: 'act, gather: only members with this label',
+    help: 'act, gather: only members with this label. token: the members get this label',
   },
   priority: {
     ...DELIVERY['priority']!,
@@ -145,9 +146,22 @@ const GATHER: Flags = {
   'agree-on': { type: 'string', value: 'FIELD', help: 'gather: the quorum must agree on this field; `.` is the whole answer' },
 };
 
+const TOKEN: Flags = {
+  contract: { type: 'string', multiple: true, value: 'NAME', help: 'token: allow only this contract' },
+  ttl: { type: 'string', value: 'TIME', accepts: DELAY, help: 'token: its lifetime, at most 366 days', default: '1d' },
+  lease: {
+    type: 'string',
+    value: 'TIME',
+    accepts: TIMEOUT,
+    help: 'token: how long a member may work without hearing from its node, from 1s to 1m',
+    default: '5s',
+  },
+};
+
 /** The flags that each subcommand for a fleet's members accepts. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
+  ['token', [...Object.keys({ ...FLEET, ...TOKEN }), 'label']],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],
 ]);
@@ -241,5 +255,6 @@ export const MESH_FLAGS: Flags = {
   ...CALL,
   ...ACT,
   ...GATHER,
+  ...TOKEN,
   ...FLEET,
 };

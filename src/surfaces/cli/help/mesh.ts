@@ -27,7 +27,7 @@ function strategy(...own: readonly string[]): FlagType {
 export const MESH: Commands = {
   mesh: {
     usage:
-      '[status | members | act | gather | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
+      '[status | members | token | act | gather | up | down | freeze | thaw | add | exclude | include | calibrate | daily | kpis | incidents | conflicts | resolve | kill | jobs | answer | cancel | on-call | backup | restore | report | a sentence]',
     argumentsMax: 1000,
     summary: 'Start, stop and administer a mesh of agents',
     description: [
@@ -38,6 +38,7 @@ export const MESH: Commands = {
     subcommands: [
       ['status [target]', 'Show health and open conflicts, or the members of a fleet (default)'],
       ['members', "List a fleet's members, with the mesh's mode, breakers and conflicts"],
+      ['token <name>...', 'Create a token with which remote members of these names join; `sensor-*` is a prefix'],
       ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
       ['up', 'Start a mesh in the foreground'],

@@ -7,7 +7,15 @@
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import { ContractName, IDEMPOTENCY, FleetParams, idempotencyKeyHeader, resolveContractType } from '../fleet-requests.ts';
+import type { MemberToken } from '../../../features/fleet/index.ts';
+import {
+  askFleet,
+  ContractName,
+  IDEMPOTENCY,
+  FleetParams,
+  idempotencyKeyHeader,
+  resolveContractType,
+} from '../fleet-requests.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 
@@ -37,6 +45,27 @@ const Answer = Type.Object(
 );
 
 export const MEMBER_ROUTES: readonly Route[] = [
+  route({
+    id: 'createMemberToken',
+    method: 'POST',
+    path: '/fleets/:fleet/members/tokens',
+    summary: 'Create a token with which remote members join the mesh',
+    role: 'operator',
+    params: FleetParams,
+    body: Type.Object(
+      {
+        members: Type.Array(Type.String(), { minItems: 1, description: 'Names, or prefixes such as sensor-*' }),
+        contracts: Type.Optional(Type.Array(ContractName, { minItems: 1 })),
+        labels: Type.Optional(Labels),
+        ttlMs: Type.Optional(Type.Integer({ description: 'At most 366 days. Default: a day' })),
+        leaseMs: Type.Optional(Type.Integer({ description: '1,000 to 60,000. Default: 5,000' })),
+      },
+      closed,
+    ),
+    response: Type.Object({ token: Type.String(), expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }) }),
+    handle: async ({ context, params, body, signal }) =>
+      askFleet<MemberToken>(await context.fleet(params.fleet), { op: 'create-member-token', options: body }, signal),
+  }),
   route({
     id: 'listMembers',
     method: 'GET',
@@ -68,6 +97,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
           class: Type.Union([Type.String(), Type.Null()]),
           clockOffsetMs: Measure,
           clockBoundMs: Measure,
+          roundTripMs: Ms,
         },
         { title: 'Member' },
       ),

@@ -5,7 +5,7 @@
  */
 import { QUORUM, trinaryQuorum } from '../quorum.ts';
 import { driftMs } from './link.ts';
-import { type Plan, TIMEOUT_MS } from './messages.ts';
+import { type Plan, type RemoteDelays, TIMEOUT_MS } from './messages.ts';
 import type { BeginRecord, DecisionRecord } from './types.ts';
 
 const MARGIN_MS = 100;
@@ -38,6 +38,24 @@ export interface VoteCount {
   readonly prepared: number;
   /** Members that have neither prepared nor dropped out. */
   readonly pending: number;
+}
+
+/** The number of members that form the quorum. */
+export function quorumSize(terms: VoteOptions | undefined, invited: number): number {
+  return Math.ceil(((terms?.quorum ?? QUORUM.readyMin) - 1e-12) * invited);
+}
+
+/**
+ * How long a decision is given to reach the members. It covers those that are not remote (`localMs`), and the fastest `needed` of
+ * the prepared remote members. An automatic T also covers those that add little to that.
+ */
+export function deliveryMs(localMs: number, remote: RemoteDelays, needed: number, isAutomatic: boolean): number {
+  const sorted = remote.toSorted(([a], [b]) => a - b);
+  let covered = 0;
+  const quorumMs = needed <= 0 ? 0 : (sorted.find(([, members]) => (covered += members) >= needed)?.[0] ?? 0);
+  const requiredMs = Math.max(localMs, quorumMs);
+  if (!isAutomatic) return requiredMs;
+  return Math.max(requiredMs, sorted.findLast(([delayMs]) => delayMs <= requiredMs + STRAGGLER_MS)?.[0] ?? 0);
 }
 
 export class Ballot {

@@ -59,6 +59,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#sector = {
       node: options.node,
       roster,
+      remotePaths: new Map(),
       redactReason: options.redactReason,
       store: new SectorStore(roster, (effect) => this.#effects.push(effect)),
       hosts: new Downlinks(options, {
@@ -90,7 +91,10 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       case 'host-frame':
         if (isFrame(input.frame)) return this.#sector.hosts.receive(input.host, input.frame, now);
         return this.#dropHost(input.host, 'it sent an invalid frame', now);
+      case 'host-measured':
+        return void this.#sector.remotePaths.set(input.host, input.path);
       case 'host-closed':
+        this.#sector.remotePaths.delete(input.host);
         return this.#sector.hosts.close(input.host, now);
       case 'root-frame':
         return this.#remote?.uplink.receive(input.frame, now);
@@ -237,6 +241,8 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
           run: message.run,
           state: this.#runs.get(message.run)?.resume(uplink, now) ?? null,
         });
+      case 'conclude':
+        return this.#runs.get(message.run)?.stopWaiting();
       case 'sizes':
         this.#knownSectorSizes = message.sizes;
         return;
@@ -267,6 +273,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   }
 
   #dropHost(host: string, reason: string, now: number): void {
+    this.#sector.remotePaths.delete(host);
     this.#sector.hosts.close(host, now);
     this.#sector.emit({ type: 'drop-host', host, reason });
   }
@@ -274,7 +281,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   /** Answers a survey from this sector's roster, after healing or quarantining the selected members if it asks for that. */
   #survey(request: SurveyRequest, now: number, reply: (answer: SurveyAnswer) => void): void {
     const { query, selection, heal, quarantine = false, health = false } = request;
-    const { roster, store } = this.#sector;
+    const { roster, store, node, emit } = this.#sector;
+    if (request.claimedBy !== undefined) {
+      if (request.claimedBy !== node) emit({ type: 'claimed', names: selection.members ?? [] });
+      return reply({ type: 'members', query, members: [] });
+    }
     const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
     const listed = health ? selected.filter((member) => member.quarantine?.conflict !== undefined) : selected;
     const members = listed.map((member) => this.#describe(member, now));
@@ -295,11 +306,14 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
 
   #describe(member: Member, now: number): MemberInfo {
     const hostLink = this.#sector.hosts.links.get(member.host)!;
+    const path = this.#sector.remotePaths.get(member.host);
     const rootLink = this.#remote?.uplink.link;
-    const [host, root] = [hostLink.clock(now), rootLink?.clock(now)];
+    const [host, root] = [path ?? hostLink.clock(now), rootLink?.clock(now)];
     const measured = member.measuredMs.filter((ms) => !Number.isNaN(ms));
-    const prepareMs = measured.length === 0 ? null : Math.max(...measured);
-    const delayMs = hostLink.delayMs + (rootLink?.delayMs ?? 0);
+    // A remote member's prepare time is measured on the node, so it includes a round trip.
+    const roundTripMs = 2 * (path?.delayMs ?? 0);
+    const prepareMs = measured.length === 0 ? null : Math.max(0, Math.max(...measured) - roundTripMs);
+    const delayMs = (path ?? hostLink).delayMs + (rootLink?.delayMs ?? 0);
     const impedanceMs = delayMs + (prepareMs ?? 0);
     return {
       name: member.name,
@@ -317,6 +331,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
       class: classifyImpedance(impedanceMs),
       clockOffsetMs: host.offsetMs - (root?.offsetMs ?? 0),
       clockBoundMs: host.boundMs + (root?.boundMs ?? 0),
+      ...(path !== undefined && { roundTripMs }),
     };
   }
 }

@@ -8,10 +8,12 @@ import type { ClockEstimate } from '../clock-bound.ts';
 import { chunks, driftMs } from './link.ts';
 import type { HostEffect, HostInput, HostOperation } from './machines.ts';
 import { type HostResult, type HostToSector, type Prepare, REASON_LENGTH_MAX, VOTE_INTERVAL_MS } from './messages.ts';
-import type { DecisionRecord, MemberOutcome } from './types.ts';
+import type { DecisionRecord, MemberOutcome, RemotePath } from './types.ts';
 
 /** How long a report waits for `abort` to return. */
 const ABORT_WAIT_MS = 5_000;
+/** How long remote members may take to report once the quorum has committed. */
+const CONCLUDE_MS = 1_000;
 /** Members that are due to start preparing within this time of each other start together. */
 const START_GRAIN_MS = 4;
 /**
@@ -73,6 +75,10 @@ export class HostRun {
   #prepared = 0;
   #declined = 0;
   #done = 0;
+  #committed = 0;
+  readonly #remote: RemotePath | undefined;
+  /** When to stop waiting for reports that the quorum does not need. */
+  #concludeAt = Infinity;
   #hasNewVotes = false;
   #votedAt = -Infinity;
   /** How long after T the decision arrived, or 0 if it was in time. */
@@ -82,6 +88,7 @@ export class HostRun {
     const { run, id, action, payload } = prepare;
     this.operation = { run, id, action, payload };
     this.#send = send;
+    this.#remote = prepare.remote;
     this.#commitLeadMs = commitLeadMs;
     this.#at = prepare.at === null ? null : prepare.at - clock.offsetMs;
     this.#until = prepare.expiresAt - clock.offsetMs;
@@ -111,7 +118,11 @@ export class HostRun {
     }
     this.#phase = 'armed';
     this.#until = this.#at = at;
-    this.#boundMs = decision.boundMs + clock.boundMs + driftMs(at - now);
+    this.#boundMs = decision.boundMs + clock.boundMs + driftMs(at - now) + (this.#remote?.boundMs ?? 0);
+  }
+
+  conclude(now: number): void {
+    this.#concludeAt = Math.min(this.#concludeAt, Math.max(now, this.#at ?? now) + CONCLUDE_MS);
   }
 
   /** Called when the link is lost. No report is sent any more, but a decision that has already arrived is still carried out. */
@@ -151,6 +162,10 @@ export class HostRun {
     } else if (phase === 'committing') {
       result.outcome = input.type === 'committed' ? 'committed' : 'failed';
       if (input.type === 'threw') Object.assign(result, { reason: shorten(input.reason) }, failureKind(input));
+      else if (this.#remote !== undefined) {
+        this.#committed += 1;
+        this.#hasNewVotes = true;
+      }
       if (input.calledAt !== undefined) {
         result.lateMs = round(input.calledAt - this.#at!);
         result.clockBoundMs = round(this.#boundMs + 0.001);
@@ -167,6 +182,7 @@ export class HostRun {
     if (now >= this.#commitAt()) this.#commit(effects);
     else if (this.#phase === 'armed' && this.#commitLeadMs === 0) this.#stage(effects);
     if (now >= this.#until) this.#endPhase(now);
+    if (now >= this.#concludeAt) this.#stopWaiting({ reason: 'it had not reported when the quorum had committed' });
     const names: string[] = [];
     while (this.#queue.length > 0 && this.#queue.at(-1)!.startAt <= now + START_GRAIN_MS) {
       const member = this.#queue.pop()!;
@@ -179,7 +195,8 @@ export class HostRun {
     for (const [reason, aborted] of this.#aborts) effects.push({ type: 'abort', operation, names: aborted, reason });
     this.#aborts.clear();
     if (now >= this.#voteAt()) {
-      this.#send({ type: 'votes', run: operation.run, prepared: this.#prepared, declined: this.#declined });
+      const progress = this.#committed > 0 && { committed: this.#committed };
+      this.#send({ type: 'votes', run: operation.run, prepared: this.#prepared, declined: this.#declined, ...progress });
       this.#hasNewVotes = false;
       this.#votedAt = now;
     }
@@ -190,7 +207,7 @@ export class HostRun {
   }
 
   wakeAt(): number {
-    return Math.min(this.#until, this.#queue.at(-1)?.startAt ?? Infinity, this.#voteAt(), this.#commitAt());
+    return Math.min(this.#until, this.#queue.at(-1)?.startAt ?? Infinity, this.#voteAt(), this.#commitAt(), this.#concludeAt);
   }
 
   #commitAt(): number {
@@ -228,7 +245,8 @@ export class HostRun {
 
   /** When to send the vote totals: at once if every member has voted, and otherwise at most every `VOTE_INTERVAL_MS`. */
   #voteAt(): number {
-    if (!this.#hasNewVotes || this.#phase !== 'open') return Infinity;
+    if (!this.#hasNewVotes) return Infinity;
+    if (this.#phase !== 'open') return this.#committed > 0 && !this.isFinished ? this.#votedAt + VOTE_INTERVAL_MS : Infinity;
     return this.#prepared + this.#declined === this.#participants.size ? -Infinity : this.#votedAt + VOTE_INTERVAL_MS;
   }
 
@@ -236,10 +254,14 @@ export class HostRun {
   #endPhase(now: number): void {
     if (this.#phase === 'open') return this.#close('missed', 'no decision arrived in time', false, now);
     if (this.#phase === 'armed') return this.#close('missed', 'it was not prepared at T', true, now);
+    this.#stopWaiting({ reason: `commit did not return within ${this.#commitTimeoutMs} ms`, fault: 'hung' });
+  }
+
+  /** Finishes every member. Those that were told to commit stay `unknown`, with this explanation. */
+  #stopWaiting(explanation: Pick<HostResult, 'reason' | 'fault'>): void {
     this.#markCommitting();
-    const reason = `commit did not return within ${this.#commitTimeoutMs} ms`;
     for (const member of this.#participants.values()) {
-      if (member.phase === 'committing') Object.assign(member.result, { reason, fault: 'hung' });
+      if (member.phase === 'committing') Object.assign(member.result, explanation);
       if (member.phase !== 'done') this.#finish(member);
     }
   }
@@ -255,8 +277,9 @@ export class HostRun {
     // If every member was told to commit, there is no one to withdraw. Skip the loop, which would run at T.
     if (this.#commitBatches.reduce((sum, { names }) => sum + names.length, 0) === this.#participants.size) return;
     this.#markCommitting();
+    const transitMs = 2 * (this.#remote?.slowDelayMs ?? 0);
     for (const member of this.#participants.values()) {
-      if (blamesSlowMembers && member.phase === 'preparing' && now - member.startedAt > member.leadMs)
+      if (blamesSlowMembers && member.phase === 'preparing' && now - member.startedAt > member.leadMs + transitMs)
         member.result.fault = 'hung';
       if (!isUncommitted(member)) continue;
       const wasPreparing = member.phase === 'preparing';

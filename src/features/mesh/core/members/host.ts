@@ -84,6 +84,7 @@ export class MemberHost implements Machine<HostInput, HostEffect> {
   #receive(message: SectorToHost, now: number): void {
     const clock = this.#uplink.link.clock(now);
     if (message.type === 'decide') return this.#runs.get(message.run)?.decide(message, clock, now);
+    if (message.type === 'conclude') return this.#runs.get(message.run)?.conclude(now);
     if (message.type === 'prepare') {
       const run = new HostRun(message, clock, this.#commitLeadMs, (reply) => this.#uplink.send(reply));
       // Withdraw the invited members that have since left, or rejoined without this action.

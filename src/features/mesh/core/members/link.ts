@@ -35,6 +35,14 @@ export function driftMs(durationMs: number): number {
   return (Math.max(0, durationMs) * DRIFT_PPM) / 1_000_000;
 }
 
+/** Estimates the usual one-way delay, and one that is seldom exceeded, from recent round trips. */
+export function oneWayDelays(roundTripsMs: readonly number[]): { readonly delayMs: number; readonly slowDelayMs: number } {
+  const sorted = roundTripsMs.toSorted((a, b) => a - b);
+  // The slowest of the recent round trips is ignored as an outlier.
+  const slowMs = sorted.at(sorted.length > QUICK_PINGS ? -2 : -1)!;
+  return { delayMs: sorted[(sorted.length - 1) >> 1]! / 2, slowDelayMs: slowMs - sorted[0]! / 2 };
+}
+
 export class Link<Out> {
   /** The lower tier's id for this connection. `accepted` is the upper tier's id, once it is known. Frames carry both. */
   readonly session: string;
@@ -171,9 +179,6 @@ export class Link<Out> {
     if (this.#clock.addExchange(exchange) === 'impossible') return;
     if (this.#roundTripsMs.push(tripMs) > PINGS_KEPT) this.#roundTripsMs.shift();
     if (this.#roundTripsMs.length < QUICK_PINGS) this.#pingAt = -Infinity;
-    const sorted = this.#roundTripsMs.toSorted((a, b) => a - b);
-    this.delayMs = sorted[(sorted.length - 1) >> 1]! / 2;
-    // The slowest of the recent round trips is ignored as an outlier.
-    this.slowDelayMs = sorted.at(sorted.length > QUICK_PINGS ? -2 : -1)! - sorted[0]! / 2;
+    Object.assign(this, oneWayDelays(this.#roundTripsMs));
   }
 }

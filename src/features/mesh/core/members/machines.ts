@@ -9,7 +9,16 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
-import type { ActRequest, ActResult, MemberSpec, OperationRecords, SectorRecord, SurveyAnswer, SurveyRequest } from './types.ts';
+import type {
+  ActRequest,
+  ActResult,
+  MemberSpec,
+  OperationRecords,
+  RemotePath,
+  SectorRecord,
+  SurveyAnswer,
+  SurveyRequest,
+} from './types.ts';
 
 /**
  * A driver passes inputs to `handle`, calls `poll` soon afterwards (once for many inputs), performs the effects in order, and
@@ -133,6 +142,8 @@ export type CoordinatorInput =
   /** A frame from a member host, which the coordinator validates. `host` is the driver's name for the connection. */
   | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown }
   | { readonly type: 'host-closed'; readonly host: string }
+  /** The host's members are remote. Repeated when the measurements change. */
+  | { readonly type: 'host-measured'; readonly host: string; readonly path: RemotePath }
   | { readonly type: 'root-frame'; readonly frame: Frame }
   /** Optional: another root has taken over, so connect now instead of at the next ping. */
   | { readonly type: 'root-changed' }
@@ -174,6 +185,8 @@ export type CoordinatorEffect =
    * is `missed` or `unknown`.
    */
   | { readonly type: 'concluded'; readonly id: string; readonly action: string; readonly outcomes: readonly [string, string][] }
+  /** Remote members with these names are joining another node. Close their connections before any later effect. */
+  | { readonly type: 'claimed'; readonly names: readonly string[] }
   // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }

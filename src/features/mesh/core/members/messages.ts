@@ -17,6 +17,7 @@ import type {
   MemberResult,
   MemberSelection,
   MemberSpec,
+  RemotePath,
   SectorCounts,
   SurveyAnswer,
   SurveyRequest,
@@ -54,6 +55,18 @@ export interface Votes {
   readonly prepared: number;
   /** Members that will not commit. */
   readonly declined: number;
+  /** From a sector: how many of the prepared members are remote, by the time that a decision takes to reach them. */
+  readonly remote?: RemoteDelays;
+  /** Sent after the decision if there are remote members: how many members have committed so far. */
+  readonly committed?: number;
+}
+
+export type RemoteDelays = readonly (readonly [delayMs: number, members: number])[];
+
+/** The quorum has committed, so the operation waits only briefly for the remaining remote members. */
+export interface Conclude {
+  readonly type: 'conclude';
+  readonly run: string;
 }
 
 export interface HostResult extends Omit<MemberResult, 'node'> {
@@ -83,6 +96,8 @@ export interface Prepare {
   /** Without a decision by then, the members abort. */
   readonly expiresAt: number;
   readonly commitTimeoutMs: number;
+  /** Set if the members are remote. */
+  readonly remote?: RemotePath | undefined;
 }
 
 /**
@@ -92,6 +107,7 @@ export interface Prepare {
 export type SectorToHost =
   | { readonly type: 'joined'; readonly members: readonly string[]; readonly taken: readonly string[] }
   | Prepare
+  | Conclude
   | ({ readonly type: 'decide'; readonly run: string; readonly boundMs: number } & DecisionRecord);
 
 /** A sector's reply to an invitation: how many of its members take part, and how much time they need. */
@@ -108,6 +124,8 @@ export interface Offer {
   readonly leadMs: number;
   /** The time that a decision takes from the coordinator to its slowest host. */
   readonly downMs: number;
+  /** The same for its slowest remote member, if it has any. The three fields above leave remote members out. */
+  readonly remoteMs?: number;
   readonly health?: SectorCounts;
 }
 
@@ -190,6 +208,7 @@ export type RootToSector =
     }
   | Plan
   | Decide
+  | Conclude
   | { readonly type: 'resume'; readonly run: string }
   | { readonly type: 'sizes'; readonly sizes: SectorSizes }
   | { readonly type: 'release'; readonly run: string }

@@ -11,12 +11,12 @@
  * one root's attempt at the operation.
  */
 import { sha256Hex, sortedJson } from '../../../../core/kernel/index.ts';
-import { Ballot } from './ballot.ts';
+import { Ballot, deliveryMs, quorumSize } from './ballot.ts';
 import type { Downlinks } from './connections.ts';
 import { admissionRefusal, type Census } from './health.ts';
 import { chunks } from './link.ts';
 import type { StoreEffect, StoreInput } from './machines.ts';
-import type { MeshFailure, Offer, OutcomeCounts, Resumed, RootToSector, SectorToRoot } from './messages.ts';
+import type { MeshFailure, Offer, OutcomeCounts, RemoteDelays, Resumed, RootToSector, SectorToRoot } from './messages.ts';
 import { countReported, buildActResult } from './result.ts';
 import type { ActRequest, ActResult, BeginRecord, DecisionRecord, MemberResult, OperationRecords } from './types.ts';
 
@@ -55,6 +55,12 @@ interface Part {
   invited: number;
   prepared: number;
   declined: number;
+  /** The prepared members that are remote. */
+  remote: RemoteDelays;
+  /** How many members are known to have committed. */
+  committed: number;
+  /** Whether it was told that the quorum has committed. */
+  isConcluded: boolean;
   report: MemberResult[];
   summary: OutcomeCounts | undefined;
   /** Set if its coordinator has restarted and no longer knows the operation. */
@@ -128,7 +134,7 @@ export class RootOperation {
       if (part.offer !== undefined) sectors.send(node, { ...this.#ballot!.plan, isResumed: run !== this.#ownRun });
     } else if (this.#phase === 'reporting' && countReported(part) < part.invited) {
       // The sector answers with its whole report, so discard any part of it that has arrived.
-      Object.assign(part, { report: [], summary: undefined });
+      Object.assign(part, { report: [], summary: undefined, isConcluded: false });
       const { outcomes, windowMs } = this.#begin!;
       const decisionOptions = { shiftMs: this.#shiftMs, summaryWindowMs: outcomes === 'exceptions' ? windowMs : undefined };
       sectors.send(node, { type: 'decide', run, isOwn: run === this.#ownRun, ...decisionOptions, ...this.#decision! });
@@ -147,13 +153,19 @@ export class RootOperation {
     const part = this.#parts.get(node);
     if (part === undefined) return;
     if (message.type === 'forgotten') part.isForgotten = true;
-    else if (message.type === 'votes') Object.assign(part, { prepared: message.prepared, declined: message.declined });
-    else if (message.type === 'offer') {
+    else if (message.type === 'votes') {
+      const { prepared, declined, remote = [], committed } = message;
+      Object.assign(part, committed === undefined ? { prepared, declined, remote } : { committed });
+    } else if (message.type === 'offer') {
       if (this.#phase === 'inviting') Object.assign(part, { offer: message, invited: message.invited });
     } else if (this.#phase === 'reporting') {
-      if (message.type === 'summary') return void (part.summary = message.counts);
-      part.report.push(...message.members);
-      this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
+      if (message.type === 'summary') part.summary = message.counts;
+      else {
+        part.report.push(...message.members);
+        this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
+      }
+      if (countReported(part) === part.invited)
+        part.committed = part.report.filter(({ outcome }) => outcome === 'committed').length + (part.summary?.committed ?? 0);
     }
   }
 
@@ -211,11 +223,23 @@ export class RootOperation {
     } else if (!this.#isWaitingForSector((part) => countReported(part) < part.invited, now)) {
       this.#root.extraMs = Math.min(EXTRA_MS_MAX, this.#root.extraMs * 0.8 + 1.5 * this.#decisionLateMs);
       this.#store({ result: buildActResult(this.#id, this.#begin!, this.#decision!, (node) => this.#parts.get(node)!) }, now);
-    }
+    } else this.#concludeAtQuorum();
   }
 
   wakeAt(): number {
     return this.#phase === 'voting' ? this.#ballot!.wakeAt - (this.#shiftMs ?? 0) : this.#until;
+  }
+
+  /** Once the quorum has committed, tells the sectors to stop waiting for their remote members. */
+  #concludeAtQuorum(): void {
+    let [invited, committed] = [this.#begin!.absent.length, 0];
+    for (const part of this.#parts.values()) [invited, committed] = [invited + part.invited, committed + part.committed];
+    if (committed < quorumSize(this.#begin!.terms, invited)) return;
+    for (const [node, part] of this.#parts) {
+      if (part.isConcluded || part.offer?.remoteMs === undefined) continue;
+      part.isConcluded = true;
+      this.#root.sectors.send(node, { type: 'conclude', run: this.run });
+    }
   }
 
   #store(records: OperationRecords, now: number): void {
@@ -333,7 +357,7 @@ export class RootOperation {
       this.#begin!.terms!,
       payload,
       { leadMs, isCold },
-      this.#reachMs(),
+      this.#reachMs(this.#slowestDownMs(true)),
       now + (this.#shiftMs ?? 0),
     );
     const decision = this.#verdict(now);
@@ -343,25 +367,41 @@ export class RootOperation {
   }
 
   #verdict(now: number): DecisionRecord | null {
-    const { absent } = this.#begin!;
+    const { absent, terms, at } = this.#begin!;
     if (this.#cancelReason !== undefined) return this.#abort(this.#cancelReason);
     // Requested names that no active member has (`absent`) count as invited, and so against the quorum.
     const count = { invited: absent.length, prepared: 0, pending: 0 };
+    const remote: [delayMs: number, members: number][] = [];
     for (const [node, part] of this.#parts) {
       count.invited += part.invited;
       if (part.offer === undefined || part.isForgotten || this.#root.isGone(node, now)) continue;
       count.prepared += part.prepared;
       count.pending += part.invited - part.prepared - part.declined;
+      for (const [delayMs, members] of part.remote) remote.push([this.#nodeDelayMs(node) + delayMs, members]);
     }
-    return this.#ballot!.verdict(count, this.#reachMs(), now + (this.#shiftMs ?? 0));
+    const preparedLocally = remote.reduce((rest, [, members]) => rest - members, count.prepared);
+    const needed = quorumSize(terms, count.invited) - preparedLocally;
+    const downMs = deliveryMs(this.#slowestDownMs(false), remote, needed, at === null);
+    return this.#ballot!.verdict(count, this.#reachMs(downMs), now + (this.#shiftMs ?? 0));
   }
 
-  /** The time needed to store a decision and deliver it to the slowest host. */
-  #reachMs(): number {
+  /** The time needed to store a decision and deliver it. */
+  #reachMs(downMs: number): number {
+    return this.#root.storeMs + downMs + this.#root.extraMs;
+  }
+
+  #slowestDownMs(includesRemote: boolean): number {
     let downMs = 0;
     for (const [node, { offer }] of this.#parts)
-      downMs = Math.max(downMs, (this.#root.sectors.links.get(node)?.slowDelayMs ?? 0) + (offer?.downMs ?? 0));
-    return this.#root.storeMs + downMs + this.#root.extraMs;
+      downMs = Math.max(
+        downMs,
+        this.#nodeDelayMs(node) + Math.max(offer?.downMs ?? 0, includesRemote ? (offer?.remoteMs ?? 0) : 0),
+      );
+    return downMs;
+  }
+
+  #nodeDelayMs(node: string): number {
+    return this.#root.sectors.links.get(node)?.slowDelayMs ?? 0;
   }
 
   #isWaitingForSector(isMissing: (part: Part) => boolean, now: number): boolean {
@@ -397,5 +437,16 @@ export class RootOperation {
 }
 
 function newPart(invited: number): Part {
-  return { offer: undefined, invited, prepared: 0, declined: 0, report: [], summary: undefined, isForgotten: false };
+  return {
+    offer: undefined,
+    invited,
+    prepared: 0,
+    declined: 0,
+    remote: [],
+    committed: 0,
+    isConcluded: false,
+    report: [],
+    summary: undefined,
+    isForgotten: false,
+  };
 }

@@ -18,6 +18,7 @@ import {
   type HostToSector,
   type Offer,
   type Plan,
+  type RemoteDelays,
   type Resumed,
   type RootToSector,
   type SectorToHost,
@@ -27,18 +28,22 @@ import {
 import { countOutcomes, isException } from './result.ts';
 import { isQuarantined, type Member, type Roster } from './roster.ts';
 import type { SectorStore } from './sector-store.ts';
-import type { MemberResult } from './types.ts';
+import type { MemberResult, RemotePath } from './types.ts';
 
 /** How long a connected host may overrun its own time limits before its report is given up. */
 const REPORT_GRACE_MS = 30_000;
 /** How long a finished operation is kept if no root releases it. Normally the root releases it after storing the result. */
 const RETENTION_MS = 600_000;
+/** The delays of remote members are rounded up to this, so that a vote does not grow with the number of connections. */
+const DELAY_GRAIN_MS = 10;
 
 export type RootLink = Uplink<SectorToRoot, RootToSector>;
 
 export interface Sector {
   readonly node: string;
   readonly roster: Roster;
+  /** The hosts whose members are remote. */
+  readonly remotePaths: Map<string, RemotePath>;
   readonly redactReason: CoordinatorOptions['redactReason'];
   readonly store: SectorStore;
   readonly hosts: Downlinks<SectorToHost>;
@@ -51,6 +56,8 @@ interface Group {
   readonly results: MemberResult[];
   prepared: number;
   declined: number;
+  committed: number;
+  readonly remote: RemotePath | undefined;
   /** Whether the host was sent a decision to commit. */
   mayCommit: boolean;
 }
@@ -91,11 +98,25 @@ export class SectorRun {
     const invited = obeysBreakers ? sector.roster.clusters.admit(healthy, now) : healthy;
     for (const member of invited) {
       if (!this.#groups.has(member.host))
-        this.#groups.set(member.host, { members: [], results: [], prepared: 0, declined: 0, mayCommit: false });
+        this.#groups.set(member.host, {
+          members: [],
+          results: [],
+          prepared: 0,
+          declined: 0,
+          committed: 0,
+          remote: sector.remotePaths.get(member.host),
+          mayCommit: false,
+        });
       this.#groups.get(member.host)!.members.push(member);
     }
     let [isCold, leadMs, downMs] = [false, 0, 0];
-    for (const [host, { members }] of this.#groups) {
+    let remoteMs: number | undefined;
+    for (const [host, { members, remote }] of this.#groups) {
+      // The plan does not wait for remote members. The ballot does, as far as the quorum needs them.
+      if (remote !== undefined) {
+        remoteMs = Math.max(remoteMs ?? 0, remoteDelayMs(remote));
+        continue;
+      }
       const { delayMs, slowDelayMs } = sector.hosts.links.get(host)!;
       downMs = Math.max(downMs, slowDelayMs);
       for (const each of sector.roster.leadsMs(members, this.#action)) {
@@ -114,7 +135,18 @@ export class SectorRun {
     const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !requestedNames.has(name)).length;
     const quarantined = countUnnamed(matching) - countUnnamed(invited);
     const health = { members, active, breaker };
-    this.offer = { type: 'offer', run, invited: invited.length, quarantined, found, isCold, leadMs, downMs, health };
+    this.offer = {
+      type: 'offer',
+      run,
+      invited: invited.length,
+      quarantined,
+      found,
+      isCold,
+      leadMs,
+      downMs,
+      health,
+      ...(remoteMs !== undefined && { remoteMs }),
+    };
   }
 
   /** Returns the state that a later root needs to continue the vote, or null if this sector cannot continue. */
@@ -143,6 +175,7 @@ export class SectorRun {
         members: group.members.map((member) => member.name),
         leadsMs: this.#sector.roster.leadsMs(group.members, this.#action),
         readyBy: plan.votesBy - clock.offsetMs - this.via.link.delayMs - link.delayMs,
+        ...(group.remote !== undefined && { remote: group.remote }),
       });
     }
   }
@@ -173,6 +206,12 @@ export class SectorRun {
     }
   }
 
+  /** Called when the quorum has committed. */
+  stopWaiting(): void {
+    for (const [host, { remote }] of this.#incompleteGroups())
+      if (remote !== undefined) this.#sector.hosts.send(host, { type: 'conclude', run: this.offer.run });
+  }
+
   /** Handles a host's votes or report. Returns false if the message contradicts what the host was asked to do. */
   receive(host: string, message: Extract<HostToSector, { run: string }>, now: number): boolean {
     const group = this.#groups.get(host);
@@ -182,6 +221,7 @@ export class SectorRun {
       if (message.prepared + message.declined > group.members.length) return false;
       group.prepared = message.prepared;
       group.declined = message.declined;
+      if (group.remote !== undefined) group.committed = message.committed ?? 0;
       return true;
     }
     this.#decisionLateMs = Math.max(this.#decisionLateMs, message.decisionLateMs);
@@ -193,12 +233,15 @@ export class SectorRun {
       group.results.push({ name, ...rest, node: this.#sector.node });
       this.#observe(member, result, now);
     }
+    if (group.results.length === group.members.length)
+      group.committed = group.results.filter(({ outcome }) => outcome === 'committed').length;
     return true;
   }
 
   loseHost(host: string): void {
     const group = this.#groups.get(host);
     if (group === undefined) return;
+    if (group.results.length < group.members.length) group.committed = 0;
     if (group.mayCommit) this.#fillMissingResults(group, 'unknown', 'its process did not report');
     else this.#fillMissingResults(group, 'missed', 'its process was disconnected');
     this.#hasNewVotes = true;
@@ -210,7 +253,7 @@ export class SectorRun {
   }
 
   poll(now: number): void {
-    const { run, invited } = this.offer;
+    const { run, invited, remoteMs } = this.offer;
     if (now >= this.#giveUpAt) {
       this.#giveUpAt = Infinity;
       for (const host of this.#groups.keys()) this.loseHost(host);
@@ -223,7 +266,18 @@ export class SectorRun {
         declined += group.results.length > 0 ? group.members.length : group.declined;
       }
       if (prepared + declined < invited && now < this.#votedAt + VOTE_INTERVAL_MS) return;
-      this.via.send({ type: 'votes', run, prepared, declined });
+      this.via.send({
+        type: 'votes',
+        run,
+        prepared,
+        declined,
+        ...(remoteMs !== undefined && { remote: this.#preparedDelays() }),
+      });
+      this.#votedAt = now;
+    } else if (this.#hasNewVotes && remoteMs !== undefined && this.#incompleteGroups().length > 0) {
+      if (now < this.#votedAt + VOTE_INTERVAL_MS) return;
+      const committed = [...this.#groups.values()].reduce((sum, group) => sum + group.committed, 0);
+      for (const link of this.#reportTo.keys()) link.send({ type: 'votes', run, prepared: 0, declined: 0, committed });
       this.#votedAt = now;
     }
     this.#hasNewVotes = false;
@@ -296,6 +350,14 @@ export class SectorRun {
     if (summarized.length > 0) link.send({ type: 'summary', run, counts: countOutcomes(summarized, windowMs!) });
   }
 
+  #preparedDelays(): RemoteDelays {
+    const counts = new Map<number, number>();
+    for (const { remote, prepared, results } of this.#groups.values())
+      if (remote !== undefined && prepared > 0 && results.length === 0)
+        counts.set(remoteDelayMs(remote), (counts.get(remoteDelayMs(remote)) ?? 0) + prepared);
+    return [...counts];
+  }
+
   #incompleteGroups(): [string, Group][] {
     return [...this.#groups].filter(([, group]) => group.results.length < group.members.length);
   }
@@ -305,4 +367,8 @@ export class SectorRun {
     for (const { name } of group.members.slice(group.results.length))
       group.results.push({ name, node: this.#sector.node, outcome, reason });
   }
+}
+
+function remoteDelayMs({ slowDelayMs }: RemotePath): number {
+  return Math.ceil(slowDelayMs / DELAY_GRAIN_MS) * DELAY_GRAIN_MS;
 }

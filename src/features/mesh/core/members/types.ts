@@ -8,6 +8,7 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { BreakerState } from '../../../../core/structures/index.ts';
 import type { ImpedanceClass } from '../classes.ts';
+import type { ClockEstimate } from '../clock-bound.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Mode } from '../modes.ts';
 
@@ -66,6 +67,8 @@ export interface MemberInfo {
   readonly clockOffsetMs: number;
   /** The most by which `clockOffsetMs` can be wrong. */
   readonly clockBoundMs: number;
+  /** For a remote member, the usual round trip to its node. */
+  readonly roundTripMs?: number;
 }
 
 /** A member's report that an action contradicts its own state. */
@@ -163,6 +166,19 @@ export interface SurveyRequest {
   readonly quarantine?: boolean;
   /** Adds the sectors' health, and lists only the members with a conflict. */
   readonly health?: boolean;
+  /** The node that the selected remote members are joining. Every other node disconnects them, and none lists them. */
+  readonly claimedBy?: string;
+}
+
+/**
+ * The network path from a node to remote members. Their host runs on the node, so the host's own link does not show it. `offsetMs`
+ * is their wall clock minus the node's, and `boundMs` is the error of their estimate of the node's clock.
+ */
+export interface RemotePath extends ClockEstimate {
+  /** The usual one-way delay. */
+  readonly delayMs: number;
+  /** A one-way delay that is seldom exceeded. */
+  readonly slowDelayMs: number;
 }
 
 export interface SurveyAnswer {

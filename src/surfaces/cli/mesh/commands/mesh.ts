@@ -54,6 +54,7 @@ const ACTIONS = [
   'restore',
   'report',
   'members',
+  'token',
   'act',
   'gather',
 ];
@@ -69,6 +70,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'members':
       if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
       return (await import('../members.ts')).listMembers(flags, surface);
+    case 'token':
+      return (await import('../member-token.ts')).createMemberToken(flags, surface);
     case 'act':
     case 'gather':
       return (await import('../member-calls.ts'))[action](flags, surface);

@@ -1,0 +1,178 @@
+/**
+ * `connectMember`: validates its options, and keeps one `Session` with some node open until the members leave. The files of this
+ * folder use only web-standard APIs.
+ */
+import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kernel/errors.ts';
+import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
+import type { JoinedMesh } from '../mesh/join-types.ts';
+import { Session } from './session.ts';
+import { SpendOutbox } from './spend-outbox.ts';
+import type { ConnectMemberOptions, MemberContract } from './types.ts';
+import type { MemberState } from './work.ts';
+
+const PATH = '/api/v1/members/connect';
+const TIMEOUT_MS = 30_000;
+const [RETRY_MS_MIN, RETRY_MS_MAX] = [250, 10_000];
+/** The backoff starts again only after a connection has lasted this long, so that two clients with one name do not spin. */
+const STABLE_MS = 10_000;
+/** The refusals that the first connection does not retry. */
+const PERMANENT: ReadonlySet<string> = new Set(['unauthenticated', 'token-expired', 'forbidden', 'name-taken', 'invalid-line']);
+
+const aContract = is.rule('a contract, or its type such as app.intent.switch.v1', (value) => {
+  const type = typeof value === 'string' ? value : (value as { readonly type?: unknown } | null)?.type;
+  return typeof type === 'string' && /^[^.]+\.[^.]+\.[^.]+\.v\d+$/.test(type);
+});
+const RULES: OptionRules<ConnectMemberOptions> = {
+  url: is.required((value, name) => (Array.isArray(value) ? is.listOf(is.text, 1) : is.text)(value, name)),
+  // The rule does not print the value, which may be a secret.
+  token: is.required((value, name) =>
+    typeof value === 'string' || typeof value === 'function' ? null : `"${name}" must be a string or a function`,
+  ),
+  members: is.required(is.listOf(is.text, 1)),
+  labels: is.recordOf(is.string),
+  actions: is.listOf(aContract),
+  prepare: is.function,
+  commit: is.function,
+  abort: is.function,
+  offers: is.listOf(aContract),
+  answer: is.function,
+  idempotent: is.boolean,
+  timeoutMs: is.number(0),
+  onError: is.function,
+};
+
+/**
+ * Makes this program one or many members of a fleet's mesh, over a WebSocket to any node. Resolves once they have joined. They
+ * reconnect by themselves, and work only while a node renews their lease.
+ *
+ * @throws SkeinError with the code `unauthenticated`, `token-expired` or `forbidden` for the token, `name-taken`, or `not-running`
+ * if no node has admitted them within `timeoutMs`.
+ * @example
+ * const joined = await connectMember({ url, token, members: ['sensor-7'], actions: [Switch], commit: ({ version }) => use(version) });
+ */
+export async function connectMember<
+  const A extends readonly MemberContract[] = readonly [],
+  const F extends readonly MemberContract[] = readonly [],
+  P = undefined,
+>(given: ConnectMemberOptions<A, F, P>): Promise<JoinedMesh> {
+  checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
+  const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
+  const { members, actions = [], offers = [], timeoutMs = TIMEOUT_MS } = options;
+  if ((actions.length === 0) !== (options.commit === undefined))
+    throw new InvalidOptionError('connectMember: actions and commit require each other');
+  if ((offers.length === 0) !== (options.answer === undefined))
+    throw new InvalidOptionError('connectMember: offers and answer require each other');
+  const seen = new Set<string>();
+  const twice = members.find((name) => seen.size === seen.add(name).size);
+  if (twice !== undefined) throw new InvalidOptionError(`connectMember: members has the name ${twice} twice`);
+  const member = new RemoteMember(options, [options.url].flat().map(endpointUrl));
+  await member.start(timeoutMs);
+  return member;
+}
+
+class RemoteMember implements JoinedMesh {
+  readonly #state: MemberState;
+  readonly #urls: readonly string[];
+  /** Includes disconnected sessions that still have work under their lease. */
+  readonly #sessions = new Set<Session>();
+  readonly #firstJoin = Promise.withResolvers<void>();
+  #hasJoined = false;
+  #hasLeft = false;
+  #lastError: Error | null = null;
+  #retryTimer: ReturnType<typeof setTimeout> | undefined;
+  #attempts = 0;
+  #failures = 0;
+
+  constructor(options: ConnectMemberOptions, urls: readonly string[]) {
+    const report = (error: Error): void => {
+      try {
+        if (options.onError === undefined) console.warn(`skein: ${error.message}`);
+        else options.onError(error);
+      } catch (thrown) {
+        console.warn(`skein: onError failed: ${errorMessage(thrown)}`);
+      }
+    };
+    this.#state = { options, report, spending: new SpendOutbox(), committed: new Map() };
+    this.#urls = urls;
+  }
+
+  get isConnected(): boolean {
+    return [...this.#sessions].some((session) => session.isJoined);
+  }
+
+  async start(timeoutMs: number): Promise<void> {
+    const giveUp = (): void => {
+      const cause = this.#lastError === null ? '' : `: ${this.#lastError.message}`;
+      const message = `connectMember: no node admitted the members within ${timeoutMs} ms${cause}`;
+      this.#firstJoin.reject(new SkeinError('not-running', message, { retryable: true }));
+    };
+    const timer = setTimeout(giveUp, Math.min(timeoutMs, TIMER_MS_MAX));
+    void this.#connect();
+    try {
+      await this.#firstJoin.promise;
+    } catch (error) {
+      await this.leave();
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  async leave(): Promise<void> {
+    this.#hasLeft = true;
+    clearTimeout(this.#retryTimer);
+    await Promise.all([...this.#sessions].map((session) => session.leave()));
+    if (this.#state.spending.pending() !== null)
+      this.#state.report(new SkeinError('lost', 'the members left before a node had confirmed what they spent'));
+  }
+
+  /** Runs one connection to the next node, and then schedules the one after. It never rejects. */
+  async #connect(): Promise<void> {
+    let joinedAt = Infinity;
+    const onJoined = (): void => {
+      joinedAt = performance.now();
+      this.#hasJoined = true;
+      this.#lastError = null;
+      this.#firstJoin.resolve();
+    };
+    const error = await this.#runSession(this.#urls[this.#attempts++ % this.#urls.length]!, onJoined).catch(
+      (cause: unknown) => new SkeinError('unavailable', `no connection was made: ${errorMessage(cause)}`, { cause }),
+    );
+    if (this.#hasLeft || error === null) return;
+    if (!this.#hasJoined && PERMANENT.has(error.code)) return this.#firstJoin.reject(error);
+    if (this.#hasJoined && error.message !== this.#lastError?.message) this.#state.report(error);
+    this.#lastError = error;
+    if (performance.now() - joinedAt >= STABLE_MS) this.#failures = 0;
+    // The delay grows once per round of all nodes.
+    const rounds = Math.floor(this.#failures++ / this.#urls.length);
+    const delayMs = Math.min(RETRY_MS_MAX, RETRY_MS_MIN * 2 ** Math.min(rounds, 16));
+    this.#retry(delayMs * Math.random());
+  }
+
+  #retry(delayMs: number): void {
+    // `onError` may have called `leave`.
+    if (!this.#hasLeft) this.#retryTimer = setTimeout(() => void this.#connect(), delayMs);
+  }
+
+  /** Resolves with the reason why the connection ended, or with null if none was opened because the members have left. */
+  async #runSession(url: string, onJoined: () => void): Promise<SkeinError | null> {
+    const { token: source } = this.#state.options;
+    const token = typeof source === 'string' ? source : await source();
+    if (this.#hasLeft) return null;
+    const session = new Session(url, token, this.#state, onJoined);
+    this.#sessions.add(session);
+    void session.finished.then(() => this.#sessions.delete(session));
+    return session.disconnected;
+  }
+}
+
+function endpointUrl(text: string): string {
+  const url = URL.canParse(text) ? new URL(text) : null;
+  if (url === null || !/^(?:http|ws)s?:$/.test(url.protocol) || url.username + url.password + url.search + url.hash !== '')
+    throw new InvalidOptionError('connectMember: "url" must be like https://fleet.example.com, without a login or a query');
+  const isSecure = url.protocol.endsWith('s:') && url.protocol !== 'ws:';
+  if (!isSecure && !/^(?:localhost|\[::1\]|127(?:\.\d+){3})$/.test(url.hostname))
+    throw new InvalidOptionError(`connectMember: ${url.origin} would send the token unencrypted: use https:// or wss://`);
+  const base = url.pathname.replace(/\/$/, '');
+  return `${isSecure ? 'wss' : 'ws'}://${url.host}${base.endsWith(PATH) ? base : base + PATH}`;
+}

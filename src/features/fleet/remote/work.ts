@@ -1,0 +1,276 @@
+/** Runs a remote member's functions for the actions and gathers of one connection, as long as that connection's lease allows. */
+import { copyJson } from '../../../core/kernel/copy.ts';
+import { CancelledError, errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
+import { checkArgument, is } from '../../../core/kernel/options.ts';
+import type { ActionContext } from '../../flow/actions.ts';
+import type { ConflictType } from '../../mesh/core/index.ts';
+import type { AnswerContext } from '../mesh/join-types.ts';
+import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
+import type { Lease } from './lease.ts';
+import type { SpendOutbox } from './spend-outbox.ts';
+import type { ConnectMemberOptions, MemberContract } from './types.ts';
+
+const COMMITTED_KEPT = 10_000;
+const CONFLICT_TYPES = ['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH'];
+
+/** What the connections of one `connectMember` call share. */
+export interface MemberState {
+  readonly options: ConnectMemberOptions;
+  readonly spending: SpendOutbox;
+  /** For the latest operations in which a member has committed: the run in which it did, by the operation's id. */
+  readonly committed: Map<string, string>;
+  /** Tells the user of an error. It does not throw. */
+  readonly report: (error: Error) => void;
+}
+
+/** One execution of an action on one connection. `at` is the target time on the node's clock. */
+interface Run {
+  readonly run: string;
+  readonly id: string;
+  readonly parts: Map<string, Part>;
+  readonly timers: Set<ReturnType<typeof setTimeout>>;
+  at: number | null;
+}
+
+/** One member's part in a run. It is `armed` once it has the decision to commit. */
+interface Part {
+  state: 'preparing' | 'prepared' | 'armed' | 'committing' | 'ended';
+  payload: unknown;
+  prepared: unknown;
+  readonly ctx: ActionContext;
+  readonly controller: AbortController;
+}
+
+export class Work {
+  readonly #state: MemberState;
+  readonly #lease: Lease;
+  readonly #send: (line: ClientLine) => void;
+  readonly #runs = new Map<string, Run>();
+  readonly #calls = new Map<number, AbortController>();
+  /** The calls of `commit` and `abort` that have not returned. */
+  readonly #running = new Set<Promise<unknown>>();
+  #isStopped = false;
+
+  constructor(state: MemberState, lease: Lease, send: (line: ClientLine) => void) {
+    this.#state = state;
+    this.#lease = lease;
+    this.#send = send;
+  }
+
+  receive(line: NodeLine): void {
+    if (this.#isStopped) return;
+    if (line.type === 'prepare') return this.#prepare(line);
+    if (line.type === 'ask') return this.#ask(line);
+    if (line.type === 'cancel') return this.#cancel(line.call, 'the answer is no longer needed');
+    if (line.type !== 'commit' && line.type !== 'abort') return;
+    const run = this.#runs.get(line.run);
+    if (run === undefined) return;
+    const parts = line.members.flatMap((name) => run.parts.get(name) ?? []);
+    if (line.type === 'commit') this.#arm(run, parts, line.at);
+    else for (const part of parts) this.#abort(run, part, 'aborted', line.reason);
+  }
+
+  /** Aborts all work except the commits that are decided. Returns whether there are any. */
+  keepDecided(reason: string): boolean {
+    for (const call of this.#calls.keys()) this.#cancel(call, reason);
+    for (const run of this.#runs.values())
+      for (const part of run.parts.values()) if (part.state !== 'armed') this.#abort(run, part, 'aborted', reason);
+    return !this.#isStopped && this.#runs.size > 0;
+  }
+
+  /** Aborts all work, and starts no more. Resolves when the running calls of `commit` and `abort` have returned. */
+  stop(reason: string): Promise<unknown> {
+    this.#isStopped = true;
+    for (const call of this.#calls.keys()) this.#cancel(call, reason);
+    for (const run of this.#runs.values())
+      for (const part of run.parts.values()) {
+        part.controller.abort(new CancelledError(reason));
+        this.#abort(run, part, 'aborted', reason);
+      }
+    return Promise.all(this.#running);
+  }
+
+  #prepare(line: Extract<NodeLine, { type: 'prepare' }>): void {
+    const { id, contract: type, ticket = '' } = line;
+    const { options, spending, committed } = this.#state;
+    const run: Run = this.#runs.get(line.run) ?? { run: line.run, id, parts: new Map(), timers: new Set(), at: line.at };
+    const earlier = committed.get(id);
+    if (earlier !== undefined && earlier !== run.run) {
+      for (const member of line.members)
+        this.#send({ type: 'failed', run: run.run, member, error: `it has already committed ${id}` });
+      return;
+    }
+    this.#runs.set(run.run, run);
+    const payload = lazyPayload(options.actions, type, line.payload);
+    const spend: ActionContext['spend'] = (report) => spending.add(id, ticket, report);
+    const localTime = (): number | null => (run.at === null ? null : run.at - this.#lease.nodeTime() + Date.now());
+    for (const member of line.members) {
+      const controller = new AbortController();
+      const ctx: ActionContext = {
+        member,
+        type,
+        idempotencyKey: id,
+        get at() {
+          return localTime();
+        },
+        conflict: throwConflict,
+        signal: controller.signal,
+        spend,
+      };
+      const part: Part = { state: 'preparing', payload: undefined, prepared: undefined, ctx, controller };
+      run.parts.set(member, part);
+      this.#lease.run(() => part.state === 'preparing' && void this.#callPrepare(run, part, payload));
+    }
+  }
+
+  async #callPrepare(run: Run, part: Part, payload: () => unknown): Promise<void> {
+    const about = { run: run.run, member: part.ctx.member };
+    try {
+      part.payload = payload();
+      part.prepared = await this.#state.options.prepare?.(part.payload, part.ctx);
+    } catch (error) {
+      if (part.state === 'preparing') this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(error) });
+      return;
+    }
+    if (part.state !== 'preparing') return this.#callAbort(part);
+    part.state = 'prepared';
+    this.#report(run, { type: 'prepared', ...about });
+  }
+
+  #arm(run: Run, parts: readonly Part[], at: number): void {
+    run.at = at;
+    const armed = parts.filter(({ state }) => state === 'prepared');
+    if (this.#lease.nodeTime() > at) {
+      for (const part of armed) this.#abort(run, part, 'missed', 'the decision arrived after the target time');
+      return;
+    }
+    for (const part of armed) part.state = 'armed';
+    const wait = (): void => {
+      const remainingMs = at - this.#lease.nodeTime();
+      if (remainingMs > 0) {
+        // A timer may fire early, so the time is checked again.
+        const timer = setTimeout(() => run.timers.delete(timer) && wait(), remainingMs);
+        return void run.timers.add(timer);
+      }
+      for (const part of armed) this.#lease.run(() => part.state === 'armed' && this.#track(this.#callCommit(run, part)));
+    };
+    wait();
+  }
+
+  async #callCommit(run: Run, part: Part): Promise<void> {
+    const { options, committed } = this.#state;
+    part.state = 'committing';
+    if (committed.set(run.id, run.run).size > COMMITTED_KEPT) committed.delete(committed.keys().next().value!);
+    const about = { run: run.run, member: part.ctx.member, at: this.#lease.nodeTime() };
+    try {
+      await options.commit!(part.payload, part.prepared, part.ctx);
+      this.#finish(run, part, { type: 'committed', ...about });
+    } catch (error) {
+      this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(error) });
+    }
+  }
+
+  /** Does nothing if the member has begun to commit. */
+  #abort(run: Run, part: Part, type: 'aborted' | 'missed', reason: string): void {
+    const { state } = part;
+    if (state === 'committing' || state === 'ended') return;
+    this.#finish(run, part, { type, run: run.run, member: part.ctx.member });
+    part.controller.abort(new CancelledError(reason));
+    // If `prepare` is still running, `abort` is called when it returns.
+    if (state !== 'preparing') this.#callAbort(part);
+  }
+
+  #callAbort({ payload, prepared, ctx }: Part): void {
+    const { options, report } = this.#state;
+    const call = async (): Promise<unknown> => options.abort?.(payload, prepared, ctx);
+    this.#track(
+      call().catch((cause: unknown) =>
+        report(new Error(`the abort of ${ctx.type} failed for ${ctx.member}: ${errorMessage(cause)}`, { cause })),
+      ),
+    );
+  }
+
+  #track(call: Promise<unknown>): void {
+    this.#running.add(call);
+    void call.then(() => this.#running.delete(call));
+  }
+
+  #finish(run: Run, part: Part, line: ReportLine): void {
+    part.state = 'ended';
+    run.parts.delete(line.member);
+    this.#report(run, line);
+    if (run.parts.size > 0) return;
+    for (const timer of run.timers) clearTimeout(timer);
+    this.#runs.delete(run.run);
+  }
+
+  /** A vote or an outcome follows the confirmation of its cost, so that an exceeded budget aborts the action. */
+  #report({ id }: Run, line: ReportLine): void {
+    const pending = this.#state.spending.pending(id);
+    if (pending === null) this.#send(line);
+    else this.#track(pending.then(() => this.#send(line)));
+  }
+
+  #ask({ id, contract: type, payload: data, calls, ticket = '' }: AskLine): void {
+    const { options, spending } = this.#state;
+    const payload = lazyPayload(options.offers, type, data);
+    const spend: AnswerContext['spend'] = (report) => spending.add(id, ticket, report);
+    for (const { call, member } of calls) {
+      const controller = new AbortController();
+      this.#calls.set(call, controller);
+      const ctx = { member, type, idempotencyKey: id, signal: controller.signal, spend };
+      this.#lease.run(() => this.#calls.has(call) && void this.#callAnswer(call, payload, ctx));
+    }
+  }
+
+  async #callAnswer(call: number, payload: () => unknown, ctx: AnswerContext): Promise<void> {
+    let line: ClientLine;
+    try {
+      const answer = await this.#state.options.answer!(payload(), ctx);
+      line = { type: 'answer', call, value: copyJson(answer ?? null, `the answer of ${ctx.member}`) };
+    } catch (error) {
+      line = { type: 'answer', call, error: errorMessage(error) };
+    }
+    // The node counts an answer once the spending that it has received before is durable.
+    this.#state.spending.flush();
+    this.#lease.run(() => this.#calls.delete(call) && this.#send(line));
+  }
+
+  #cancel(call: number, reason: string): void {
+    const controller = this.#calls.get(call);
+    this.#calls.delete(call);
+    controller?.abort(new CancelledError(reason));
+  }
+}
+
+export function contractType(contract: MemberContract): string {
+  return typeof contract === 'string' ? contract : contract.type;
+}
+
+/** Validates the payload on first use. It is frozen, because the members share it. */
+function lazyPayload(contracts: readonly MemberContract[] | undefined, type: string, data: unknown): () => unknown {
+  const contract = contracts?.find((one) => contractType(one) === type);
+  let payload: unknown;
+  return () => (payload ??= deepFreeze(typeof contract !== 'object' || contract.check(data) ? data : contract.parse(data, type)));
+}
+
+function deepFreeze(value: unknown): unknown {
+  if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) deepFreeze(part);
+  return value;
+}
+
+/** The errors that `ctx.conflict` has thrown. */
+const conflicts = new WeakMap<object, ConflictType>();
+
+function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'): never {
+  checkArgument('conflict', 'detail', detail, is.text);
+  checkArgument('conflict', 'type', type, is.oneOf(...CONFLICT_TYPES));
+  const error = new SkeinError('conflict', detail);
+  conflicts.set(error, type);
+  throw error;
+}
+
+function describeFailure(error: unknown): { readonly error: string; readonly conflict?: ConflictType } {
+  const conflict = conflicts.get(error as object);
+  return { error: errorMessage(error), ...(conflict !== undefined && { conflict }) };
+}

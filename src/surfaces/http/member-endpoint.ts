@@ -1,0 +1,190 @@
+/**
+ * The WebSocket endpoint through which remote members join a fleet's mesh. It relays lines to the fleet's member socket, where the
+ * token is checked, so it also works if the fleet runs in another process. It limits what a client can cost before it is admitted,
+ * and what it can leave unread.
+ */
+import type { IncomingMessage, Server } from 'node:http';
+import { connect, type Socket } from 'node:net';
+import type { Duplex } from 'node:stream';
+import type { WebSocket, WebSocketServer } from 'ws';
+import { isPlainObject } from '../../core/kernel/index.ts';
+import { findMemberSocket, fleetOfMemberToken, LINE_BYTES_MAX } from '../../features/fleet/index.ts';
+import { isLoopback, refuseUpgrade } from '../../platform/index.ts';
+import { parseJsonOrNull } from '../shared/calls.ts';
+import type { Access } from './access/index.ts';
+import { API_PREFIX } from './route.ts';
+
+const PATH = `${API_PREFIX}/members/connect`;
+const [ADMISSION_MS, ADMISSION_BYTES_MAX] = [10_000, 16_384];
+const [WAITING_MAX, CONNECTIONS_MAX] = [1_024, 20_000];
+/** A client may exceed the smaller limit only briefly, as when it is sent a large payload. */
+const [UNREAD_BYTES, UNREAD_MS, UNREAD_BYTES_MAX] = [2 ** 20, 5_000, 2 * LINE_BYTES_MAX];
+/** How long a client has to read the error with which its connection ends. */
+const LINGER_MS = 2_000;
+const NEWLINE = 10;
+
+export class MemberEndpoint {
+  readonly #home: string;
+  readonly #access: Access;
+  readonly #server: () => Server;
+  readonly #onError: (error: unknown) => void;
+  readonly #sockets = new Set<Duplex>();
+  /** The sockets that are not admitted yet. */
+  readonly #waiting = new Set<Duplex>();
+  #webSockets: Promise<WebSocketServer> | undefined;
+  #isClosed = false;
+
+  constructor(home: string, access: Access, server: () => Server, onError: (error: unknown) => void) {
+    this.#home = home;
+    this.#access = access;
+    this.#server = server;
+    this.#onError = onError;
+  }
+
+  accepts({ url, headers }: IncomingMessage): boolean {
+    return url === PATH && headers.upgrade?.toLowerCase() === 'websocket';
+  }
+
+  allowsOrigin(request: IncomingMessage): boolean {
+    return this.accepts(request) && this.#access.origins.includes(request.headers.origin ?? '');
+  }
+
+  handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
+    if (this.#access.guard.publicUrl === null && !isLoopback(request.socket.remoteAddress ?? ''))
+      return refuseUpgrade(socket, 403, 'this server does not answer other machines in plain HTTP');
+    if (this.#isClosed || this.#waiting.size >= WAITING_MAX || this.#sockets.size >= CONNECTIONS_MAX)
+      return refuseUpgrade(socket, 503, 'this server takes no more members now');
+    const deadline = setTimeout(() => socket.destroy(), ADMISSION_MS);
+    this.#sockets.add(socket);
+    this.#waiting.add(socket);
+    socket.once('close', () => {
+      clearTimeout(deadline);
+      this.#sockets.delete(socket);
+      if (!this.#waiting.delete(socket)) this.#server().maxConnections -= 1;
+    });
+    const onAdmitted = (): void => {
+      clearTimeout(deadline);
+      // Members must not use up the connections of the API.
+      if (this.#waiting.delete(socket)) this.#server().maxConnections += 1;
+    };
+    const relay = (client: WebSocket): void => {
+      let bytes = 0;
+      socket.on('data', (chunk: Buffer) => {
+        if (this.#waiting.has(socket) && (bytes += chunk.length) > ADMISSION_BYTES_MAX) socket.destroy();
+      });
+      new Relay(client, onAdmitted).start(this.#home);
+    };
+    this.#webSockets ??= import('ws').then(
+      (ws) => new ws.WebSocketServer({ noServer: true, clientTracking: false, maxPayload: LINE_BYTES_MAX }),
+    );
+    this.#webSockets
+      .then((webSockets) => webSockets.handleUpgrade(request, socket, head, relay))
+      .catch((error: unknown) => {
+        this.#onError(error);
+        socket.destroy();
+      });
+  }
+
+  /** The HTTP server does not close upgraded connections, and would wait for them. */
+  close(): void {
+    this.#isClosed = true;
+    for (const socket of this.#sockets) socket.destroy();
+  }
+}
+
+/** Carries the lines of one client to its fleet and back. */
+class Relay {
+  readonly #client: WebSocket;
+  readonly #onAdmitted: () => void;
+  #fleet: Socket | null = null;
+  /** The start of a line from the fleet. */
+  #partial: Buffer[] = [];
+  #state: 'waiting' | 'admitted' | 'closed' = 'waiting';
+  #unreadTimer: NodeJS.Timeout | undefined;
+  #lingerTimer: NodeJS.Timeout | undefined;
+
+  constructor(client: WebSocket, onAdmitted: () => void) {
+    this.#client = client;
+    this.#onAdmitted = onAdmitted;
+  }
+
+  start(home: string): void {
+    const client = this.#client;
+    client.on('error', () => client.terminate());
+    client.once('close', () => {
+      this.#state = 'closed';
+      clearTimeout(this.#unreadTimer);
+      clearTimeout(this.#lingerTimer);
+      this.#fleet?.destroySoon();
+    });
+    // `ws` answers each ping frame, which also adds to what is unread.
+    client.on('ping', () => this.#limitUnread());
+    client.on('message', (data: Buffer) => {
+      if (this.#state === 'admitted') this.#toFleet(data);
+      else if (this.#state === 'waiting' && this.#fleet === null) this.#admit(home, data);
+      else this.#refuse('invalid-line', 'nothing may be sent between admit and admitted');
+    });
+  }
+
+  /**
+   * The fleet trusts a connection that does not begin with `admit`. So that line is written here, and nothing else is passed on
+   * until the fleet has answered with `admitted`.
+   */
+  #admit(home: string, data: Buffer): void {
+    const line = parseJsonOrNull(data.toString());
+    if (!isPlainObject(line) || line['type'] !== 'admit' || typeof line['token'] !== 'string')
+      return this.#refuse('invalid-line', 'the first message must be {"type":"admit","token":"..."}');
+    const name = fleetOfMemberToken(line['token']);
+    if (name === null) return this.#refuse('unauthenticated', 'the token is not a member token');
+    const refuse = (): void => this.#refuse('unavailable', `the fleet ${name} is not running on this node`);
+    let fleet: Socket;
+    try {
+      fleet = this.#fleet = connect(findMemberSocket(home, name));
+    } catch {
+      return refuse();
+    }
+    fleet.on('error', () => fleet.destroy()).once('close', () => (this.#state === 'admitted' ? this.#close() : refuse()));
+    fleet.on('data', (chunk: Buffer) => this.#toClient(chunk)).on('drain', () => this.#client.resume());
+    fleet.write(`${JSON.stringify({ type: 'admit', token: line['token'] })}\n`);
+  }
+
+  #toFleet(data: Buffer): void {
+    if (!this.#fleet!.write(Buffer.concat([data, Buffer.of(NEWLINE)]))) this.#client.pause();
+  }
+
+  #toClient(chunk: Buffer): void {
+    if (this.#state === 'closed') return;
+    const end = chunk.lastIndexOf(NEWLINE) + 1;
+    if (end === 0) return void this.#partial.push(chunk);
+    const lines = Buffer.concat([...this.#partial, chunk.subarray(0, end)]);
+    this.#partial = end === chunk.length ? [] : [chunk.subarray(end)];
+    this.#client.send(lines, { binary: false }, () => this.#limitUnread());
+    this.#limitUnread();
+    if (this.#state !== 'waiting') return;
+    if (!lines.toString().startsWith('{"type":"admitted"')) return this.#close();
+    this.#state = 'admitted';
+    this.#onAdmitted();
+  }
+
+  #limitUnread(): void {
+    const client = this.#client;
+    if (client.bufferedAmount > UNREAD_BYTES_MAX) return client.terminate();
+    if (client.bufferedAmount > UNREAD_BYTES && this.#state !== 'closed')
+      return void (this.#unreadTimer ??= setTimeout(() => client.terminate(), UNREAD_MS));
+    clearTimeout(this.#unreadTimer);
+    this.#unreadTimer = undefined;
+  }
+
+  #refuse(code: string, message: string): void {
+    if (this.#state === 'closed') return;
+    this.#client.send(`${JSON.stringify({ type: 'error', code, message })}\n`);
+    this.#close();
+  }
+
+  #close(): void {
+    this.#state = 'closed';
+    this.#fleet?.destroy();
+    this.#client.close();
+    this.#lingerTimer = setTimeout(() => this.#client.terminate(), LINGER_MS);
+  }
+}
