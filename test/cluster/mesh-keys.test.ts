@@ -49,7 +49,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     ]);
 
     await b.close();
-    const database = await cluster.connect();
+    const { database } = await cluster.link();
     await database.query("DELETE FROM skein.member_key WHERE id LIKE 'key/%'");
     const restarted = await cluster.open(definition, { node: 'b' });
     expect(await (await presenting(restarted, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });

@@ -14,6 +14,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { someLabels } from '../../flow/member-rules.ts';
 import type { ConflictType, Frame } from '../../mesh/core/index.ts';
+import type { PresentedKey, RequestFields, SignedStatement } from '../keys/statement.ts';
 
 /** The version of the protocol between `joinMesh` and a fleet. */
 export const FRAMES_VERSION = 1;
@@ -37,22 +38,52 @@ export type ReportLine = { readonly run: string; readonly member: string } & (
   | { readonly type: 'failed'; readonly error: string; readonly at?: number; readonly conflict?: ConflictType }
 );
 
+/** Asks for the node's time and a lease. `sent` is on the client's monotonic clock, and the rest is what it has measured. */
+export interface PingLine {
+  readonly type: 'ping';
+  readonly sent: number;
+  readonly roundTripMs?: number;
+  readonly offsetMs?: number;
+  readonly boundMs?: number;
+}
+
+export interface SpendLine {
+  readonly type: 'spend';
+  readonly id: string;
+  readonly key?: string;
+  readonly ticket?: string;
+  readonly tokens?: number;
+  readonly usd?: number;
+}
+
+/** Presents the connection's key, in a `possession` statement. */
+export type KeyLine = PresentedKey & { readonly type: 'key' };
+
+/** Signed answers or commits. `values` has the JSON text of each answer. */
+export type SignedLine = SignedStatement & { readonly type: 'signed'; readonly values?: readonly string[] };
+
 /** A line from a client to the fleet. Only `joinMesh` sends `hello` and `frame`, which wraps an internal message of the mesh. */
 export type ClientLine =
   | JoinLine
   | ReportLine
   | { readonly type: 'leave'; readonly members: Names }
   | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
-  | { readonly type: 'spend'; readonly id: string; readonly key?: string; readonly tokens?: number; readonly usd?: number }
+  | SpendLine
+  | { readonly type: 'admit'; readonly token: string }
+  | PingLine
+  | { readonly type: 'identify' }
+  | KeyLine
+  | SignedLine
   | { readonly type: 'hello'; readonly version: number; readonly host: string }
   | { readonly type: 'frame'; readonly frame: Frame };
 
 /** Asks members to answer the gather `id`. Each `answer` line repeats the `call` number. */
-export interface AskLine {
+export interface AskLine extends Partial<RequestFields> {
   readonly type: 'ask';
   readonly id: string;
   readonly contract: string;
   readonly payload: Json;
+  readonly ticket?: string | undefined;
   readonly calls: { readonly call: number; readonly member: string }[];
 }
 
@@ -60,8 +91,18 @@ export interface AskLine {
 export type NodeLine =
   | { readonly type: 'spent'; readonly key: string }
   | { readonly type: 'joined'; readonly members: Names }
-  | { readonly type: 'error'; readonly code: string; readonly message: string; readonly members?: Names }
   | {
+      readonly type: 'error';
+      readonly code: string;
+      readonly message: string;
+      readonly members?: Names;
+      readonly key?: string | undefined;
+    }
+  | { readonly type: 'challenge'; readonly fleet: string; readonly nonce: string }
+  | { readonly type: 'identified'; readonly key: string }
+  | { readonly type: 'admitted'; readonly leaseMs: number }
+  | { readonly type: 'pong'; readonly sent: number; readonly at: number; readonly leaseMs: number }
+  | ({
       readonly type: 'prepare';
       readonly run: string;
       readonly id: string;
@@ -69,7 +110,8 @@ export type NodeLine =
       readonly payload: Json;
       readonly members: Names;
       readonly at: number | null;
-    }
+      readonly ticket?: string | undefined;
+    } & Partial<RequestFields>)
   | { readonly type: 'commit'; readonly run: string; readonly members: Names; readonly at: number }
   | { readonly type: 'abort' | 'veto'; readonly run: string; readonly members: Names; readonly reason: string }
   | AskLine
@@ -97,6 +139,8 @@ export const anyLabels: OptionRule = (value, name) =>
   isPlainObject(value) && Object.keys(value).length === 0 ? null : someLabels(value, name);
 
 const report = { run: is.required(is.text), member: is.required(is.text) };
+// These fields are validated with their signature.
+const signed = { key: is.anything, text: is.anything, signature: is.anything };
 const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   join: {
     members: is.required(someMemberNames),
@@ -115,8 +159,19 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   spend: {
     id: is.required(is.matching(/^[^\p{C}]{1,256}$/u, 'the id of a prepare or ask line')),
     key: is.matching(/^[\w-]{1,64}$/, '1 to 64 letters, digits, hyphens and underscores'),
+    ticket: is.text,
     tokens: is.integer(0, 1e15),
     usd: is.number(0, 1e15),
+  },
+  identify: {},
+  key: { ...signed, rotations: is.anything, temporary: is.anything },
+  signed: { ...signed, values: is.listOf(is.string) },
+  admit: { token: is.required(is.text) },
+  ping: {
+    sent: is.required(is.number(-1e15, 1e15)),
+    roundTripMs: is.number(0, 1e15),
+    offsetMs: is.number(-1e15, 1e15),
+    boundMs: is.number(0, 1e15),
   },
   hello: { version: is.required(is.oneOf(FRAMES_VERSION)), host: is.required(is.text) },
   frame: { frame: is.required(is.object) },
@@ -128,7 +183,7 @@ export function parseClientLine(text: string): ClientLine {
   const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
   if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
     throw new InvalidDataError(
-      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend or answer',
+      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend, answer, identify, key or signed',
     );
   checkOptions(type, fields, RULES[type as ClientLine['type']]);
   return line as ClientLine;
@@ -141,5 +196,5 @@ export function reservedAmong(names: Names, agents: Names): string[] {
 
 export function nameTakenMessage(names: readonly string[]): string {
   const more = names.length > 1 ? ` (and ${names.length - 1} more)` : '';
-  return `the name ${names[0]}${more} is taken by an agent of the fleet or by another member of this node`;
+  return `the name ${names[0]}${more} is taken by an agent of the fleet or by another member of this node, or belongs to a key`;
 }

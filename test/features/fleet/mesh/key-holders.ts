@@ -11,7 +11,11 @@ export function newKey(seed = randomBytes(32)) {
     key,
     sign(statement) {
       const text = JSON.stringify(statement);
-      return { key, text, signature: sign(null, Buffer.from(`skein member statement 1\n${text}`), privateKey).toString('base64') };
+      return {
+        key,
+        text,
+        signature: sign(null, Buffer.from(`skein member statement 1\n${text}`), privateKey).toString('base64'),
+      };
     },
   };
 }
@@ -19,7 +23,11 @@ export function newKey(seed = randomBytes(32)) {
 export function signedAnswer(key, { fleet, id, contract, salt, digest, calls: [{ call, member }] }, value, changes = {}) {
   const json = JSON.stringify(value);
   const answers = [[call, member, hash('sha256', salt + json)]];
-  return { type: 'signed', ...key.sign({ type: 'answers', fleet, id, contract, salt, digest, answers, ...changes }), values: [json] };
+  return {
+    type: 'signed',
+    ...key.sign({ type: 'answers', fleet, id, contract, salt, digest, answers, ...changes }),
+    values: [json],
+  };
 }
 
 /** Connects to the local socket, presents the key and asks to join. */

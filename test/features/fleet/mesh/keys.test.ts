@@ -62,7 +62,9 @@ test('members of one connection share signatures, and a proof shows their key an
   const proof = await prove(app, gathered.id);
   expect(JSON.parse(proof.reports[0].text).statements.length).toBeLessThan(5);
   expect(JSON.stringify(proof)).not.toContain('agrees');
-  expect((await checkSender(proof, 'm7', '--answer', '"m7 agrees"')).sent).toMatchObject([{ memberSignatures: [{ key: all.publicKey }] }]);
+  expect((await checkSender(proof, 'm7', '--answer', '"m7 agrees"')).sent).toMatchObject([
+    { memberSignatures: [{ key: all.publicKey }] },
+  ]);
   expect((await checkSender(await prove(app, acted.id), 'm7')).sent).toMatchObject([
     { data: 'committed', memberSignatures: [{ key: all.publicKey }] },
   ]);
@@ -91,7 +93,10 @@ test('a token alone takes neither a name with a stored key nor that of a connect
   const unsigned = await rawClient(url);
   await unsigned.admit(token);
   unsigned.send({ type: 'join', members: ['gate'] });
-  expect(await unsigned.next('error')).toMatchObject({ code: 'key-mismatch', message: expect.stringContaining('skein mesh revoke gate') });
+  expect(await unsigned.next('error')).toMatchObject({
+    code: 'key-mismatch',
+    message: expect.stringContaining('skein mesh revoke gate'),
+  });
   expect([owner.joined.isConnected, owner.errors]).toEqual([true, []]);
   await owner.joined.leave();
   await left(app, 'gate');
@@ -131,7 +136,8 @@ test('a key is rotated on request without losing work, and by itself after 30 da
 
   const old = { getItem: (name) => stale.get(name), setItem() {} };
   await expect(remote({ url, token, key: old, members: ['gate'], ...voter })).rejects.toMatchObject({ code: 'key-mismatch' });
-  for (const [name, value] of items) items.set(name, JSON.stringify({ ...JSON.parse(value), createdAt: Date.now() - 31 * DAY_MS }));
+  for (const [name, value] of items)
+    items.set(name, JSON.stringify({ ...JSON.parse(value), createdAt: Date.now() - 31 * DAY_MS }));
   const aged = await remote({ url, token, key, members: ['gate'], ...voter });
   await expect.poll(async () => (await memberNamed(app, 'gate')).key, PATIENT).not.toBe(second);
   expect((await memberNamed(app, 'gate')).key).toBe(aged.joined.publicKey);
@@ -189,9 +195,13 @@ test('two different signed answers to one call quarantine the member through a r
   await answer('yes', 'yes');
   await answer('no', 'no');
   const id = await answer('yes', 'no');
-  await expect.poll(() => memberNamed(app, 'gate'), PATIENT).toMatchObject({ state: 'quarantined', reason: expect.stringContaining(id) });
+  await expect
+    .poll(() => memberNamed(app, 'gate'), PATIENT)
+    .toMatchObject({ state: 'quarantined', reason: expect.stringContaining(id) });
   await app.close();
-  expect(await checkSender(await prove(app, id), 'gate')).toMatchObject({ contradictions: [{ agent: 'gate', id, key: key.key }] });
+  expect(await checkSender(await prove(app, id), 'gate')).toMatchObject({
+    contradictions: [{ agent: 'gate', id, key: key.key }],
+  });
 
   app = await open([idle], app.home);
   await disconnect(app, await keyHolder(app, newKey(), 'gate', { temporary: true }), 'gate');
@@ -209,11 +219,17 @@ test('three invalid answers in a row quarantine a member, also when only a clien
   const client = await connectFleet({ home: app.home, fleet: 'edge' });
   onTestFinished(() => client.close());
   let round = 0;
-  const answers = { broken: () => 7, flaky: () => (round === 2 ? 'yes' : 7), dissenter: () => 'no', down: () => Promise.reject(new Error('down')) };
+  const answers = {
+    broken: () => 7,
+    flaky: () => (round === 2 ? 'yes' : 7),
+    dissenter: () => 'no',
+    down: () => Promise.reject(new Error('down')),
+  };
   await joined(app, { members: Object.keys(answers), offers: [Vote], answer: (_, { member }) => answers[member]() });
   const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
   for (; round < 5; round++)
-    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1)) await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
+    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1))
+      await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
   expect(await quarantined()).toEqual(['broken']);
 });
 
@@ -223,7 +239,10 @@ test('a restore keeps a later revocation, and a torn last line of the registry i
   await keyHolder(app, key, 'gate');
   await keyHolder(app, newKey(), 'other');
   await app.close();
-  expect(await backUp(home, { home, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({ ok: true, value: { left: [] } });
+  expect(await backUp(home, { home, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({
+    ok: true,
+    value: { left: [] },
+  });
   appendFileSync(join(partitionDirectory(home, 'edge', 0), 'member-keys.jsonl'), '[["name/ga');
   app = await open([idle], home);
   await app.mesh.revoke(['gate']);
@@ -239,14 +258,19 @@ test('a restore keeps a later revocation, and a torn last line of the registry i
 test('the registry writes a ledger entry that a crash has left out, and prunes only old temporary keys', async () => {
   const [home, entries] = [newHome(), []];
   const definition = { name: 'edge', retention: { maxAgeMs: 1 } };
-  const register = (registry, name, isTemporary) => registry.register({ key: newKey().key, earlier: [], isTemporary }, [name], Infinity, new Map());
+  const register = (registry, name, isTemporary) =>
+    registry.register({ key: newKey().key, earlier: [], isTemporary }, [name], Infinity, new Map());
   let registry = await KeyRegistry.open({ definition, home, record: async () => false });
   await Promise.all([register(registry, 'stored', false), register(registry, 'page', true), register(registry, 'revoked', true)]);
   await registry.revoke(['revoked']);
   await registry.close();
   const path = join(partitionDirectory(home, 'edge', 0), 'member-keys.jsonl');
   writeFileSync(path, readFileSync(path, 'utf8').replaceAll(/"since":\d+/g, '"since":1'));
-  registry = await KeyRegistry.open({ definition, home, record: async (entry) => entries.push(`${entry.event} ${entry.members[0]}`) > 0 });
+  registry = await KeyRegistry.open({
+    definition,
+    home,
+    record: async (entry) => entries.push(`${entry.event} ${entry.members[0]}`) > 0,
+  });
   await register(registry, 'new', true);
   await registry.close();
   expect(entries).toEqual(['registered stored', 'registered page', 'registered revoked', 'revoked revoked', 'registered new']);
@@ -267,7 +291,9 @@ test("an HTTP agent's signature is proved until its user is erased, and a result
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close());
-  const app = await open([agent('quote', { offers: [Quote], breaker: false }, http(`http://127.0.0.1:${server.address().port}`))]);
+  const app = await open([
+    agent('quote', { offers: [Quote], breaker: false }, http(`http://127.0.0.1:${server.address().port}`)),
+  ]);
   expect(await app.call(Quote, { who: 'unsigned' })).toEqual({ usd: 5 });
   const { id } = await app.send(Quote, { who: 'ann' });
   expect(await app.result(id)).toEqual({ usd: 5 });

@@ -15,6 +15,7 @@ import type {
   MemberSpec,
   OperationRecords,
   Quarantine,
+  RemotePath,
   SectorRecord,
   SurveyAnswer,
   SurveyRequest,
@@ -144,6 +145,8 @@ export type CoordinatorInput =
   /** A frame from a member host, which the coordinator validates. `host` is the driver's name for the connection. */
   | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown }
   | { readonly type: 'host-closed'; readonly host: string }
+  /** The host's members are remote. Repeated when the measurements change. */
+  | { readonly type: 'host-measured'; readonly host: string; readonly path: RemotePath }
   | { readonly type: 'root-frame'; readonly frame: Frame }
   /** Optional: another root has taken over, so connect now instead of at the next ping. */
   | { readonly type: 'root-changed' }
@@ -189,6 +192,8 @@ export type CoordinatorEffect =
    * is `missed` or `unknown`.
    */
   | { readonly type: 'concluded'; readonly id: string; readonly action: string; readonly outcomes: readonly [string, string][] }
+  /** Remote members with these names are joining another node. Close their connections before any later effect. */
+  | { readonly type: 'claimed'; readonly names: readonly string[] }
   // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
   | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }

@@ -54,6 +54,7 @@ const ACTIONS = [
   'restore',
   'report',
   'members',
+  'token',
   'act',
   'gather',
   'revoke',
@@ -73,6 +74,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
     case 'revoke':
       if (first === undefined) throw failure('usage', 'revoke needs a name or a public key', 'skein mesh members --json');
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
+    case 'token':
+      return (await import('../member-token.ts')).createMemberToken(flags, surface);
     case 'act':
     case 'gather':
       return (await import('../member-calls.ts'))[action](flags, surface);
