@@ -27,6 +27,23 @@ test('the quick start switches the agents of a fleet and a joined process', asyn
   expect((await running.stop()).code).toBe(0);
 });
 
+test('a member on another machine joins with a token from the CLI', async ({ annotate }) => {
+  await annotate('starts four processes, and waits for the target time');
+  const project = scratchProject();
+  project.write(page);
+  const running = await up(project, 'fleet.ts --listen 127.0.0.1:0');
+  const [url] = await running.waitFor(/http:\/\/127\.0\.0\.1:\d+/);
+  const { token } = JSON.parse(
+    (await project.run(blockOf(page, { heading: 'Members on other machines', language: 'sh' }))).stdout,
+  );
+  const sensor = project.start(blockOf(page, { file: 'sensor.ts' }), { env: { FLEET_URL: url, MEMBER_TOKEN: token } });
+  await sensor.waitFor(/joined/);
+  expect((await project.run(blockOf(page, { file: 'switch.ts' }))).stdout).toContain('sensor-7 committed');
+  await sensor.waitFor(/switched to \{ version: 2 \}/);
+  expect((await running.stop()).code).toBe(0);
+  await sensor.stop();
+});
+
 test.skipIf(spawnSync('python3', ['--version']).status !== 0)('the Python example (needs python3)', async ({ annotate }) => {
   await annotate('waits for the target time');
   const app = await opened(fleet({ name: 'edge', agents: [idle] }));

@@ -13,6 +13,7 @@ it('the API reference is up to date (npm run generate)', () => {
       inRepository('src/index.ts'),
       inRepository('src/deprecated.ts'),
       inRepository('src/shards.ts'),
+      inRepository('src/member.ts'),
       inRepository('src/features/decide/core/index.ts'),
     ),
   );

@@ -42,10 +42,12 @@ const TAG_LABELS: Readonly<Record<string, string>> = {
 export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries: readonly string[]): string {
   const deprecated = exportsOf(deprecatedEntry).map(({ name }) => name);
   const current = exportsOf(entry).filter(({ name }) => !deprecated.includes(name));
-  const sections = Map.groupBy(
-    [...current, ...otherEntries.flatMap(exportsOf), ...adapterExports(entry)],
-    ({ section }) => section,
+  // `skein/member` repeats the errors and the types that it shares with `joinMesh`.
+  const inRoot = new Set(current.map(({ name }) => name));
+  const others = otherEntries.flatMap((path) =>
+    exportsOf(path).filter(({ name }) => !path.endsWith('member.ts') || !inRoot.has(name)),
   );
+  const sections = Map.groupBy([...current, ...others, ...adapterExports(entry)], ({ section }) => section);
   const titles = [...sections.keys(), 'Deprecated'];
   return `${[
     INTRODUCTION,

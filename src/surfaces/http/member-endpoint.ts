@@ -17,6 +17,8 @@ import { API_PREFIX } from './route.ts';
 const PATH = `${API_PREFIX}/members/connect`;
 const [ADMISSION_MS, ADMISSION_BYTES_MAX] = [10_000, 16_384];
 const [WAITING_MAX, CONNECTIONS_MAX] = [1_024, 20_000];
+/** The incomplete messages of all clients together. Above it, only small messages are taken. */
+const INCOMING_BYTES_MAX = 16 * LINE_BYTES_MAX;
 /** A client may exceed the smaller limit only briefly, as when it is sent a large payload. */
 const [UNREAD_BYTES, UNREAD_MS, UNREAD_BYTES_MAX] = [2 ** 20, 5_000, 2 * LINE_BYTES_MAX];
 /** How long a client has to read the error with which its connection ends. */
@@ -32,6 +34,7 @@ export class MemberEndpoint {
   /** The sockets that are not admitted yet. */
   readonly #waiting = new Set<Duplex>();
   #webSockets: Promise<WebSocketServer> | undefined;
+  #incomingBytes = 0;
   #isClosed = false;
 
   constructor(home: string, access: Access, server: () => Server, onError: (error: unknown) => void) {
@@ -68,10 +71,7 @@ export class MemberEndpoint {
       if (this.#waiting.delete(socket)) this.#server().maxConnections += 1;
     };
     const relay = (client: WebSocket): void => {
-      let bytes = 0;
-      socket.on('data', (chunk: Buffer) => {
-        if (this.#waiting.has(socket) && (bytes += chunk.length) > ADMISSION_BYTES_MAX) socket.destroy();
-      });
+      this.#limitIncoming(socket, client);
       new Relay(client, onAdmitted).start(this.#home);
     };
     this.#webSockets ??= import('ws').then(
@@ -89,6 +89,22 @@ export class MemberEndpoint {
   close(): void {
     this.#isClosed = true;
     for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Counts the bytes of the message that `ws` is assembling. Its own limit knows neither the admission nor other connections. */
+  #limitIncoming(socket: Duplex, client: WebSocket): void {
+    let bytes = 0;
+    const reset = (): void => {
+      this.#incomingBytes -= bytes;
+      bytes = 0;
+    };
+    client.on('message', reset).once('close', reset);
+    socket.prependListener('data', (chunk: Buffer) => {
+      bytes += chunk.length;
+      this.#incomingBytes += chunk.length;
+      const isLimited = this.#waiting.has(socket) || this.#incomingBytes > INCOMING_BYTES_MAX;
+      if (isLimited && bytes > ADMISSION_BYTES_MAX) socket.destroy();
+    });
   }
 }
 

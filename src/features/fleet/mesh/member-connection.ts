@@ -130,10 +130,13 @@ export class MemberConnection {
   #spend({ id, key, tokens = 0, usd = 0 }: SpendLine): void {
     const { spending } = this.#sector;
     if (key === undefined) return spending.reports.add(id, { tokens, usd });
-    const charging = spending.charge({ id, key, tokens, usd }).finally(() => this.#remote?.spendEnded());
+    const charging = spending.charge({ id, key, tokens, usd });
     spending.reports.track(
       id,
-      charging.then((isDurable) => isDurable && this.#send({ type: 'spent', key })),
+      charging.then((isDurable) => {
+        if (isDurable) this.#send({ type: 'spent', key });
+        return this.#remote?.spendEnded(isDurable);
+      }),
     );
   }
 

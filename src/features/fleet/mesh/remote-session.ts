@@ -15,6 +15,8 @@ import type { Sector } from './sector.ts';
 const MEMBERS_MAX = 100_000;
 const DECLARATION_CHARS_MAX = 4_096;
 const OPEN_SPENDS_MAX = 1_024;
+/** For how many leases a connection may be without members. */
+const IDLE_LEASES_MAX = 10;
 const ROUND_TRIPS_KEPT = 8;
 /** How often the token is checked again, because the fleet's secret may have been replaced. */
 const RECHECK_MS = 10_000;
@@ -42,6 +44,7 @@ export class RemoteSession implements NameHolder {
   #path: RemotePath | null = null;
   #onPath: (path: RemotePath) => void = () => {};
   #recheckAt = Infinity;
+  #hadMembersAt = performance.now();
   #joinedCount = 0;
   #openSpends = 0;
   #isClosed = false;
@@ -88,8 +91,10 @@ export class RemoteSession implements NameHolder {
     return `${expiresAt}.${createHmac('sha256', this.#admission!.ticketKey).update(`${expiresAt} ${id}`).digest('base64url')}`;
   }
 
-  spendEnded(): void {
+  spendEnded(isDurable: boolean): void {
     this.#openSpends -= 1;
+    // The client repeats the report on its next connection.
+    if (!isDurable) this.#connection.end('unavailable', 'the node could not record what was spent');
   }
 
   release(names: Iterable<string>): void {
@@ -137,6 +142,9 @@ export class RemoteSession implements NameHolder {
   #ping(line: PingLine, grant: MemberGrant): void {
     const remainingMs = grant.expiresAt - Date.now();
     if (remainingMs <= 0) return this.#expire();
+    if (this.#names.size > 0) this.#hadMembersAt = performance.now();
+    if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs)
+      return this.#connection.end('lease-ended', `the connection has had no members for ${IDLE_LEASES_MAX} leases`);
     const leaseMs = this.#sector.guard.isInformed() ? Math.min(grant.leaseMs, remainingMs) : 0;
     if (leaseMs > 0) this.#leaseEnd.set(performance.now() + leaseMs);
     this.#connection.send({ type: 'pong', sent: line.sent, at: this.#sector.clock(), leaseMs });

@@ -1,6 +1,7 @@
 /** Runs a remote member's functions for the actions and gathers of one connection, as long as that connection's lease allows. */
-import { copyJson } from '../../../core/kernel/copy.ts';
-import { CancelledError, errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
+import type { Json } from '../../../core/kernel/index.ts';
+import { copyJson, PAYLOAD_BYTES_MAX } from '../../../core/kernel/copy.ts';
+import { CancelledError, errorMessage, PayloadTooLargeError, SkeinError } from '../../../core/kernel/errors.ts';
 import { checkArgument, is } from '../../../core/kernel/options.ts';
 import type { ActionContext } from '../../flow/actions.ts';
 import type { ConflictType } from '../../mesh/core/index.ts';
@@ -227,7 +228,7 @@ export class Work {
     let line: ClientLine;
     try {
       const answer = await this.#state.options.answer!(payload(), ctx);
-      line = { type: 'answer', call, value: copyJson(answer ?? null, `the answer of ${ctx.member}`) };
+      line = { type: 'answer', call, value: acceptAnswer(answer ?? null, `the answer of ${ctx.member}`) };
     } catch (error) {
       line = { type: 'answer', call, error: errorMessage(error) };
     }
@@ -252,6 +253,15 @@ function lazyPayload(contracts: readonly MemberContract[] | undefined, type: str
   const contract = contracts?.find((one) => contractType(one) === type);
   let payload: unknown;
   return () => (payload ??= deepFreeze(typeof contract !== 'object' || contract.check(data) ? data : contract.parse(data, type)));
+}
+
+/** Measures the exact size, because a message that is too large would close the connection of all members. */
+function acceptAnswer(answer: unknown, what: string): Json {
+  const value = copyJson(answer, what);
+  const text = JSON.stringify(value);
+  if (3 * text.length > PAYLOAD_BYTES_MAX && new TextEncoder().encode(text).length > PAYLOAD_BYTES_MAX)
+    throw new PayloadTooLargeError(what, PAYLOAD_BYTES_MAX);
+  return value;
 }
 
 function deepFreeze(value: unknown): unknown {

@@ -1,7 +1,6 @@
 /** Validates the arguments of `createUserToken` and `createMemberToken`, in the caller's process and again in the fleet's. */
 import { checkOptions, InvalidOptionError, is } from '../../../core/kernel/index.ts';
 import { type Contract, isContract } from '../../../core/protocol/index.ts';
-import { someLabels } from '../../flow/member-rules.ts';
 import type { MemberTokenOptions, UserTokenOptions } from './token-types.ts';
 
 const TOKEN_MS_MAX = 86_400_000;
@@ -35,7 +34,7 @@ export function acceptMemberTokenOptions(
   checkOptions<MemberTokenOptions>('createMemberToken', options, {
     members: is.required(is.listOf(aName, 1)),
     contracts: is.listOf(aContract, 1),
-    labels: someLabels,
+    labels: is.recordOf(is.string),
     ttlMs: is.integer(1, MEMBER_TOKEN_MS_MAX),
     leaseMs: is.integer(1_000, 60_000),
   });

@@ -5,10 +5,11 @@
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { InvalidOptionError, SkeinError } from '../../../core/kernel/index.ts';
+import { checkArgument, InvalidOptionError, is, SkeinError } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
+import { someLabels } from '../../flow/member-rules.ts';
 import type { FleetDefinition } from '../types.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
 import { ERASURES_FILE, readErasures, type UserMemory } from './node-data.ts';
@@ -93,6 +94,7 @@ export class UserTokens {
 
   async #createForMembers(options: MemberTokenOptions): Promise<UserToken> {
     const { ttlMs = MEMBER_TTL_MS, leaseMs = LEASE_MS, ...scope } = acceptMemberTokenOptions(options);
+    checkArgument('createMemberToken', 'labels', scope.labels, is.optional(someLabels));
     const grant: MemberGrant = { ...scope, leaseMs, expiresAt: Date.now() + ttlMs };
     return this.#seal('member', grant, await this.#secret());
   }
