@@ -39,6 +39,14 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     client = await keyHolder(b, key, 'gate');
     await becomes('up');
 
+    await a.mesh.quarantine(['gate']);
+    await disconnect(a, client, 'gate');
+    client = await keyHolder(a, key, 'gate');
+    await becomes('quarantined');
+    expect(await a.mesh.heal(['gate'])).toEqual(['gate']);
+    await disconnect(a, client, 'gate');
+    client = await keyHolder(b, key, 'gate');
+
     const id = await answer(client, 'yes');
     await a.mesh.revoke(['gate']);
     expect(await client.next('error')).toMatchObject({ code: 'key-revoked' });

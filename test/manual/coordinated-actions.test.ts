@@ -28,7 +28,7 @@ test('the quick start switches the agents of a fleet and a joined process', asyn
 });
 
 test('a member on another machine joins with a token from the CLI', async ({ annotate }) => {
-  await annotate('starts four processes, and waits for the target time');
+  await annotate('starts five processes, and waits for the target time');
   const project = scratchProject();
   project.write(page);
   const running = await up(project, 'fleet.ts --listen 127.0.0.1:0');
@@ -40,6 +40,8 @@ test('a member on another machine joins with a token from the CLI', async ({ ann
   await sensor.waitFor(/joined/);
   expect((await project.run(blockOf(page, { file: 'switch.ts' }))).stdout).toContain('sensor-7 committed');
   await sensor.waitFor(/switched to \{ version: 2 \}/);
+  const { stdout } = await project.run(blockOf(page, { heading: 'Keys', language: 'sh' }));
+  expect(JSON.parse(stdout).revoked).toMatchObject([{ members: ['sensor-7'] }]);
   expect((await running.stop()).code).toBe(0);
   await sensor.stop();
 });

@@ -6,7 +6,6 @@ import { hash, randomUUID } from 'node:crypto';
 import { parseExactJson } from '../../../core/kernel/exact-json.ts';
 import {
   canonicalJson,
-  copyJson,
   describeValue,
   InvalidDataError,
   InvalidOptionError,
@@ -77,7 +76,7 @@ export function requestSignature(data: unknown, ctx: AgentContext, isPerNode: bo
   const found = agentFleets.get(ctx.runtime);
   if (found?.mesh.acceptResult === undefined) return null;
   const [{ fleet, partition, mesh }, salt] = [found, randomUUID()];
-  const fields = { fleet, salt, digest: hash('sha256', salt + canonicalJson(copyJson(data ?? null, 'the message'))) };
+  const fields = { fleet, salt, digest: hash('sha256', salt + canonicalJson(JSON.parse(JSON.stringify(data ?? null)))) };
   const request = {
     agent: ctx.runtime.name,
     partition,

@@ -162,8 +162,9 @@ export class KeyChange {
     for (const name of changed) {
       const { quarantine: _, ...row } = this.state.names.get(name)!;
       this.put(`name/${name}`, reason === null ? row : { ...row, quarantine: reason });
-      this.#log(reason === null ? 'healed' : 'quarantined', row.key, [name], { reason });
     }
+    for (const [key, members] of Map.groupBy(changed, (name) => this.state.names.get(name)!.key))
+      this.#log(reason === null ? 'healed' : 'quarantined', key, members);
     return changed;
   }
 

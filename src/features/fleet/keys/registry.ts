@@ -95,9 +95,11 @@ export class KeyRegistry {
     return revoked;
   }
 
-  /** Quarantines a name that has a key, on every node. */
-  async quarantine(name: string, reason: string): Promise<void> {
-    await this.#request((change) => change.quarantine([name], reason));
+  /** Quarantines those of the names that have a key, on every node. */
+  async quarantine(names: readonly string[], reason: string): Promise<void> {
+    await this.refresh();
+    if (!names.some((name) => this.state.names.has(name))) return;
+    await this.#request((change) => change.quarantine(names, reason));
     await this.#notifyNodes();
   }
 

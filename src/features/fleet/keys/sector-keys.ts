@@ -9,7 +9,7 @@ import type { KeyRegistry } from './registry.ts';
 import type { SignedStatement } from './statement.ts';
 
 const INVALID_ANSWERS_MAX = 3;
-/** The most members whose invalid answers are counted, and the most actions whose signed commits are held. */
+/** The most members whose invalid answers are counted. */
 const TRACKED_MAX = 100_000;
 
 /** A connection, as far as the names of its members depend on its key. */
@@ -23,6 +23,7 @@ interface SectorAccess {
   readonly fleet: string;
   readonly accounts: Pick<MeshAccounts, 'attest' | 'track'>;
   handle(input: CoordinatorInput): void;
+  hasRun(run: string): boolean;
   holderOf(name: string): KeyHolder | undefined;
   findConnected(names: readonly string[]): Promise<string[]>;
   warn(detail: string): void;
@@ -78,7 +79,8 @@ export class SectorKeys {
     const count = isValid ? 0 : (this.#invalid.get(name) ?? 0) + 1;
     this.#invalid.delete(name);
     if (count >= INVALID_ANSWERS_MAX) this.quarantine(name, `${count} invalid answers in a row, the last to ${type}`);
-    else if (count > 0) setBounded(this.#invalid, name, count);
+    else if (count > 0 && this.#invalid.set(name, count).size > TRACKED_MAX)
+      this.#invalid.delete(this.#invalid.keys().next().value!);
   }
 
   /** Takes effect on this node at once. */
@@ -89,16 +91,28 @@ export class SectorKeys {
     if (!registry.state.names.has(name)) return isolate();
     sector.handle({ type: 'shared-quarantine', name, quarantine: { reason } });
     sector.accounts.track(
-      registry.quarantine(name, reason).catch((error: unknown) => {
+      registry.quarantine([name], reason).catch((error: unknown) => {
         isolate(); // the node retries its own record until it is stored
         sector.warn(`the quarantine of ${name} holds only on this node: ${errorMessage(error)}`);
       }),
     );
   }
 
-  addCommits(id: string, statement: SignedStatement): void {
+  /** Extends to every node a quarantine that this node has stored for a conflict. Its detail may quote a user, and is left out. */
+  shareConflict(name: string, { type, operation }: NonNullable<Quarantine['conflict']>): void {
+    if (!this.registry.state.names.has(name)) return;
+    this.sector.accounts.track(
+      this.registry
+        .quarantine([name], `${type}: see the result of the operation ${operation}`)
+        .catch((error: unknown) => this.sector.warn(`the quarantine of ${name} holds only on this node: ${errorMessage(error)}`)),
+    );
+  }
+
+  /** Holds a statement for the action's report, unless that is already written. */
+  addCommits(id: string, run: string, statement: SignedStatement): void {
+    if (!this.sector.hasRun(run)) return;
     if (this.#commits.has(id)) this.#commits.get(id)!.push(statement);
-    else setBounded(this.#commits, id, [statement]);
+    else this.#commits.set(id, [statement]);
   }
 
   takeCommits(id: string): SignedStatement[] {
@@ -111,8 +125,4 @@ export class SectorKeys {
     const reason = this.registry.state.names.get(name)?.quarantine;
     return reason === undefined ? null : { reason };
   }
-}
-
-function setBounded<T>(map: Map<string, T>, key: string, value: T): void {
-  if (map.set(key, value).size > TRACKED_MAX) map.delete(map.keys().next().value!);
 }

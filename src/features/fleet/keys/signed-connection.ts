@@ -105,7 +105,8 @@ export class SignedConnection implements KeyHolder {
   admit(names: readonly string[], reserved: readonly string[]): readonly string[] | Promise<readonly string[]> {
     this.#hasJoined = true;
     const { registry } = this.#keys;
-    const unreserved = [...new Set(names).difference(new Set(reserved))];
+    const excluded = new Set(reserved);
+    const unreserved = [...new Set(names)].filter((name) => !excluded.has(name));
     if (this.#verified !== null) return this.#register(this.#verified, names, unreserved);
     const requireNoKey = (): readonly string[] => {
       for (const name of unreserved) {
@@ -240,7 +241,7 @@ export class SignedConnection implements KeyHolder {
     this.#requireRequest(statement, signed, request);
     const stray = commits.find(([member, at]) => !request.members.has(member) || !(at >= 0 && at <= 1e15));
     if (stray !== undefined) throw new SignatureError(`no commit of ${stray[0]} at ${stray[1]} is expected`);
-    this.#keys.addCommits(request.context.id, signed);
+    this.#keys.addCommits(request.context.id, run, signed);
     for (const [member, at] of commits) if (request.members.delete(member)) this.#connection.commit(run, member, at);
   }
 

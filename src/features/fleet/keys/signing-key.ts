@@ -1,5 +1,5 @@
 /** Generates, stores, rotates and uses the Ed25519 key of a member or an external agent. It needs only web-standard APIs. */
-import { InvalidDataError } from '../../../core/kernel/errors.ts';
+import { InvalidDataError, SkeinError } from '../../../core/kernel/errors.ts';
 import { type KeyStorage, openKeyStorage, type StoredText } from './key-storage.ts';
 import { type PresentedKey, ROTATIONS_MAX, type SignedStatement, type Statement, STATEMENT_PREFIX } from './statement.ts';
 
@@ -39,6 +39,8 @@ export class SigningKey {
    * @throws InvalidDataError if the stored key is damaged.
    */
   static async open(storage?: KeyStorage): Promise<SigningKey> {
+    if (!('subtle' in crypto))
+      throw new SkeinError('unsupported', 'a member needs WebCrypto for its key: serve the page over HTTPS');
     if (storage === undefined) return SigningKey.#parse(JSON.stringify(await generate()), null);
     const stored = openKeyStorage(storage);
     await exclusively(async () => (await stored.read()) ?? stored.create(JSON.stringify(await generate())));

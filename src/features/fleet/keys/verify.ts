@@ -1,6 +1,6 @@
 /** Validates the statements of members and external agents, and verifies their signatures. Does no I/O. */
 import { hash, randomUUID } from 'node:crypto';
-import { canonicalJson, checkOptions, errorMessage, is, type OptionRules } from '../../../core/kernel/index.ts';
+import { canonicalJson, checkOptions, errorMessage, is, type OptionRule, type OptionRules } from '../../../core/kernel/index.ts';
 import { verifySignature } from '../../../runtime/embedded/store/host-key.ts';
 import { ROTATIONS_MAX, type SignedStatement, type SigningContext, type Statement, STATEMENT_PREFIX } from './statement.ts';
 
@@ -15,7 +15,7 @@ const SIGNED: OptionRules = {
   signature: is.required(is.matching(/^[A-Za-z0-9+/]{86}==$/, 'an Ed25519 signature: 64 bytes in base 64')),
 };
 const CONTEXT = { fleet: text, id: text, contract: text, salt: text, digest: text };
-const listOfTuples = (shape: string, ...types: readonly string[]): OptionRules[string] =>
+const listOfTuples = (shape: string, ...types: readonly string[]): OptionRule =>
   is.required(
     is.listOf(
       is.rule(shape, (one) => Array.isArray(one) && one.map((part) => typeof part).join() === types.join()),
@@ -54,10 +54,10 @@ export function verifyStatement<T extends Statement['type']>(
     const { key, text: json, signature } = signed as SignedStatement;
     if (!verifySignature(Buffer.from(key, 'base64'), Buffer.from(STATEMENT_PREFIX + json), Buffer.from(signature, 'base64')))
       throw new Error(`the signature was not made with the key ${key}`);
-    const statement = Object(JSON.parse(json)) as Extract<Statement, { type: T }>;
-    const rules = types.includes(statement.type) ? STATEMENTS[statement.type] : {};
+    const statement = Object(JSON.parse(json)) as Statement;
+    const rules = types.includes(statement.type as T) ? STATEMENTS[statement.type] : {};
     checkOptions('the statement', statement, { type: is.required(is.oneOf(...types)), ...rules });
-    return statement;
+    return statement as Extract<Statement, { type: T }>;
   } catch (error) {
     throw new SignatureError(errorMessage(error));
   }

@@ -112,6 +112,7 @@ export class MeshNode implements Sector {
       accounts: spending,
       warn,
       handle: (input) => this.#driver.handle(input),
+      hasRun: (run) => this.#coordinator.hasRun(run),
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
       findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
     });
@@ -232,8 +233,11 @@ export class MeshNode implements Sector {
       );
     // `absent` lists quarantined members that are not connected at the moment.
     const changed = [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)];
-    const shared = how === 'heal' ? await this.keys.registry.heal(names && [...names, ...changed]) : [];
-    return [...changed, ...shared.filter((name) => !changed.includes(name))].toSorted();
+    // A member with a key may move to another node, so its quarantine is also kept in the key registry.
+    const { registry } = this.keys;
+    if (how === 'quarantine') await registry.quarantine(changed, 'an operator quarantined it');
+    const shared = new Set(how === 'heal' ? await registry.heal(names && [...names, ...changed]) : []);
+    return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
   async status(): Promise<protocol.MeshHealth> {
@@ -342,6 +346,7 @@ export class MeshNode implements Sector {
       case 'claimed':
         return this.#remoteMembers.disconnect(effect.names);
       case 'quarantined':
+        if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':
         return this.spending.attest({

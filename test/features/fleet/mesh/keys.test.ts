@@ -7,11 +7,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
+import { findContradictions, memberSignatures } from '../../../../src/features/fleet/inspect/proof-statements.ts';
 import { KeyRegistry } from '../../../../src/features/fleet/keys/registry.ts';
 import { agent, connectFleet, defineContract, fleet, http, Type, worker } from '../../../../src/fleet.ts';
 import { openResponseSigner } from '../../../../src/member.ts';
 import { backUp, restore } from '../../../../src/operations/backup/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
+import { runCli } from '../places.ts';
 import { newHome } from '../running-fleets.ts';
 import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from './key-holders.ts';
 import { checkSender } from './member-proofs.ts';
@@ -32,7 +34,7 @@ async function serve() {
   onTestFinished(() => api.close());
   const [app] = api.fleets;
   const newToken = async () => (await app.createMemberToken({ members: ['*'], ...LONG_LEASE })).token;
-  return { app, newToken, url: api.origin, token: await newToken() };
+  return { api, app, newToken, url: api.origin, token: await newToken() };
 }
 
 async function prove({ home }, id: string) {
@@ -50,7 +52,7 @@ test("the reference's test vector is a valid statement", () => {
 });
 
 test('members of one connection share signatures, and a proof shows their key and its later revocation', async () => {
-  const { app, url, token, newToken } = await serve();
+  const { api, app, url, token, newToken } = await serve();
   const members = Array.from({ length: 200 }, (_, i) => `m${i}`);
   const key = join(newHome(), 'member.key');
   const { joined: all, errors } = await remote({ url, token, key, members, ...voter, actions: [Switch], commit() {} });
@@ -69,14 +71,19 @@ test('members of one connection share signatures, and a proof shows their key an
     { data: 'committed', memberSignatures: [{ key: all.publicKey }] },
   ]);
 
-  expect((await command(app.home, 'mesh', 'revoke', 'm7', 'nobody')).code).not.toBe(0);
+  expect((await api.post('/fleets/edge/mesh/revoke', { targets: ['m7', 'nobody'] })).status).toBe(404);
+  expect((await api.post('/fleets/edge/mesh/revoke', { targets: ['m7'] }, { as: 'viewer' })).status).toBe(403);
   expect(all.isConnected).toBe(true);
   const { revoked } = JSON.parse((await command(app.home, 'mesh', 'revoke', 'm7')).out);
   expect(revoked).toMatchObject([{ key: all.publicKey, members: members.toSorted() }]);
   expect(await memberNamed(app, 'm8')).toBeUndefined();
   await expect.poll(() => errors, PATIENT).toEqual(['key-revoked']);
-  const [{ memberSignatures }] = (await checkSender(await prove(app, gathered.id), 'm7')).sent;
-  expect(memberSignatures).toMatchObject([{ revokedAt: revoked[0].revokedAt }]);
+  expect((await api.post('/fleets/edge/mesh/revoke', { targets: [all.publicKey] })).body).toEqual({ revoked });
+  const file = join(newHome(), 'proof.json');
+  writeFileSync(file, JSON.stringify(await prove(app, gathered.id)));
+  expect((await runCli(['proof', '--check', file, '--sender', 'm7'], true)).out).toContain(
+    `it signed with its own key ${all.publicKey}, which was revoked later`,
+  );
 
   const again = { url, members: ['m7'], ...voter };
   await expect(remote({ ...again, token: await newToken(), key })).rejects.toMatchObject({ code: 'key-revoked' });
@@ -216,8 +223,7 @@ test('two different signed answers to one call quarantine the member through a r
 
 test('three invalid answers in a row quarantine a member, also when only a client has the contract; errors do not', async () => {
   const app = await open();
-  const client = await connectFleet({ home: app.home, fleet: 'edge' });
-  onTestFinished(() => client.close());
+  const client = await connectFleet({ home: app.home });
   let round = 0;
   const answers = {
     broken: () => 7,
@@ -231,6 +237,35 @@ test('three invalid answers in a row quarantine a member, also when only a clien
     for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1))
       await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
   expect(await quarantined()).toEqual(['broken']);
+});
+
+test('a conflict of a member with a key is stored for all nodes, without its text', async () => {
+  const { app, url, token } = await serve();
+  await remote({ url, token, members: ['gate'], actions: [Switch], prepare: (_, ctx) => ctx.conflict('a secret'), commit() {} });
+  await app.mesh.act(Switch, { version: 1 }, SAFE);
+  const stored = readFileSync(join(partitionDirectory(app.home, 'edge', 0), 'member-keys.jsonl'), 'utf8');
+  expect(stored).toContain('"quarantine":"DATA_CONTRADICTION');
+  expect(stored).not.toContain('a secret');
+  expect(await app.mesh.heal()).toEqual(['gate']);
+  expect(await memberNamed(app, 'gate')).toMatchObject({ state: 'up' });
+});
+
+test('a node cannot put a false statement of a member into its report', () => {
+  const key = newKey();
+  const ask = { fleet: 'edge', id: 'g1', contract: Vote.type, salt: 's', digest: 'd', calls: [{ call: 1, member: 'gate' }] };
+  const { text: json, signature } = signedAnswer(key, ask, 'yes');
+  const report = {
+    fleet: 'edge',
+    id: 'g1',
+    type: Vote.type,
+    kind: 'answer',
+    statements: [{ key: key.key, text: json, signature }],
+  };
+  expect([...memberSignatures(report, []).keys()]).toEqual(['gate']);
+  expect(findContradictions({ ...report, contradicted: ['gate'] }, memberSignatures(report, []))).toEqual([]);
+  expect(() => memberSignatures({ ...report, id: 'g2' }, [])).toThrow('another operation');
+  const changed = { key: key.key, text: json.replace('gate', 'other'), signature };
+  expect(() => memberSignatures({ ...report, statements: [changed] }, [])).toThrow('was not made with the key');
 });
 
 test('a restore keeps a later revocation, and a torn last line of the registry is dropped', async () => {
@@ -309,7 +344,7 @@ test("an HTTP agent's signature is proved until its user is erased, and a result
   const signaturesOf = async (answer) => (await checkSender(proof, 'quote', '--answer', answer)).sent[0].memberSignatures;
   expect(await signaturesOf('{"usd": 5}')).toMatchObject([{ key: publicKey, revokedAt: expect.any(Number) }]);
   expect(await signaturesOf('{"usd":5}')).toEqual([]);
-  await command(app.home, 'forget', '--user', 'ann', '--yes');
+  expect((await command(app.home, 'forget', '--user', 'ann')).code).toBe(0);
   expect(JSON.parse((await command(app.home, 'proof', id)).out).reports ?? []).toEqual([]);
 });
 

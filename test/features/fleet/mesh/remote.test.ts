@@ -98,10 +98,22 @@ test('a bundle for browsers needs only the APIs of the web', async () => {
     globalName: 'skein',
   } as const;
   const [{ text }] = buildSync(how).outputFiles;
-  expect(text.length).toBeLessThan(30_000);
+  expect(text.length).toBeLessThan(40_000);
   const timers = { setTimeout, clearTimeout, setInterval, clearInterval, queueMicrotask };
   const program = `${text}; skein.connectMember({ url, token, members: ['page'], offers: ['${Vote.type}'], answer: () => 'yes' })`;
-  const joined = await runInNewContext(program, { WebSocket, URL, AbortController, performance, crypto, ...timers, url, token });
+  const joined = await runInNewContext(program, {
+    WebSocket,
+    URL,
+    AbortController,
+    TextEncoder,
+    atob,
+    btoa,
+    performance,
+    crypto,
+    ...timers,
+    url,
+    token,
+  });
   expect((await app.mesh.gather(Vote, {})).answers).toMatchObject([{ member: 'page', value: 'yes' }]);
   await joined.leave();
 });

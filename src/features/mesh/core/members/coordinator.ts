@@ -86,6 +86,11 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     return this.#sector.roster.select(selection).map((member) => this.#describe(member, now));
   }
 
+  /** Whether this sector takes part in the run, and has not concluded it yet. */
+  hasRun(run: string): boolean {
+    return this.#runs.has(run);
+  }
+
   /** The host of a connected member. */
   hostOf(name: string): string | undefined {
     return this.#sector.roster.select({ members: [name] })[0]?.host;

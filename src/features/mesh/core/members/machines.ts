@@ -196,7 +196,7 @@ export type CoordinatorEffect =
   | { readonly type: 'claimed'; readonly names: readonly string[] }
   // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
-  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
+  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string; readonly conflict?: Quarantine['conflict'] }
   | StoreEffect;
 
 export type RootInput =

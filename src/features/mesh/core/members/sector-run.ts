@@ -339,7 +339,7 @@ export class SectorRun {
       this.#calls.push({ cluster: member.cluster, isFault: fault !== undefined });
     if (!isNewlyQuarantined && type === undefined) return;
     this.#sector.store.touch();
-    emit({ type: 'quarantined', name, reason: member.quarantine!.reason });
+    emit({ type: 'quarantined', name, ...member.quarantine! });
   }
 
   #report(link: RootLink, { run, reason, summaryWindowMs: windowMs }: Decide): void {
