@@ -79,9 +79,10 @@ test('members of one connection share signatures, and a proof shows their key an
   expect(await memberNamed(app, 'm8')).toBeUndefined();
   await expect.poll(() => errors, PATIENT).toEqual(['key-revoked']);
   expect((await api.post('/fleets/edge/mesh/revoke', { targets: [all.publicKey] })).body).toEqual({ revoked });
-  const file = join(newHome(), 'proof.json');
+  const [file, keys] = [join(newHome(), 'proof.json'), join(newHome(), 'keys')];
+  writeFileSync(keys, proof.keys.join('\n'));
   writeFileSync(file, JSON.stringify(await prove(app, gathered.id)));
-  expect((await runCli(['proof', '--check', file, '--sender', 'm7'], true)).out).toContain(
+  expect((await runCli(['proof', '--check', file, '--keys', keys, '--sender', 'm7'], true)).out).toContain(
     `it signed with its own key ${all.publicKey}, which was revoked later`,
   );
 
