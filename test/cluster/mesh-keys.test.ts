@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { importFleet } from '../../src/features/fleet/cluster/import.ts';
 import { fleet } from '../../src/index.ts';
 import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from '../features/fleet/mesh/key-holders.ts';
 import { checkSender } from '../features/fleet/mesh/member-proofs.ts';
@@ -61,5 +62,19 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     await database.query("DELETE FROM skein.member_key WHERE id LIKE 'key/%'");
     const restarted = await cluster.open(definition, { node: 'b' });
     expect(await (await presenting(restarted, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });
+  });
+
+  it('move with an embedded fleet that is migrated', async () => {
+    const cluster = await servers.create({ leaseMs: 60_000, partitions: 1 });
+    const [home, key] = [cluster.homeOf('embedded'), newKey()];
+    const embedded = await definition.open({ home });
+    await keyHolder(embedded, key, 'gate');
+    await embedded.close();
+    await importFleet({ home, fleet: 'edge', store: cluster.store });
+    const node = await cluster.open(definition, { node: 'a' });
+    const rival = await presenting(node, newKey(), 'gate');
+    await rival.next('identified');
+    expect(await rival.next('error')).toMatchObject({ code: 'key-mismatch' });
+    await keyHolder(node, key, 'gate');
   });
 });
