@@ -56,9 +56,12 @@ export class Lease {
    * have slept with its monotonic clock stopped, so `work` waits for a renewal.
    */
   run(work: () => void): void {
-    if (performance.now() >= this.until) return;
-    if (Date.now() - this.#wallOffsetMs < this.until) return work();
-    if (this.#deferred.push(work) === 1) this.#requestPing();
+    if (this.isValid()) return work();
+    if (performance.now() < this.until && this.#deferred.push(work) === 1) this.#requestPing();
+  }
+
+  isValid(): boolean {
+    return Math.max(performance.now(), Date.now() - this.#wallOffsetMs) < this.until;
   }
 
   end(): void {

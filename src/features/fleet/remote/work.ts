@@ -12,6 +12,8 @@ import type { SpendOutbox } from './spend-outbox.ts';
 import type { ConnectMemberOptions, MemberContract } from './types.ts';
 
 const COMMITTED_KEPT = 10_000;
+/** The reports of a large batch wait this long, so that they take no CPU from other connections that are still committing. */
+const [LARGE_BATCH_MIN, QUIET_MS] = [100, 100];
 const CONFLICT_TYPES = ['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH'];
 
 /** What the connections of one `connectMember` call share. */
@@ -153,22 +155,47 @@ export class Work {
         const timer = setTimeout(() => run.timers.delete(timer) && wait(), remainingMs);
         return void run.timers.add(timer);
       }
-      for (const part of armed) this.#lease.run(() => part.state === 'armed' && this.#track(this.#callCommit(run, part)));
+      this.#commitAll(run, armed);
     };
     wait();
   }
 
-  async #callCommit(run: Run, part: Part): Promise<void> {
+  /** The loop does as little as it can, because each step delays the members after it. */
+  #commitAll(run: Run, parts: readonly Part[]): void {
     const { options, committed } = this.#state;
-    part.state = 'committing';
-    if (committed.set(run.id, run.run).size > COMMITTED_KEPT) committed.delete(committed.keys().next().value!);
-    const about = { run: run.run, member: part.ctx.member, at: this.#lease.nodeTime() };
-    try {
-      await options.commit!(part.payload, part.prepared, part.ctx);
-      this.#finish(run, part, { type: 'committed', ...about });
-    } catch (error) {
-      this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(error) });
+    const offsetMs = this.#lease.nodeTime() - performance.now();
+    const calls: { readonly part: Part; readonly at: number; result?: unknown; failure?: { readonly error: unknown } }[] = [];
+    for (const [i, part] of parts.entries()) {
+      if (part.state !== 'armed') continue;
+      if (!this.#lease.isValid()) {
+        this.#lease.run(() => this.#commitAll(run, parts.slice(i)));
+        break;
+      }
+      part.state = 'committing';
+      const call: (typeof calls)[number] = { part, at: performance.now() + offsetMs };
+      calls.push(call);
+      try {
+        call.result = options.commit!(part.payload, part.prepared, part.ctx);
+      } catch (error) {
+        call.failure = { error };
+      }
     }
+    if (calls.length === 0) return;
+    if (committed.set(run.id, run.run).size > COMMITTED_KEPT) committed.delete(committed.keys().next().value!);
+    const quiet = calls.length < LARGE_BATCH_MIN ? null : new Promise((resolve) => setTimeout(resolve, QUIET_MS));
+    const reports = calls.map(async (call) => {
+      try {
+        await call.result;
+      } catch (error) {
+        call.failure = { error };
+      }
+      await quiet;
+      const { part, at, failure } = call;
+      const about = { run: run.run, member: part.ctx.member, at };
+      if (failure === undefined) this.#finish(run, part, { type: 'committed', ...about });
+      else this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(failure.error) });
+    });
+    this.#track(Promise.all(reports));
   }
 
   /** Does nothing if the member has begun to commit. */

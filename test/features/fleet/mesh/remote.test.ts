@@ -87,6 +87,18 @@ test('members act, answer and spend, with contracts or with their types', async 
   expect((await app.mesh.status()).sectors[0].lost).toBe(0);
 });
 
+test('among many members on one connection, those whose commit throws or rejects fail alone', async () => {
+  const { app, url, token } = await start();
+  const members = Array.from({ length: 300 }, (_, i) => `m${i}`);
+  const commit = (_payload, _prepared, { member, conflict }) =>
+    member === 'm1' ? conflict('stale') : member === 'm2' && Promise.reject(new Error('late'));
+  await remote({ url, token, members, actions: [Switch], commit });
+  const result = await app.mesh.act(Switch, { version: 1 }, SAFE);
+  expect(result.counts).toMatchObject({ committed: 298, failed: 2 });
+  expect(result.members.filter(({ outcome }) => outcome === 'failed').map(({ reason }) => reason)).toEqual(['stale', 'late']);
+  expect((await app.mesh.status()).conflicts).toMatchObject([{ member: 'm1' }]);
+});
+
 test('a bundle for browsers needs only the APIs of the web', async () => {
   const { app, url, token } = await start();
   const how = {
