@@ -15,6 +15,19 @@ export type {
   RevokedKey,
 } from './features/fleet/mesh/types.ts';
 export type { CascadeOptions, CascadePhase, CascadeResult, HandlerGatherOptions } from './features/flow/mesh-types.ts';
+export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from './features/flow/member-rules.ts';
+export type {
+  AnswerGroup,
+  MemberFailure,
+  MeshAskOptions,
+  MeshAskResult,
+  MeshBroadcastOptions,
+  MeshBroadcastResult,
+  MeshDelegateOptions,
+  MeshDelegateResult,
+  MeshTextMethods,
+  MeshTextOptions,
+} from './features/fleet/mesh/verb-types.ts';
 export type { MemberConflict, MeshHealth, SectorHealthReport } from './features/mesh/core/members/types.ts';
 export type { GatherMethod } from './features/fleet/mesh/gather-method.ts';
 export type {

@@ -125,6 +125,23 @@ export interface GatherRequest {
   readonly trace?: TraceContext;
   /** The options by which the mesh decides whether to admit the gather. Present only if the gather has a priority. */
   readonly admission?: Pick<GatherOptions, 'priority' | 'approvedBy' | 'members' | 'labels'>;
+  /** Who asked, for the ledger. */
+  readonly from?: string;
+  /** If present, the nodes choose the members, and list only those. */
+  readonly choice?: GatherChoice;
+}
+
+/** Which members a gather is for. The selectors are those of `MeshTextOptions`. */
+export interface GatherChoice {
+  readonly members?: readonly string[] | undefined;
+  readonly labels?: Readonly<Record<string, string>> | undefined;
+  readonly capability?: string | undefined;
+  /** Chooses at most this many, among those that may be called. Without it, all are listed, and a refused one fails. */
+  readonly count?: number;
+  /** Chooses the least busy members instead of random ones. */
+  readonly isTask?: boolean;
+  /** The members that have failed at this task. Only another member that is idempotent may take it. */
+  readonly failed?: readonly string[];
 }
 
 /** A member as one gather sees it. */
@@ -134,6 +151,10 @@ export interface GatherTarget {
   readonly labels?: Readonly<Record<string, string>> | undefined;
   /** Whether the member has declared that it may be called twice with one request. */
   readonly idempotent: boolean;
+  /** With a `choice`, the members with the lowest ranks are chosen. Absent if the member's node cannot choose. */
+  readonly rank?: number | undefined;
+  /** With a `choice`, why the member may not be called. `code` is that of the error if no other member may be called either. */
+  readonly refusal?: { readonly code: string; readonly reason: string } | undefined;
   /** Asks the member. `signal` is aborted once the answer is no longer needed; the promise need not settle then. */
   call(signal: AbortSignal): Promise<unknown>;
   /** @internal Called, before the gather ends, if an answer violates the contract's schema. */

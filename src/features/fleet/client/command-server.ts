@@ -157,6 +157,7 @@ export class CommandServer {
         return answerFlags(this.#definition.flags, this.#flags, request);
       case 'mesh':
       case 'gather':
+      case 'delegate':
         return this.#mesh.answer(request);
       default:
         throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');

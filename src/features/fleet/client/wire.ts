@@ -19,6 +19,7 @@ import type { AccessRequest } from '../../flow/message-access.ts';
 import type { OnBehalf, SendOptions } from '../../flow/send-options.ts';
 import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/api.ts';
+import type { DelegateRequest } from '../mesh/delegations.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
 import type { UserRequest } from '../users/jobs.ts';
 import type { TokenRequest } from '../users/token-types.ts';
@@ -40,6 +41,7 @@ export type FleetRequest =
   | UserRequest
   | TokenRequest
   | MeshRequest
+  | DelegateRequest
   | FlagRequest
   | GatherWireRequest
   | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }

@@ -9,7 +9,8 @@ import { anAction } from '../../flow/member-rules.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
-import type { GatherMethod } from './gather-method.ts';
+import type { DelegateRequest } from './delegations.ts';
+import type { ChoosingGather } from './gather-method.ts';
 import { aContractType, anyLabels } from './member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
@@ -19,7 +20,7 @@ const CANCEL_MS = 5_000;
 
 /** A request to the mesh service. Each is safe to repeat. */
 export type MeshRequest = { readonly op: 'mesh' } & (
-  | { readonly do: 'act'; readonly request: ActRequest; readonly local: boolean; readonly trace?: TraceContext }
+  | { readonly do: 'act'; readonly request: ActRequest; readonly local: boolean; readonly trace?: TraceContext; readonly from?: string | undefined }
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
   | { readonly do: 'members' }
@@ -35,6 +36,13 @@ export interface MeshClient extends FleetMesh {
    */
   actByType(type: string, payload: unknown, options?: ActOptions): Promise<ActResult>;
   cascadeByType(type: string, payload: unknown, options?: CascadeOptions): Promise<CascadeResult>;
+}
+
+/** What `broadcast`, `ask` and `delegate` are built on. `from` names who asked, for the ledger. */
+export interface VerbTransport {
+  readonly send: (request: MeshRequest | DelegateRequest, signal?: AbortSignal) => Promise<unknown>;
+  readonly gather: ChoosingGather;
+  readonly act: (contract: Contract, payload: unknown, options: ActOptions, from: string) => Promise<ActResult>;
 }
 
 const someNames = is.listOf(is.text, 1);
@@ -68,8 +76,8 @@ export const CASCADE_RULES: OptionRules<CascadeOptions> = {
  * calling handler, so that a cascade can stop between phases.
  */
 export function meshFromTransport(
-  send: (request: MeshRequest, signal?: AbortSignal) => Promise<unknown>,
-  gather: GatherMethod,
+  send: VerbTransport['send'],
+  gather: ChoosingGather,
   findExhausted?: () => Promise<string | null>,
 ): MeshClient {
   const act = async (
@@ -77,6 +85,7 @@ export function meshFromTransport(
     contract: Contract | null,
     payload: unknown,
     options: ActOptions = {},
+    from?: string,
   ): Promise<ActResult> => {
     checkOptions<ActOptions>('act', options, ACT_RULES);
     const { idempotencyKey: id = randomUUID(), signal, at, local = false, quorum = 1, ...others } = options;
@@ -87,7 +96,7 @@ export function meshFromTransport(
     signal?.throwIfAborted();
     try {
       return (await unlessAborted(
-        send({ op: 'mesh', do: 'act', request, local, trace: activeTrace() }, signal),
+        send({ op: 'mesh', do: 'act', request, local, trace: activeTrace(), from }, signal),
         signal,
       )) as ActResult;
     } catch (error) {
@@ -105,8 +114,16 @@ export function meshFromTransport(
       hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,
     });
   };
+  const transport: VerbTransport = {
+    send: (request, signal) => unlessAborted(send(request, signal), signal),
+    gather,
+    act: (contract, ...others) => act(contract.type, contract, ...others),
+  };
   return {
     gather,
+    broadcast: async (text, options) => (await import('./verbs.ts')).broadcast(transport, text, options),
+    ask: async (text, options) => (await import('./verbs.ts')).ask(transport, text, options),
+    delegate: async (text, options) => (await import('./verbs.ts')).delegate(transport, text, options),
     async cascade(contract, payload, options) {
       checkArgument('cascade', 'contract', contract, anAction);
       return cascade(contract.type, acceptPayload(payload, contract.type, contract), options);

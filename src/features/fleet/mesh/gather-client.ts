@@ -2,8 +2,9 @@
  * The calling side of a gather whose members are in another process. It opens a *session* there, which holds the gather's state,
  * then sends the calls in batches and polls for their outcomes. `gather-wire.ts` defines the protocol.
  */
+import { SkeinError } from '../../../core/kernel/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
-import { gatherFrom, type GatherMethod } from './gather-method.ts';
+import { gatherFrom, type ChoosingGather } from './gather-method.ts';
 import type { CallOutcome, GatherExchange, OpenedSession, SessionAddress, SessionRequest } from './gather-wire.ts';
 
 const CLEANUP_MS = 5_000;
@@ -12,7 +13,7 @@ const CLEANUP_MS = 5_000;
  * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all finished gathers have been
  * closed.
  */
-export function gatherThrough(connection: { request: GatherExchange }): GatherMethod & { idle(): Promise<void> } {
+export function gatherThrough(connection: { request: GatherExchange }): ChoosingGather & { idle(): Promise<void> } {
   const cleanups = new Cleanups();
   const exchange: GatherExchange = (request, signal) => connection.request(request, signal);
   const gather = gatherFrom(
@@ -56,6 +57,9 @@ export async function remoteTargets(
   if (opened === null || ended.aborted) return []; // an unused session expires by itself
   const session = new RemoteSession(exchange, opened.address, ended);
   ended.addEventListener('abort', () => cleanups.add(session.close()));
+  // An earlier release ignores the choice, and lists every member.
+  if (!isLocal && request.choice !== undefined && opened.members.some(({ rank }) => rank === undefined))
+    throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
   return opened.members.map((member, index) => ({
     ...member,
     call: (signal) => session.call(index, signal),

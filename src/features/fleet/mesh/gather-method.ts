@@ -24,13 +24,20 @@ export interface GatherMethod {
   (type: string, payload: unknown, options?: GatherOptions): Gather;
 }
 
-export function gatherFrom(source: GatherSource, recorded: () => Promise<void>, closed?: AbortSignal): GatherMethod {
-  return (given: Contract | string, payload: unknown, options?: GatherOptions<never>): Gather<never> => {
+/** The fields of the request that `broadcast`, `ask` and `delegate` set. */
+type RequestFields = Partial<Pick<GatherRequest, 'id' | 'from' | 'choice'>>;
+
+/** `mesh.gather` with a fourth argument that is not public. */
+export type ChoosingGather = GatherMethod &
+  ((contract: Contract, payload: unknown, options: GatherOptions, fields: RequestFields) => Gather);
+
+export function gatherFrom(source: GatherSource, recorded: () => Promise<void>, closed?: AbortSignal): ChoosingGather {
+  return (given: Contract | string, payload: unknown, options?: GatherOptions<never>, fields?: RequestFields): Gather<never> => {
     const contract = typeof given === 'string' ? undefined : given;
     const request = (): GatherRequest => {
       if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
       const type = contract?.type ?? (given as string);
-      return { id: randomUUID(), type, data: acceptPayload(payload, type, contract), trace: activeTrace() };
+      return { id: randomUUID(), type, data: acceptPayload(payload, type, contract), trace: activeTrace(), ...fields };
     };
     const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
     return startGather<never>({ request, source, accept, closed, recorded }, options);

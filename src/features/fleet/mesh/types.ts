@@ -2,6 +2,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { GatherMethod } from './gather-method.ts';
+import type { MeshTextMethods } from './verb-types.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../../flow/mesh-types.ts';
 
 export type {
@@ -17,7 +18,7 @@ export type {
 } from '../../flow/mesh-types.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */
-export interface FleetMesh {
+export interface FleetMesh extends MeshTextMethods {
   /**
    * Asks every member that handles the contract to prepare the action. If a quorum is prepared, those members commit it at a
    * common time. Resolves once the outcome is stored, even if the decision was to abort. Commit is not atomic across members:

@@ -8,6 +8,7 @@ import { LETTER_GROUP_ROUTES } from './dead-letter-groups.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { FLEET_ROUTES } from './fleets.ts';
 import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
+import { MEMBER_TEXT_ROUTES } from './member-texts.ts';
 import { MEMBER_ROUTES } from './members.ts';
 import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_PROGRESS_ROUTES } from './message-progress.ts';
@@ -34,6 +35,7 @@ export const ROUTES: readonly Route[] = [
   ...OUTPUT_ROUTES,
   ...USER_ROUTES,
   ...MEMBER_ROUTES,
+  ...MEMBER_TEXT_ROUTES,
   ...RECORD_ROUTES,
   ...ME_ROUTES,
   ...MESH_ROUTES,

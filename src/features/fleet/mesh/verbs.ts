@@ -1,0 +1,240 @@
+/**
+ * The caller's side of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`. A question is a gather whose members the fleet chooses
+ * (`gather-choice.ts`). A broadcast is such a gather, and an action for the members that act on it. A task outlives its caller,
+ * so the fleet runs it (`delegations.ts`).
+ */
+import { randomUUID } from 'node:crypto';
+import { userInfo } from 'node:os';
+import {
+  canonicalJson,
+  checkArgument,
+  checkOptions,
+  errorMessage,
+  InvalidOptionError,
+  is,
+  type Json,
+  type OptionRules,
+  SkeinError,
+} from '../../../core/kernel/index.ts';
+import type { GatherChoice, GatherFailure, GatherResult } from '../../../platform/gather-types.ts';
+import { activeTrace } from '../../../platform/tracing/spans.ts';
+import { Ask, Broadcast } from '../../flow/member-rules.ts';
+import { acceptPayload } from '../../flow/payloads.ts';
+import { GATHER_RULES } from '../../mesh/gather/options.ts';
+import { amountToCount } from '../../mesh/gather/tally.ts';
+import { runJob } from '../users/jobs.ts';
+import { ACT_RULES, type VerbTransport } from './api.ts';
+import { selectorNames } from './cascade.ts';
+import { isChosen, memberKey, noMemberError } from './gather-choice.ts';
+import { byName } from './member-info.ts';
+import type { ActResult, MeshMember } from './types.ts';
+import type {
+  MemberFailure,
+  MeshAskOptions,
+  MeshAskResult,
+  MeshBroadcastOptions,
+  MeshBroadcastResult,
+  MeshDelegateOptions,
+  MeshDelegateResult,
+  MeshTextOptions,
+} from './verb-types.ts';
+
+const SAMPLE = 100;
+const TASK_TIMEOUT_MS = 300_000;
+/** The quorum of a broadcast's action. It is one member, because a member that fails must not keep the text from the others. */
+const ANY_MEMBER = 1e-9;
+
+const { members, labels, timeoutMs, priority, approvedBy, signal } = ACT_RULES;
+const RULES: OptionRules<MeshTextOptions> = {
+  members,
+  labels,
+  capability: is.text,
+  timeoutMs,
+  priority,
+  approvedBy,
+  from: approvedBy,
+  signal,
+};
+const BROADCAST_RULES: OptionRules<MeshBroadcastOptions> = { ...RULES, quorum: GATHER_RULES.quorum, at: ACT_RULES.at };
+const ASK_RULES: OptionRules<MeshAskOptions> = {
+  ...RULES,
+  quorum: GATHER_RULES.quorum,
+  hedge: GATHER_RULES.hedge,
+  sample: is.integer(1),
+};
+const DELEGATE_RULES: OptionRules<MeshDelegateOptions> = { ...RULES, idempotencyKey: ACT_RULES.idempotencyKey };
+
+/** What became of a broadcast among the members of its gather, or among those of its action. */
+type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'acknowledged' | 'failures' | 'unanswered'> & {
+  /** The `memberKey` of each invited member. */
+  readonly keys: readonly string[];
+};
+
+export async function ask({ gather }: VerbTransport, text: string, given: MeshAskOptions = {}): Promise<MeshAskResult> {
+  checkArgument('ask', 'question', text, is.text);
+  checkOptions<MeshAskOptions>('ask', given, ASK_RULES);
+  const { choice, from, options } = splitOptions(given);
+  const { sample: count = SAMPLE, ...others } = options;
+  const result = await gather(Ask, { text, from }, others, { from, choice: { ...choice, count } });
+  const groups = [...Map.groupBy(result.answers, ({ value }) => canonicalJson(value as Json)).values()]
+    .map((equal) => ({ value: equal[0]!.value, members: equal.map(({ member }) => member).toSorted() }))
+    .toSorted((a, b) => b.members.length - a.members.length || byName({ name: a.members[0]! }, { name: b.members[0]! }));
+  const { id, reached, invited, answers, failures, unanswered, durationMs } = result;
+  return { id, reached, invited, answered: answers.length, groups, failures: failures.map(toFailure), unanswered, durationMs };
+}
+
+export async function delegate(
+  { send }: VerbTransport,
+  text: string,
+  given: MeshDelegateOptions = {},
+): Promise<MeshDelegateResult> {
+  checkArgument('delegate', 'task', text, is.text);
+  checkOptions<MeshDelegateOptions>('delegate', given, DELEGATE_RULES);
+  const { choice, from, options } = splitOptions(given);
+  const { idempotencyKey: key = randomUUID(), signal: aborted, timeoutMs: limitMs = TASK_TIMEOUT_MS, ...admission } = options;
+  acceptPayload(text, 'the task');
+  aborted?.throwIfAborted();
+  const task = { key, text, from, choice, admission, timeoutMs: limitMs, trace: activeTrace() };
+  return runJob((job) => send({ op: 'delegate', wait: true, task, ...job }, aborted));
+}
+
+export async function broadcast(
+  transport: VerbTransport,
+  text: string,
+  given: MeshBroadcastOptions = {},
+): Promise<MeshBroadcastResult> {
+  checkArgument('broadcast', 'text', text, is.text);
+  checkOptions<MeshBroadcastOptions>('broadcast', given, BROADCAST_RULES);
+  const { choice, from, options } = splitOptions(given);
+  const { quorum = 1, at, ...limits } = options;
+  const [id, startedAt, payload] = [randomUUID(), performance.now(), { text, from }];
+  const all = (await transport.send({ op: 'mesh', do: 'members' }, limits.signal)) as readonly MeshMember[];
+  const selected = selectMembers(all, choice);
+  // A member that both offers the contract and acts on it gets the text once: as an action only if there is a target time.
+  const wayFor = ({ offers, actions }: MeshMember): 'gathered' | 'acting' | 'unsupported' =>
+    at === undefined && offers.includes(Broadcast.type) ? 'gathered' : actions.includes(Broadcast.type) ? 'acting' : 'unsupported';
+  const { gathered = [], acting = [], unsupported = [] } = Object.groupBy(selected, wayFor);
+  const takers = [...gathered, ...acting];
+  if (takers.length === 0 && at !== undefined)
+    throw new SkeinError(
+      'no-members',
+      `a broadcast with a target time needs members that have Broadcast (${Broadcast.type}) among their actions, and no selected member has`,
+    );
+  if (takers.length === 0) throw noMemberError(Broadcast.type, choice);
+  if (!takers.some(isUp)) throw new SkeinError('no-members', 'every selected member that takes broadcasts is quarantined');
+
+  const actOptions = { ...limits, ...(at !== undefined && { at }), idempotencyKey: `${id}/act`, quorum: ANY_MEMBER };
+  const actors = actionSelectors(acting.filter(isUp), all);
+  const parts = [
+    { members: gathered.filter(isUp), run: () => transport.gather(Broadcast, payload, limits, { id, from, choice }).then(fromGather) },
+    {
+      members: acting.filter(isUp),
+      run: () =>
+        transport
+          .act(Broadcast, payload, { ...actOptions, members: actors }, from)
+          .then((result) => fromAction(result, acting.filter(isUp))),
+    },
+  ].filter((part) => part.members.length > 0);
+  const settled = await Promise.allSettled(parts.map(({ run }) => run()));
+  limits.signal?.throwIfAborted();
+  // If only one part was refused, the members of the other have the text, so an error would mislead.
+  if (settled.every((one) => one.status === 'rejected')) throw settled[0]!.reason;
+  const deliveries = settled.map((one, i) => (one.status === 'fulfilled' ? one.value : refused(parts[i]!.members, one.reason)));
+
+  const sum = (field: 'invited' | 'received' | 'acknowledged'): number => deliveries.reduce((total, one) => total + one[field], 0);
+  const [invited, received] = [sum('invited'), sum('received')];
+  const invitedKeys = new Set(deliveries.flatMap(({ keys }) => keys));
+  const wasInvited = ({ name, node }: MeshMember): boolean => invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);
+  return {
+    id,
+    reached: received > 0 && received >= amountToCount(quorum, invited),
+    invited,
+    received,
+    acknowledged: sum('acknowledged'),
+    failures: deliveries.flatMap(({ failures }) => failures),
+    unanswered: deliveries.flatMap(({ unanswered }) => unanswered),
+    unsupported: unsupported.map(({ name }) => name),
+    unavailable: takers.filter((member) => !isUp(member) || !wasInvited(member)).map(({ name }) => name),
+    durationMs: performance.now() - startedAt,
+  };
+}
+
+/** Separates the selectors and the sender from the other options, and drops those that are undefined. */
+function splitOptions<T extends MeshTextOptions>(
+  given: T,
+): { readonly choice: GatherChoice; readonly from: string; readonly options: Omit<T, keyof GatherChoice | 'from'> } {
+  const { members: names, labels: wanted, capability, from = currentUser(), ...others } = given;
+  const options = Object.fromEntries(Object.entries(others).filter(([, value]) => value !== undefined));
+  return { choice: { members: names, labels: wanted, capability }, from, options: options as Omit<T, keyof GatherChoice | 'from'> };
+}
+
+function currentUser(): string {
+  try {
+    return userInfo().username;
+  } catch {
+    return 'operator'; // a container's user id may have no name
+  }
+}
+
+/** @throws SkeinError with the code `no-members` for an unknown name, whose members would otherwise be left out unnoticed. */
+function selectMembers(all: readonly MeshMember[], choice: GatherChoice): MeshMember[] {
+  const known = new Set(choice.members === undefined ? [] : all.flatMap(selectorNames));
+  const unknown = choice.members?.find((name) => !known.has(name) && !/^class\/[A-F]$/.test(name));
+  if (unknown !== undefined) throw new SkeinError('no-members', `the mesh has no member, cluster or sector called ${unknown}`);
+  return all.filter(isChosen(choice));
+}
+
+/** The names by which an action selects exactly these members. A member's own name is unique only on its node. */
+function actionSelectors(chosen: readonly MeshMember[], all: readonly MeshMember[]): string[] {
+  const included = new Set(chosen);
+  const others = all.filter((member) => isUp(member) && member.actions.includes(Broadcast.type) && !included.has(member));
+  const taken = new Set(others.flatMap(selectorNames));
+  const names = chosen.map(({ name, cluster }) => {
+    const free = [name, cluster].find((one) => one !== undefined && !taken.has(one));
+    if (free !== undefined) return free;
+    throw new InvalidOptionError(`broadcast: members of several nodes are called ${name}: select sectors or clusters instead`);
+  });
+  return [...new Set(names)];
+}
+
+function fromGather({ invited, answers, failures, unanswered }: GatherResult): Delivery {
+  return {
+    invited,
+    received: answers.length,
+    acknowledged: answers.filter(({ value }) => value === true).length,
+    failures: failures.map(toFailure),
+    unanswered,
+    keys: [...[...answers, ...failures].map(({ member, node }) => memberKey(member, node)), ...unanswered],
+  };
+}
+
+function fromAction({ counts, members: outcomes, reason, unreachable }: ActResult, actors: readonly MeshMember[]): Delivery {
+  // The members of a node that did not report are not listed. They may have committed.
+  const listed = new Set(outcomes.map(({ name, node }) => memberKey(name, node)));
+  const silent = actors.filter(({ name, node }) => node !== null && unreachable.includes(node) && !listed.has(memberKey(name, node)));
+  const missing = outcomes.filter(({ outcome }) => outcome !== 'committed');
+  return {
+    invited: outcomes.length + silent.length,
+    received: counts.committed,
+    acknowledged: counts.committed,
+    failures: missing
+      .filter(({ outcome }) => outcome !== 'unknown')
+      .map(({ name, node, reason: own }) => ({ member: name, node, error: own ?? reason })),
+    unanswered: [...missing.filter(({ outcome }) => outcome === 'unknown'), ...silent].map(({ name }) => name),
+    keys: [...outcomes, ...silent].map(({ name, node }) => memberKey(name, node)),
+  };
+}
+
+function refused(group: readonly MeshMember[], cause: unknown): Delivery {
+  const failures = group.map(({ name, node }) => ({ member: name, node, error: errorMessage(cause) }));
+  const keys = group.map(({ name, node }) => memberKey(name, node));
+  return { invited: group.length, received: 0, acknowledged: 0, failures, unanswered: [], keys };
+}
+
+function toFailure({ member, node, error }: GatherFailure): MemberFailure {
+  return { member, node, error };
+}
+
+function isUp({ state }: MeshMember): boolean {
+  return state === 'up';
+}
