@@ -76,6 +76,8 @@ export type {
   Gather,
   GatherAmount,
   GatherAnswer,
+  GatherChoice,
+  GatherFailure,
   GatherOptions,
   GatherOutcome,
   GatherRequest,

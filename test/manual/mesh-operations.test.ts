@@ -51,6 +51,30 @@ test("a fleet's members are listed, act, answer and are healed", async () => {
   await fleet.stop();
 }, 300_000);
 
+test("a fleet's members take a broadcast, a question and a task", async () => {
+  const blocks = blocksOf('docs/guides/mesh.md#broadcast-ask-and-delegate');
+  const project = scratchProject({ files: blocks });
+  const fleet = project.start('skein up desk.ts');
+  await fleet.waitFor(/"started"/);
+  const example = await project.run(blockOf(blocks, { containing: 'skein broadcast' }));
+  expect(example.code, example.stdout + example.stderr).toBe(0);
+  expect(documentsOf(example.stdout)).toMatchObject([
+    { received: 1, acknowledged: 1, unsupported: ['east', 'west'] },
+    { groups: [{ value: '4 words', members: ['east', 'west'] }] },
+    { outcome: 'done', member: 'east', value: '4 words' },
+    { fleet: 'desk', agents: { length: 3 } },
+  ]);
+
+  const numbered = project.start('skein mesh up --agents 60 --hosts 1');
+  await numbered.waitFor(/"synthetic": true/);
+  const run = commandIn(project);
+  expect(await run('skein ask hello')).toMatchObject({ synthetic: true });
+  expect(await run('skein ask hello --fleet desk')).toMatchObject({ fleet: 'desk', answered: 2 });
+  expect(await run('skein ask hello --to west')).toMatchObject({ fleet: 'desk', answered: 1 });
+  await numbered.stop();
+  await fleet.stop();
+}, 300_000);
+
 test('sentences freeze and thaw a sector, the second through a model, and the output says that the agents are synthetic', async () => {
   const model = await endpoint(calls(['thaw', { targets: ['sector/0'] }]));
   onTestFinished(() => model.close());

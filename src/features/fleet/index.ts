@@ -36,6 +36,14 @@ export { decodeError, type FleetRequest, type FleetSummary, type SignalState } f
 export { CONTRACT_ROLES, type ListedContract } from './catalog/contract-list.ts';
 export { ResultWaiters } from './client/results.ts';
 export type { ActOptions, ActResult, FleetMesh, MeshMember, RevokedKey } from './mesh/types.ts';
+export type {
+  MemberFailure,
+  MeshAskOptions,
+  MeshBroadcastOptions,
+  MeshDelegateOptions,
+  MeshTextMethods,
+} from './mesh/verb-types.ts';
+export { selectorNames } from './mesh/cascade.ts';
 export { joinMesh } from './mesh/join.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';

@@ -68,6 +68,9 @@ export function memoryHost(fleet: string): string {
   return `fleet-${fleet}`;
 }
 
+/** Precedes the idempotency key in the id under which a delegated task is stored. */
+export const TASK_PREFIX = 'skein-task/';
+
 /** The handler that has started an operation of the mesh. */
 export interface OperationCaller {
   readonly agent: string;

@@ -13,7 +13,7 @@ export {
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAgent } from './agent.ts';
-export { anAction, someLabels } from './member-rules.ts';
+export { anAction, Ask, Broadcast, Delegate, someLabels } from './member-rules.ts';
 export type {
   AgentContext,
   AgentRuntime,

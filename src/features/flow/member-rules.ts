@@ -24,7 +24,9 @@ export const Broadcast: Contract<OperatorText> = defineContract('operator.intent
 });
 
 /** A member that offers this contract answers `mesh.ask`, with any JSON value. */
-export const Ask: Contract<OperatorText> = defineContract('operator.intent.ask.v1', Type.Object(TEXT), { result: Type.Unknown() });
+export const Ask: Contract<OperatorText> = defineContract('operator.intent.ask.v1', Type.Object(TEXT), {
+  result: Type.Unknown(),
+});
 
 /** A member that offers this contract takes the tasks of `mesh.delegate`, and answers with any JSON value. */
 export const Delegate: Contract<OperatorTask> = defineContract(

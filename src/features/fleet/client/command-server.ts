@@ -10,7 +10,7 @@ import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import { decodeValue } from '../../flow/values.ts';
 import { listContracts } from '../catalog/contract-list.ts';
-import { REQUEST_ENDED } from './abort.ts';
+import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';
 import { answerFlags } from '../flags/control.ts';
 import type { FlagStore } from '../flags/store.ts';
@@ -157,8 +157,9 @@ export class CommandServer {
         return answerFlags(this.#definition.flags, this.#flags, request);
       case 'mesh':
       case 'gather':
-      case 'delegate':
         return this.#mesh.answer(request);
+      case 'delegate':
+        return unlessAborted(this.#mesh.answer(request), untilAnswered());
       default:
         throw new SkeinError('unsupported', 'the fleet runs a version of Skein that does not support this request');
     }

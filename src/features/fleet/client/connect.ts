@@ -25,6 +25,7 @@ import { connectInHome, type FleetConnection } from './connection.ts';
 import { type FlagControl, flagControl } from '../flags/control.ts';
 import { type MeshClient, meshFromTransport } from '../mesh/api.ts';
 import { gatherThrough } from '../mesh/gather-client.ts';
+import type { ChoosingGather } from '../mesh/gather-method.ts';
 import type { FleetMesh } from '../mesh/types.ts';
 import { aFleetName, stateDirectory } from '../names.ts';
 import { remoteAccess } from './remote-access.ts';
@@ -134,8 +135,8 @@ export async function connectFleet(options: ConnectOptions = {}): Promise<FleetC
   );
 }
 
-export function createMeshClient(connection: FleetConnection): MeshClient {
-  return meshFromTransport((request, signal) => connection.request(request, signal), gatherThrough(connection));
+export function createMeshClient(connection: FleetConnection, gather: ChoosingGather = gatherThrough(connection)): MeshClient {
+  return meshFromTransport((request, signal) => connection.request(request, signal), gather);
 }
 
 /**

@@ -130,7 +130,7 @@ export class MeshAccounts {
    * entries cannot be erased, so they get no data from the request or the answers.
    */
   observeGather(
-    { id, type, trace, admission }: GatherRequest,
+    { id, type, trace, admission, from }: GatherRequest,
     targets: readonly GatherTarget[],
     ended: AbortSignal,
   ): GatherTarget[] {
@@ -152,7 +152,9 @@ export class MeshAccounts {
       if (outcomes.size === 0) {
         span = this.#span('gather', id, type, trace);
         const { approvedBy } = admission ?? {};
-        beginRecorded = this.#sendCharge(id, { entry: { gather: id, part: 'begin', type, ...(approvedBy && { approvedBy }) } });
+        beginRecorded = this.#sendCharge(id, {
+          entry: { gather: id, part: 'begin', type, ...(from && { from }), ...(approvedBy && { approvedBy }) },
+        });
         ended.addEventListener('abort', end);
       }
       outcomes.set(target, outcomes.get(target) ?? 'unanswered');
@@ -193,6 +195,12 @@ export class MeshAccounts {
     const writing = this.#write('', entry, idempotencyKey);
     this.#writes.add(writing);
     return writing;
+  }
+
+  /** Records that halts or policies kept a gather from every member, if that is what `error` says, and throws the error. */
+  async recordRefusal({ id, type, from = '' }: GatherRequest, error: unknown): Promise<never> {
+    if (error instanceof SkeinError && error.code === 'denied') await this.#write(id, { gather: id, part: 'denied', type, from });
+    throw error;
   }
 
   /** Makes `written` wait for other work too. */

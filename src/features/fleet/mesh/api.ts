@@ -20,7 +20,13 @@ const CANCEL_MS = 5_000;
 
 /** A request to the mesh service. Each is safe to repeat. */
 export type MeshRequest = { readonly op: 'mesh' } & (
-  | { readonly do: 'act'; readonly request: ActRequest; readonly local: boolean; readonly trace?: TraceContext; readonly from?: string | undefined }
+  | {
+      readonly do: 'act';
+      readonly request: ActRequest;
+      readonly local: boolean;
+      readonly trace?: TraceContext;
+      readonly from?: string | undefined;
+    }
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
   | { readonly do: 'members' }

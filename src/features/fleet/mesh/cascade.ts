@@ -146,7 +146,12 @@ function selectMembers(members: readonly MeshMember[], { members: names, labels 
 /**
  * The names that select a member: its own name, its cluster's and its sector's. An agent's instance also has the agent's name.
  */
-export function selectorNames({ name, kind, cluster, sector }: MeshMember): string[] {
+export function selectorNames({
+  name,
+  kind,
+  cluster,
+  sector,
+}: Pick<MeshMember, 'name' | 'kind' | 'cluster' | 'sector'>): string[] {
   return [name, cluster, sector, kind === 'agent' ? name.split(/[.@]/)[0] : undefined].filter((one) => one !== undefined);
 }
 

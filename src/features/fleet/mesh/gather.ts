@@ -10,13 +10,14 @@ import { setMaxListeners } from 'node:events';
 import { CancelledError, ClosedError, getField, SkeinError } from '../../../core/kernel/index.ts';
 import type { Agent } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
+import type { GatherOptions, GatherRequest, GatherResult, GatherTarget } from '../../../platform/gather-types.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { decodeError, type FleetAnswer } from '../client/wire.ts';
 import type { Answerers } from './answerers.ts';
 import type { AgentCalls, DurableGather } from './gather-agents.ts';
+import type { ChoiceSource } from './gather-choice.ts';
 import { Cleanups, remoteTargets } from './gather-client.ts';
-import { acceptAnswer, gatherFrom, type GatherMethod } from './gather-method.ts';
+import { acceptAnswer, type ChoosingGather, gatherFrom } from './gather-method.ts';
 import type { GatherSession } from './gather-session.ts';
 import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
 import type { MeshAccounts } from './accounts.ts';
@@ -31,19 +32,21 @@ export interface FleetGathersOptions {
   readonly flow: Promise<AgentCalls>;
   /** The members that have joined through this process. */
   readonly joined: Answerers;
+  readonly createVeto: ChoiceSource['createVeto'];
   readonly health: () => Promise<MeshHealth>;
   readonly accounts: () => Promise<MeshAccounts>;
   readonly cluster?: Pick<ClusterNode, 'name' | 'nodes' | 'ask' | 'database' | 'cipher'> | undefined;
 }
 
 export class FleetGathers {
-  readonly gather: GatherMethod;
+  readonly gather: ChoosingGather;
   readonly #options: FleetGathersOptions;
   readonly #closed = new AbortController();
   readonly #cleanups = new Cleanups();
   /** The sessions that are being opened, by request id. A repeated request shares the one in progress. */
   readonly #opening = new Map<string, Promise<OpenedSession>>();
   readonly #sessions = new Map<string, GatherSession>();
+  readonly #loads: ChoiceSource['loads'] = new Map();
   readonly #recorded = async (): Promise<void> => (await this.#options.accounts()).written();
 
   constructor(options: FleetGathersOptions) {
@@ -95,6 +98,25 @@ export class FleetGathers {
     );
   }
 
+  /** Runs a gather whose `choice` is one member, which is called only after `onChosen` has resolved. */
+  runOne(
+    request: GatherRequest,
+    options: GatherOptions,
+    onChosen: (target: GatherTarget) => Promise<void>,
+  ): Promise<GatherResult> {
+    const source = async (admitted: GatherRequest, ended: AbortSignal): Promise<GatherTarget[]> => {
+      const targets = await this.#targets(admitted, false, ended);
+      ended.throwIfAborted();
+      await onChosen(targets[0]!);
+      return targets;
+    };
+    const accept = (answer: unknown, member: string): unknown => acceptAnswer(answer, member, undefined);
+    return startGather(
+      { request: () => request, source, accept, closed: this.#closed.signal, recorded: this.#recorded },
+      options,
+    );
+  }
+
   /**
    * Cancels the messages that a handler's gather has sent to agents. Each agent gets at most two: the first call (0), and a
    * duplicate (1) that is sent if the answer is slow (hedging).
@@ -123,7 +145,14 @@ export class FleetGathers {
     if (targets.length === 0) return null;
     this.#sessions.set(session, new GatherSession(targets, ended));
     ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
-    const members = targets.map(({ name, node, labels, idempotent }) => ({ name, node, labels, idempotent }));
+    const members = targets.map(({ name, node, labels, idempotent, rank, refusal }) => ({
+      name,
+      node,
+      labels,
+      idempotent,
+      rank,
+      refusal,
+    }));
     return { address: { session, node: this.#options.cluster?.name ?? null }, members };
   }
 
@@ -151,14 +180,27 @@ export class FleetGathers {
       this.#options.accounts(),
     ]);
     if (!isLocal && durable === undefined) await accounts.admit(`the gather ${type}`);
+    const { choice } = request;
+    const choosing = choice && {
+      ...(await import('./gather-choice.ts')),
+      source: { request, choice, ended, createVeto: this.#options.createVeto, loads: this.#loads },
+    };
+    const toTargets = (answerers: Answerers): Promise<GatherTarget[]> =>
+      joinedTargets(answerers, accounts, request, contract, ended);
     const [flow, joinedMembers, remoteMembers] = await Promise.all([
       this.#options.flow,
-      joinedTargets(joined, accounts, request, contract, ended),
+      choosing?.chooseJoined(choosing.source, joined, toTargets) ?? toTargets(joined),
       isLocal ? [] : this.#targetsOnOtherNodes(request, ended),
     ]);
     if (isLocal) return joinedMembers;
-    const agentTargets = offering.map((agent) => agentTarget(agent, flow, request, this.#cleanups, durable));
-    const targets = [...agentTargets, ...joinedMembers, ...remoteMembers];
+    const agentTargets = offering.map((agent) => [agent, agentTarget(agent, flow, request, this.#cleanups, durable)] as const);
+    const listed = [...joinedMembers, ...remoteMembers];
+    const targets = (await choosing
+      ?.chooseTargets(choosing.source, agentTargets, () => flow.status(), listed)
+      .catch((error: unknown) => accounts.recordRefusal(request, error))) ?? [
+      ...agentTargets.map(([, target]) => target),
+      ...listed,
+    ];
     // While the mesh is degraded, it admits only gathers that are important or small enough.
     if (request.admission !== undefined) await checkAdmission(request, targets, await this.#options.health());
     return accounts.observeGather(request, targets, ended);

@@ -22,6 +22,8 @@ export interface MemberTask {
   readonly id: string;
   readonly type: string;
   readonly payload: Json;
+  /** Set for an agent that handles messages. It can wait for an approval, so a rule that requires one is no veto. */
+  readonly canWait?: boolean;
 }
 
 /** Returns why the member of this name may not do what is asked, or null if it may. */
@@ -136,7 +138,7 @@ export class MemberGuard {
    * Evaluates the policies as a flow does before it starts a handler: once for delivering the message to the member, and once for
    * running the member's code (the `effect`). A required approval counts as a denial, because an action cannot wait for one.
    */
-  #checkPolicies(sender: string, name: string, { id, type, payload }: MemberTask): string | null {
+  #checkPolicies(sender: string, name: string, { id, type, payload, canWait = false }: MemberTask): string | null {
     for (const gate of this.#gates)
       for (const kind of ['message', 'effect'] as const) {
         const scope = { kind, name: kind === 'message' ? type : `flow.${name}` };
@@ -148,17 +150,17 @@ export class MemberGuard {
             : { principal: resource, input: { message: { type, data: payload } } };
         // With `granted`, the action needs no `permit` rule, but a `forbid` rule still denies it.
         const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
-        const denial = policyDenial(gate, { ...scope, ...asked, ...common });
+        const denial = policyDenial(gate, { ...scope, ...asked, ...common }, canWait);
         if (denial !== null) return denial;
       }
     return null;
   }
 }
 
-function policyDenial(gate: SelectiveGate, action: PolicyAction): string | null {
+function policyDenial(gate: SelectiveGate, action: PolicyAction, canWait: boolean): string | null {
   try {
     const decision = gate.decide(action);
-    if (decision.verdict === 'allow') return null;
+    if (decision.verdict === 'allow' || (decision.verdict === 'ask' && canWait)) return null;
     if (decision.verdict === 'ask') return `a policy requires an approval, which a member cannot wait for: ${decision.why}`;
     return `a policy forbids it: ${(decision.verdict === 'deny' ? decision.policies?.join(', ') : undefined) ?? decision.reason}`;
   } catch (error) {

@@ -186,6 +186,11 @@ export class MeshNode implements Sector {
     return this.isOpen(id) || Object.values(await (await this.#store()).store(id, {})).some((part) => part !== undefined);
   }
 
+  /** Writes the given parts of an operation that are not stored yet, and resolves with all its stored parts. */
+  async storeParts(id: string, records: protocol.OperationRecords): Promise<protocol.OperationRecords> {
+    return (await this.#store()).store(id, records);
+  }
+
   cancel(id: string): void {
     const open = this.#acts.get(id);
     if (open !== undefined) open.isCancelled = true;

@@ -1,7 +1,7 @@
 /**
  * Answers an operator's natural-language commands (`skein mesh "..."`) about the members of a fleet's mesh. Questions are
  * answered at once. A change runs only after a confirmation: a quarantine excludes members from new operations, and a heal ends
- * the quarantine.
+ * the quarantine. So does a broadcast, a question to the members or a task, because each may cost money.
  *
  * `parseSentence` turns a sentence into `Call`s, each of which names a command (`tool`) and its targets. That parser was written
  * for the numbered mesh (`openMesh`), whose agents have numbers instead of names.
@@ -21,6 +21,15 @@ const SHOWN_MAX = 10;
 const FIRST_ALIAS = 9_000_000;
 /** Matches a word, with an optional kind before it, as in "cluster a" or "member/b". */
 const NAME = /(?:\b(sector|node|cluster|agent|member)[ /])?(\w(?:[\w.@/-]*\w)?)/gi;
+const QUOTED = `"[^"]+"|\u201c[^\u201d]+\u201d|\\B'[^']+'\\B`;
+/** Matches a name, or a quoted text, in which nothing is a name. */
+const NAME_OR_QUOTED = new RegExp(`${QUOTED}|${NAME.source}`, 'gi');
+/** The parser knows neither questions nor tasks. They are whole sentences, and are given to it in the form of a broadcast. */
+const ASK = new RegExp(
+  `^(?:please )?ask(?: (?<sample>[1-9]\\d{0,8}) (?:members?|agents?)(?: (?:in|of) (?<within>[^"\u201c']+?))?| (?<to>[^"\u201c']+?))?:? (?<text>${QUOTED})[.!?]?$`,
+  'i',
+);
+const DELEGATE = new RegExp(`^(?:please )?(?:delegate|assign):? (?<text>${QUOTED})(?: to (?<to>[^"\u201c']+))?[.!]?$`, 'i');
 
 interface Change {
   readonly method: 'heal' | 'quarantine';
@@ -28,16 +37,25 @@ interface Change {
   readonly names: readonly string[];
 }
 
+/** A broadcast, a question or a task. Without `names`, it is for all members. */
+export interface TextChange {
+  readonly method: 'broadcast' | 'ask' | 'delegate';
+  readonly text: string;
+  readonly names?: readonly string[];
+  readonly sample?: number;
+}
+
 /** The conversation state that carries over to the next sentence. It is plain JSON. */
 export interface MeshConversation {
   /** What "it" and "them" refer to. */
   readonly topic: readonly string[];
   /** The changes that a confirmation will run. */
-  readonly plan: readonly Change[];
+  readonly plan: readonly (Change | TextChange)[];
 }
 
 /**
- * Answers one sentence. Returns the lines to print (`says`) and the next state of the conversation.
+ * Answers one sentence. Returns the lines to print (`says`) and the next state of the conversation. `send` carries out a confirmed
+ * broadcast, question or task, and describes its result.
  *
  * @throws SkeinError with the code `unclear` if any part of the sentence is not understood. Nothing has changed then.
  */
@@ -45,6 +63,7 @@ export async function answerSentence(
   mesh: FleetMesh,
   text: string,
   before: MeshConversation,
+  send: (change: TextChange) => Promise<readonly string[]>,
 ): Promise<MeshConversation & { readonly says: readonly string[] }> {
   const interpreter = new SentenceInterpreter(...(await Promise.all([mesh.members(), mesh.status()])), before.topic);
   const reading = interpreter.read(text);
@@ -52,7 +71,7 @@ export async function answerSentence(
   if (reading.kind === 'no') return { says: ['no action taken'], topic: before.topic, plan: [] };
   if (reading.kind === 'refused')
     throw unclearError(`did not understand the sentence: ${reading.why || 'check its words and the names in it'}`);
-  const says = reading.calls.flatMap((call) => interpreter.answer(call));
+  const says = reading.calls.flatMap((call) => interpreter.answer(call, text));
   const { topic } = interpreter;
   const plan = reading.calls.length === 0 ? before.plan : interpreter.plan;
   if (plan.length === 0 && reading.calls.length === 0) throw unclearError('there is no pending action to confirm');
@@ -60,25 +79,36 @@ export async function answerSentence(
   // Run the plan only if the operator confirmed it, and it is the same plan that was shown before.
   if (reading.kind !== 'yes' || JSON.stringify(plan) !== JSON.stringify(before.plan))
     return { says: [...says, ...plan.map((change) => interpreter.describe(change)), 'reply "do it" to confirm'], topic, plan };
-  for (const { method, names } of plan)
-    // oxlint-disable-next-line no-await-in-loop -- in the order of the sentence
-    says.push(`${method === 'heal' ? 'released' : 'quarantined'}: ${formatNames(await mesh[method](names)) || 'no member'}`);
-  return { says, topic, plan: [] };
+  const run = async (change: Change | TextChange): Promise<readonly string[]> =>
+    'text' in change
+      ? send(change)
+      : [
+          `${change.method === 'heal' ? 'released' : 'quarantined'}: ${formatNames(await mesh[change.method](change.names)) || 'no member'}`,
+        ];
+  const results: (readonly string[])[] = [];
+  // oxlint-disable-next-line no-await-in-loop -- in the order of the sentence
+  for (const change of plan) results.push(await run(change));
+  return { says: [...says, ...results.flat()], topic, plan: [] };
 }
 
 /** A snapshot of the mesh, against which one sentence is parsed and answered. */
 class SentenceInterpreter {
   topic: readonly string[];
-  readonly plan: Change[] = [];
+  readonly plan: (Change | TextChange)[] = [];
   readonly #members: readonly MeshMember[];
   readonly #health: MeshHealth;
   readonly #known: ReadonlySet<string>;
+  /** The agents that handle messages. They can be sent a text, but not quarantined. */
+  readonly #handling: ReadonlySet<string>;
+  /** What the broadcast that the parser finds stands for. */
+  #sending: Pick<TextChange, 'method' | 'sample'> = { method: 'broadcast' };
   readonly #aliases = new Map<string, string>();
 
   constructor(members: readonly MeshMember[], health: MeshHealth, topic: readonly string[]) {
     this.#members = members.filter(({ sector }) => sector !== undefined);
     this.#health = health;
     this.#known = new Set([...this.#members.flatMap(selectorNames), ...health.sectors.map(({ name }) => name)]);
+    this.#handling = new Set(members.flatMap(({ name, sector }) => (sector === undefined ? name : [])));
     this.topic = topic;
   }
 
@@ -86,13 +116,19 @@ class SentenceInterpreter {
    * Parses a sentence. A member may be called `status`, so a bare word (one without "member", "node" or the like before it) is
    * treated as a name only if the sentence does not parse otherwise.
    */
-  read(text: string): Reading {
+  read(sentence: string): Reading {
+    const [asked, delegated] = [ASK, DELEGATE].map((pattern) => pattern.exec(sentence.trim())?.groups);
+    const { text: quoted, sample, within, to = within } = asked ?? delegated ?? {};
+    if (quoted !== undefined) this.#sending = { method: asked ? 'ask' : 'delegate', ...(sample && { sample: Number(sample) }) };
+    const text = quoted === undefined ? sentence : `broadcast ${quoted}${to === undefined ? '' : ` to ${to}`}`;
     const parse = (withBareNames: boolean): Reading =>
       parseSentence(
-        text.replaceAll(NAME, (phrase, kind: string | undefined, word: string) => {
+        text.replaceAll(NAME_OR_QUOTED, (phrase, kind: string | undefined, word: string | undefined) => {
+          if (word === undefined) return phrase;
           const group = kind?.toLowerCase().replace('node', 'sector');
           const name = group === 'sector' || group === 'cluster' ? `${group}/${word}` : word;
-          if (!this.#known.has(name) || (kind === undefined && !withBareNames)) return phrase.replace(/^member(?=s?$)/i, 'agent');
+          if (!(this.#known.has(name) || this.#handling.has(name)) || (kind === undefined && !withBareNames))
+            return phrase.replace(/^member(?=s?$)/i, 'agent');
           const alias = `agent/${FIRST_ALIAS + this.#aliases.size}`;
           this.#aliases.set(alias, name);
           return alias;
@@ -103,7 +139,7 @@ class SentenceInterpreter {
   }
 
   /** Answers a question, or adds a change to the plan. */
-  answer(call: Call): string[] {
+  answer(call: Call, sentence: string): string[] {
     const { tool } = call;
     // In a fleet's mesh, `thaw` is the same as a heal, and `freeze` and `route_around` both quarantine.
     if (tool === 'heal' || tool === 'thaw' || tool === 'freeze' || tool === 'route_around') {
@@ -112,8 +148,17 @@ class SentenceInterpreter {
       this.plan.push({ method: tool === 'heal' || tool === 'thaw' ? 'heal' : 'quarantine', names: this.topic });
       return [];
     }
-    if (tool === 'broadcast') throw unclearError('members take contracts instead of text: use skein mesh act CONTRACT JSON');
-    if (this.plan.length > 0) throw unclearError('only a heal or a freeze can follow a change: say the rest after confirming it');
+    if (tool === 'broadcast') {
+      const { target, text } = call.input;
+      // Outside quotation marks, names have been replaced by aliases.
+      if (!sentence.includes(text)) throw unclearError('put the message in quotation marks');
+      const agent = this.#aliases.get(target) ?? '';
+      const names = target === 'mesh' ? undefined : this.#handling.has(agent) ? [agent] : this.#namesFor(target);
+      if (names?.length === 0) throw unclearError('no member matches');
+      this.plan.push({ ...this.#sending, text, ...(names && { names }) });
+      return [];
+    }
+    if (this.plan.length > 0) throw unclearError('only another change can follow a change: say the rest after confirming it');
     if (tool === 'slowest') {
       const slowest = this.#members.toSorted((a, b) => (b.impedanceMs ?? 0) - (a.impedanceMs ?? 0)).slice(0, 3);
       this.topic = slowest.map(({ name }) => name);
@@ -149,7 +194,17 @@ class SentenceInterpreter {
     ];
   }
 
-  describe({ method, names }: Change): string {
+  describe(change: Change | TextChange): string {
+    if ('text' in change) {
+      const { method, text, names, sample } = change;
+      const whom = {
+        broadcast: 'to all members',
+        ask: sample ? `${sample} members` : 'a sample of the members',
+        delegate: 'to one member',
+      };
+      return `${method} ${whom[method]}${names ? ` of ${formatNames(names)}` : ''}: ${JSON.stringify(text)}`;
+    }
+    const { method, names } = change;
     const effect = method === 'heal' ? 'end every quarantine and close the breakers' : 'no new action or gather until healed';
     return `${method} ${formatNames(names)} (${this.#membersMatching(names).length} of ${this.#members.length} members): ${effect}`;
   }
@@ -183,6 +238,7 @@ class SentenceInterpreter {
       return this.topic;
     }
     const name = this.#aliases.get(target) ?? target;
+    if (this.#handling.has(name)) throw unclearError(`${name} handles messages: use skein status or skein freeze for it`);
     if (!this.#known.has(name)) throw unclearError(`this mesh has no ${name}`);
     return [name];
   }

@@ -17,6 +17,7 @@ import {
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { type MeshRequest, meshFromTransport } from './api.ts';
+import type { DelegateRequest, Delegations } from './delegations.ts';
 import { FleetGathers, type FleetGathersOptions } from './gather.ts';
 import type { GatherWireRequest } from './gather-wire.ts';
 import { writeLine } from './lines.ts';
@@ -24,7 +25,7 @@ import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './socket.ts';
 import type { FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
-import { operationCaller } from '../names.ts';
+import { operationCaller, TASK_PREFIX } from '../names.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { KeyRegistry, RegistryCluster } from '../keys/registry.ts';
 import type { ExternalResult } from '../keys/signed-results.ts';
@@ -49,6 +50,7 @@ export class MeshService implements HandlerMesh {
   #node: Promise<MeshNode> | null = null;
   #accounts: Promise<MeshAccounts> | null = null;
   #registry: Promise<KeyRegistry> | null = null;
+  #delegations: Promise<Delegations> | null = null;
   #stopListening: (() => void) | null = null;
   #isDraining = false;
   #closing: Promise<void> | null = null;
@@ -60,6 +62,7 @@ export class MeshService implements HandlerMesh {
       flow: options.calls,
       cluster: options.cluster,
       accounts: () => this.#openAccounts(),
+      createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
       health: async () => (await this.#ensureStarted()).status(),
       joined: {
         judge: async (...args) => (await this.#node)?.answerers.judge(...args),
@@ -96,8 +99,9 @@ export class MeshService implements HandlerMesh {
   }
 
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
-  async answer(incoming: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
+  async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
+    if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
     if (incoming.do === 'revoke') {
       const revoked = await (await this.#openRegistry()).revoke(incoming.targets);
       await (await this.#openAccounts()).written();
@@ -112,13 +116,15 @@ export class MeshService implements HandlerMesh {
       return node.cancel(incoming.id);
     }
     if (incoming.do === 'begun') return node.hasBegun(incoming.id);
-    const { request, local, trace } = incoming;
+    const { request, local, trace, from } = incoming;
     const { id, action } = request;
     // The id of a handler's operation encodes that handler, so no other caller may use such an id.
     if (!isHandler && operationCaller(id) !== null)
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
+    if (id.startsWith(TASK_PREFIX)) throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a task`);
     if (!isHandler && this.#options.definition.hasBudget && !node.isOpen(id)) await this.#admit(node, accounts, id, action);
     if (this.#isDraining && !node.isOpen(request.id)) throw new ClosedError('the fleet is closing and starts no more actions');
+    if (from !== undefined && !node.isOpen(id)) void accounts.record({ operation: id, part: 'asked', action, from }, id);
     return accounts.observeAct(
       id,
       action,
@@ -133,8 +139,10 @@ export class MeshService implements HandlerMesh {
     if (kind === 'gather') return this.#gathers.run(operation, signal);
     // Forward a `cancel` request only if the handler was cancelled. If the handler was only interrupted, as by a shutdown, the
     // action continues and the handler's next run gets its result.
-    const send = async (request: MeshRequest): Promise<unknown> =>
-      request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
+    const send = async (request: MeshRequest | DelegateRequest): Promise<unknown> =>
+      request.op === 'mesh' && request.do === 'cancel' && !(signal.reason instanceof CancelledError)
+        ? null
+        : this.answer(request, true);
     const mesh = meshFromTransport(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
     const options = { ...(operation.options as object), idempotencyKey: id, signal };
     return unlessAborted<unknown>(mesh[`${kind}ByType`](type, data, options), signal);
@@ -200,6 +208,18 @@ export class MeshService implements HandlerMesh {
     const { definition, calls } = this.#options;
     return (this.#accounts ??= import('./accounts.ts').then(
       ({ MeshAccounts }) => new MeshAccounts(definition, calls, this.#warn, this.#options),
+    ));
+  }
+
+  #openDelegations(): Promise<Delegations> {
+    return (this.#delegations ??= import('./delegations.ts').then(
+      ({ Delegations }) =>
+        new Delegations({
+          gathers: this.#gathers,
+          store: async (id, records) => (await this.#ensureStarted()).storeParts(id, records),
+          cluster: this.#options.cluster,
+          warn: this.#warn,
+        }),
     ));
   }
 

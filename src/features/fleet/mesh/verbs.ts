@@ -112,7 +112,11 @@ export async function broadcast(
   const selected = selectMembers(all, choice);
   // A member that both offers the contract and acts on it gets the text once: as an action only if there is a target time.
   const wayFor = ({ offers, actions }: MeshMember): 'gathered' | 'acting' | 'unsupported' =>
-    at === undefined && offers.includes(Broadcast.type) ? 'gathered' : actions.includes(Broadcast.type) ? 'acting' : 'unsupported';
+    at === undefined && offers.includes(Broadcast.type)
+      ? 'gathered'
+      : actions.includes(Broadcast.type)
+        ? 'acting'
+        : 'unsupported';
   const { gathered = [], acting = [], unsupported = [] } = Object.groupBy(selected, wayFor);
   const takers = [...gathered, ...acting];
   if (takers.length === 0 && at !== undefined)
@@ -126,7 +130,10 @@ export async function broadcast(
   const actOptions = { ...limits, ...(at !== undefined && { at }), idempotencyKey: `${id}/act`, quorum: ANY_MEMBER };
   const actors = actionSelectors(acting.filter(isUp), all);
   const parts = [
-    { members: gathered.filter(isUp), run: () => transport.gather(Broadcast, payload, limits, { id, from, choice }).then(fromGather) },
+    {
+      members: gathered.filter(isUp),
+      run: () => transport.gather(Broadcast, payload, limits, { id, from, choice }).then(fromGather),
+    },
     {
       members: acting.filter(isUp),
       run: () =>
@@ -141,7 +148,8 @@ export async function broadcast(
   if (settled.every((one) => one.status === 'rejected')) throw settled[0]!.reason;
   const deliveries = settled.map((one, i) => (one.status === 'fulfilled' ? one.value : refused(parts[i]!.members, one.reason)));
 
-  const sum = (field: 'invited' | 'received' | 'acknowledged'): number => deliveries.reduce((total, one) => total + one[field], 0);
+  const sum = (field: 'invited' | 'received' | 'acknowledged'): number =>
+    deliveries.reduce((total, one) => total + one[field], 0);
   const [invited, received] = [sum('invited'), sum('received')];
   const invitedKeys = new Set(deliveries.flatMap(({ keys }) => keys));
   const wasInvited = ({ name, node }: MeshMember): boolean => invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);
@@ -165,7 +173,11 @@ function splitOptions<T extends MeshTextOptions>(
 ): { readonly choice: GatherChoice; readonly from: string; readonly options: Omit<T, keyof GatherChoice | 'from'> } {
   const { members: names, labels: wanted, capability, from = currentUser(), ...others } = given;
   const options = Object.fromEntries(Object.entries(others).filter(([, value]) => value !== undefined));
-  return { choice: { members: names, labels: wanted, capability }, from, options: options as Omit<T, keyof GatherChoice | 'from'> };
+  return {
+    choice: { members: names, labels: wanted, capability },
+    from,
+    options: options as Omit<T, keyof GatherChoice | 'from'>,
+  };
 }
 
 function currentUser(): string {
@@ -211,7 +223,9 @@ function fromGather({ invited, answers, failures, unanswered }: GatherResult): D
 function fromAction({ counts, members: outcomes, reason, unreachable }: ActResult, actors: readonly MeshMember[]): Delivery {
   // The members of a node that did not report are not listed. They may have committed.
   const listed = new Set(outcomes.map(({ name, node }) => memberKey(name, node)));
-  const silent = actors.filter(({ name, node }) => node !== null && unreachable.includes(node) && !listed.has(memberKey(name, node)));
+  const silent = actors.filter(
+    ({ name, node }) => node !== null && unreachable.includes(node) && !listed.has(memberKey(name, node)),
+  );
   const missing = outcomes.filter(({ outcome }) => outcome !== 'committed');
   return {
     invited: outcomes.length + silent.length,

@@ -59,6 +59,8 @@ export async function withFleet(
     const { code, message: what } = error;
     if (USAGE_CODES.has(code)) throw failure('usage', what, next);
     if (code === 'degraded') throw failure('policy', what, 'skein mesh status');
+    if (code === 'no-members') throw failure('missing', what, 'skein mesh members');
+    if (code === 'denied' && ['ask', 'delegate', 'mesh'].includes(command)) throw failure('policy', what, 'skein status');
     if (code === 'over-budget') throw failure('policy', what, 'skein status');
     const isUnavailable = code === 'not-running' || code === 'closed';
     const advice =

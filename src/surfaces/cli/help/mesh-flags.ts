@@ -41,7 +41,7 @@ export const DELIVERY: Flags = {
   to: {
     type: 'string',
     value: 'TARGET',
-    help: 'Only sector/N, cluster/N, agent/N or class/A to class/F',
+    help: "Only sector/N, cluster/N, agent/N, class/A to class/F, or a fleet's member, agent, cluster or sector",
     default: 'every agent',
   },
   at: {
@@ -73,6 +73,20 @@ export const FLEET: Flags = {
   fleet: { type: 'string', value: 'NAME', help: 'Fleet whose members are meant', default: 'the only one running' },
   ...CLUSTER,
   ...HOME,
+};
+
+/** The flags of `skein broadcast`, `ask` and `delegate` that apply only to a fleet's members. */
+export const MEMBER_DELIVERY: Flags = {
+  label: { type: 'string', multiple: true, value: 'NAME=VALUE', accepts: LABEL, help: 'Fleet: only members with this label' },
+  timeout: {
+    type: 'string',
+    value: 'TIME',
+    accepts: TIMEOUT,
+    excludes: { flags: ['minutes'] },
+    help: 'Fleet: time limit, such as `30s` or `2m`',
+    default: '1m, or 5m for a task',
+  },
+  ...FLEET,
 };
 
 // The flags that `skein mesh act` and `gather` share. Here and in `ACT` and `GATHER`, `accepts` need not be limited to a

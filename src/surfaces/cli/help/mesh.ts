@@ -5,7 +5,7 @@
  */
 import { ANY_NOTATION, custom, type FlagType, integer, oneOf, POSITIVE_NUMBER } from '../../shared/flag-types.ts';
 import type { Commands } from './command.ts';
-import { CAPABILITY, DELIVERY, FLEET, MESH_FLAGS } from './mesh-flags.ts';
+import { CAPABILITY, DELIVERY, FLEET, MEMBER_DELIVERY, MESH_FLAGS } from './mesh-flags.ts';
 
 const STRATEGIES = ['pipelined', 'parallel', 'wave', 'priority-first'];
 const STRATEGY_HELP =
@@ -23,6 +23,9 @@ const STAGES = custom('a list of capabilities', 'database,reasoning', (text) => 
 function strategy(...own: readonly string[]): FlagType {
   return oneOf([...own, ...STRATEGIES], (text) => text.replaceAll('_', '-'));
 }
+
+const WHICH_MESH =
+  'It addresses the numbered mesh if one is running, and otherwise the running fleet. `--fleet` or `--store` selects a fleet in any case.';
 
 export const MESH: Commands = {
   mesh: {
@@ -81,6 +84,8 @@ export const MESH: Commands = {
     summary: 'Send a message to every agent of the mesh',
     description: [
       "Delivers the text to every agent, and counts who received it. A module's `commit` runs at the target time; its default export runs on receipt.",
+      'In a fleet, the members that offer `Broadcast` or act on it receive the text, and the others are listed.',
+      WHICH_MESH,
     ],
     flags: {
       strategy: { type: 'string', value: 'NAME', accepts: strategy(), help: `Delivery order: ${STRATEGY_HELP}` },
@@ -92,6 +97,7 @@ export const MESH: Commands = {
         help: "Time limit in minutes for a module's calls",
         default: '0.5, or 10 for `prepare`',
       },
+      ...MEMBER_DELIVERY,
     },
     examples: [["skein broadcast 'Use the new price list' --at +30s", 'Take effect in 30 seconds']],
     guide: 'guides/numbered-mesh.md',
@@ -101,7 +107,10 @@ export const MESH: Commands = {
     usage: '<question>',
     argumentsMax: 1000,
     summary: 'Ask a sample of the mesh a question',
-    description: ['Asks a question that has no side effects, and groups equal answers.'],
+    description: [
+      'Asks a question that has no side effects, and groups equal answers. In a fleet, the members that offer `Ask` answer.',
+      WHICH_MESH,
+    ],
     flags: {
       sample: {
         type: 'string',
@@ -131,6 +140,7 @@ export const MESH: Commands = {
         excludes: { flags: ['at'] },
         help: "Repeat a module's slowest calls on standbys; only if a second call does no harm",
       },
+      ...MEMBER_DELIVERY,
     },
     examples: [
       ["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents'],
@@ -145,6 +155,8 @@ export const MESH: Commands = {
     summary: 'Give a task to the best-suited agent of the mesh',
     description: [
       'Assigns the task to one agent, which may run an agent program or be a person on call, and waits for the answer. After Ctrl-C the job continues; `skein mesh jobs` lists it.',
+      'In a fleet, the least busy member that offers `Delegate` gets the task. Repeat the command with the same `--key` to get its result.',
+      WHICH_MESH,
     ],
     flags: {
       capability: CAPABILITY,
@@ -169,6 +181,8 @@ export const MESH: Commands = {
         help: 'Time limit in minutes',
         default: '30 for a program, 60 for a person',
       },
+      key: { type: 'string', value: 'KEY', help: 'Fleet: idempotency key: a repeat returns the first result' },
+      ...MEMBER_DELIVERY,
     },
     examples: [
       ["skein delegate 'Why did orders drop?' --capability database", 'Pick an agent by capability'],
@@ -197,8 +211,12 @@ export const MESH: Commands = {
     usage: '',
     argumentsMax: 0,
     summary: 'Watch the mesh in the terminal',
-    description: ['Shows agents, event loops and slow operations, refreshed every second. When piped, prints one snapshot.'],
-    flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' } },
+    description: [
+      'Shows agents, event loops and slow operations, refreshed every second. When piped, prints one snapshot.',
+      "For a fleet, it shows the mesh's mode, the sectors, the agents' queues and the spending.",
+      WHICH_MESH,
+    ],
+    flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' }, ...FLEET },
     examples: [['skein top', 'Watch until Ctrl-C']],
     guide: 'guides/numbered-mesh.md#operate-it',
     load: async () => (await import('../mesh/commands/top.ts')).topCommand,

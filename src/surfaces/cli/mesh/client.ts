@@ -32,6 +32,8 @@ const PLANNED_COMMANDS = new Set(['heal', 'freeze', 'thaw', 'kill', 'add', 'excl
 /** Commands that loosen a restriction, and so need the user's confirmation. */
 const RELAXING_COMMANDS = new Set(['thaw', 'add', 'include']);
 
+const NUMBERED_TARGET = /^(?:mesh$|(?:sector|cluster|agent|host)\/\d+$|class\/)/;
+
 const FOLLOW_MS = 500;
 const REFRESH_MS = 1_000;
 
@@ -45,8 +47,16 @@ export async function freezeMesh(verb: 'freeze' | 'thaw', flags: Parsed, surface
   return askMesh({ verb, target: normalizeMeshTarget(flags.words[0]) ?? 'mesh' }, flags, surface);
 }
 
-/** Runs `broadcast`, `ask` or `delegate`, with the target, timing and priority from the flags. */
-export async function askAgents(request: MeshCommandRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
+/** Runs `broadcast`, `ask` or `delegate` in either kind of mesh, with the target, timing and priority from the flags. */
+export async function askAgents(
+  request: { readonly verb: 'broadcast' | 'ask' | 'delegate' },
+  flags: Parsed,
+  surface: Surface,
+): Promise<ExitCode> {
+  const hasFleetFlag = flags.all('label').length > 0 || flags.text('key') !== null || flags.text('timeout') !== null;
+  const isMember = !NUMBERED_TARGET.test(normalizeMeshTarget(flags.text('to') ?? undefined) ?? 'mesh');
+  if (hasFleetFlag || (await memberCommandsIfFleet(flags, surface, isMember)) !== null)
+    return (await import('./member-texts.ts')).sendText(request.verb, flags, surface);
   const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
   const [target, capability] = [normalizeMeshTarget(flags.text('to') ?? undefined), flags.text('capability')];
   const [quorum, at] = [flags.value<Quorum>('quorum'), flags.value<TargetTime>('at')?.(surface.now()) ?? null];
@@ -92,8 +102,8 @@ export async function memberCommandsIfFleet(flags: Parsed, surface: Surface, isM
 export async function askMesh(request: MeshCommandRequest, flags: Parsed, surface: Surface): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const projectRoot = findProjectRoot(surface.cwd);
-  const members = request.verb === 'status' && request.target === 'mesh' ? await memberCommandsIfFleet(flags, surface) : null;
-  if (members !== null) return members.listMembers(flags, surface);
+  const members = request.verb === 'status' ? await memberCommandsIfFleet(flags, surface) : null;
+  if (members !== null) return members.listMembers(flags, surface, request.target);
   if (PLANNED_COMMANDS.has(request.verb)) {
     const plan = unwrap(await callMesh(projectRoot, { ...request, plan: true }));
     if (!plan.ok || flags.on('dry-run')) return printAnswer(request.verb, plan, json, surface);

@@ -26,7 +26,7 @@ const SHOWN_MAX = 10;
  * Matches the reason that a single member reports when a halt, a policy or a budget has stopped it. The capitalized words are
  * halt levels.
  */
-const MEMBER_VETO = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
+export const MEMBER_VETO: RegExp = /^\S+ is (?:REDUCING|FROZEN|HALTED|KILLED)$|^a policy |^the budget of /;
 /** Matches the reason given when the mesh refuses the whole action, because of its degraded mode or its circuit breaker. */
 const MESH_REFUSAL = /^the mesh(?: is in mode|'s breaker)/;
 

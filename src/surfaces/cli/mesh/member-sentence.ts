@@ -6,6 +6,7 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
+import { gatherThrough } from '../../../features/fleet/mesh/gather-client.ts';
 import { answerSentence, type MeshConversation } from '../../../features/fleet/mesh/sentences.ts';
 import { createStateDirectory } from '../../../platform/index.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
@@ -15,6 +16,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean } from '../../shared/terminal.ts';
 import { readClusterAddress } from '../cluster/address.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
+import { runVerb } from './member-texts.ts';
 
 const REMEMBERED_MS = 300_000;
 
@@ -30,12 +32,19 @@ export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surf
     if ((flags.text('model') ?? 'none') !== 'none')
       throw failure('usage', '--model works only in a numbered mesh', 'skein help mesh');
     createStateDirectory(home);
-    const { says, ...after } = await answerSentence(createMeshClient(connection), text, before);
+    const gather = gatherThrough(connection);
+    const mesh = createMeshClient(connection, gather);
+    const exits: ExitCode[] = [];
+    const { says, ...after } = await answerSentence(mesh, text, before, async ({ method, text: sent, names, sample }) => {
+      const { exit, lines } = await runVerb(mesh, method, sent, { ...(names && { members: names }), ...(sample && { sample }) });
+      exits.push(exit);
+      return lines;
+    }).finally(() => gather.idle());
     writeFileSync(file, JSON.stringify({ ...after, until: surface.now() + REMEMBERED_MS }), { mode: 0o600 });
     emit(surface, json, { schema: 'skein.mesh-sentence.v1', fleet, says, plan: after.plan }, () =>
       says.map((line) => clean(line)),
     );
-    return 0;
+    return exits.find((exit) => exit !== 0) ?? 0;
   });
 }
 

@@ -5,7 +5,9 @@
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
+import { selectorNames } from '../../../features/fleet/mesh/cascade.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
+import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
 import { membersDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -15,7 +17,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { contractShortName, withFleet } from '../fleet/running-fleet.ts';
 
-type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
+export type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
 const ROWS_MAX = 50;
 
@@ -26,11 +28,25 @@ export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean
   return home.ok && hasRunningFleet(home.value);
 }
 
-export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> {
+/** Lists the members, or those of `target`: a member, agent, cluster, sector or class, in any letter case. */
+export function listMembers(flags: Parsed, surface: Surface, target = 'mesh'): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const mesh = createMeshClient(connection);
-    const [members, health] = await Promise.all([mesh.members(), mesh.status()]);
+    const [all, health] = await Promise.all([mesh.members(), mesh.status()]);
+    const wanted = target.toLowerCase().replace(/^agent\//, '');
+    const isWanted = (name: string): boolean =>
+      normalizeMeshTarget(name)
+        ?.toLowerCase()
+        .replace(/^agent\//, '') === wanted || name.toLowerCase() === wanted;
+    const members = all.filter((each) => target === 'mesh' || [...selectorNames(each), `class/${each.class}`].some(isWanted));
+    if (members.length === 0 && target !== 'mesh' && !health.sectors.some(({ name }) => isWanted(name)))
+      return {
+        kind: 'missing',
+        what: `the fleet ${fleet} has no member in "${target}"`,
+        details: [],
+        next: 'skein mesh members',
+      };
     emit(surface, json, { ...membersDocument(fleet, members), health }, (style) => memberLines(fleet, members, health, style));
     return 0;
   });
@@ -99,7 +115,7 @@ export function revokeKeys(targets: readonly string[], flags: Parsed, surface: S
 }
 
 /** Describes what is wrong with the mesh. Empty if it is healthy. */
-function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
+export function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
   const lines = [
     ...(mode === 'FULL' ? [] : [`mode ${mode}: ${active} of ${plural(members, 'member')} active`]),
     ...(breaker === 'open' ? ["the mesh's breaker is open"] : []),

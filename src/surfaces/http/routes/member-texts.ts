@@ -10,7 +10,10 @@ const Node = Type.Union([Type.String(), Type.Null()]);
 const REQUEST = {
   text: Type.String({ minLength: 1 }),
   members: Type.Optional(
-    Type.Array(Type.String(), { minItems: 1, description: 'Names of members, agents, clusters or sectors, or class/A to class/F' }),
+    Type.Array(Type.String(), {
+      minItems: 1,
+      description: 'Names of members, agents, clusters or sectors, or class/A to class/F',
+    }),
   ),
   labels: Type.Optional(Type.Unsafe<Record<string, string>>({ type: 'object', additionalProperties: { type: 'string' } })),
   capability: Type.Optional(Type.String({ description: 'The value of the label capability, or the name of a contract' })),
