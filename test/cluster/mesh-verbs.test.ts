@@ -40,7 +40,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, broadcast, ask and deleg
     await hanging;
     expect(await b.mesh.delegate('hang', { ...options, idempotencyKey: 'h' })).toMatchObject({ outcome: 'unknown', node: 'b' });
     expect(tasks).toEqual(['pay', 'hang']);
-    const database = await cluster.connect();
+    const { database } = await cluster.link();
     const unrecorded = () => database.query('SELECT FROM skein.mesh_operation WHERE NOT recorded');
     await expect.poll(async () => (await unrecorded()).length, PATIENT).toBe(0);
   });

@@ -103,7 +103,8 @@ export class Delegations {
         }
         state.target = target;
       };
-      const earlier = last === null ? [] : [...failures, { member: last.member, node: last.node, error: last.error! }];
+      const earlier: MemberFailure[] =
+        last === null ? [] : [...failures, { member: last.member, node: last.node, error: last.error! }];
       const failed = earlier.map(({ member, node }) => memberKey(member, node));
       const request = {
         id,

@@ -184,6 +184,8 @@ it('forbidden, halted and quarantined members get nothing, and the ledger names 
         code,
         out: expect.stringContaining(text),
       });
+  await cli(place, 'halt');
+  for (const verb of ['broadcast', 'ask', 'delegate']) expect((await cli(place, verb, 'hi')).code, verb).toBe(3);
   expect([...got]).toEqual(['free']);
 }, 120_000);
 
