@@ -39,6 +39,14 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     client = await keyHolder(b, key, 'gate');
     await becomes('up');
 
+    await a.mesh.quarantine(['gate']);
+    await disconnect(a, client, 'gate');
+    client = await keyHolder(a, key, 'gate');
+    await becomes('quarantined');
+    expect(await a.mesh.heal(['gate'])).toEqual(['gate']);
+    await disconnect(a, client, 'gate');
+    client = await keyHolder(b, key, 'gate');
+
     const id = await answer(client, 'yes');
     await a.mesh.revoke(['gate']);
     expect(await client.next('error')).toMatchObject({ code: 'key-revoked' });
@@ -49,7 +57,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     ]);
 
     await b.close();
-    const database = await cluster.connect();
+    const { database } = await cluster.link();
     await database.query("DELETE FROM skein.member_key WHERE id LIKE 'key/%'");
     const restarted = await cluster.open(definition, { node: 'b' });
     expect(await (await presenting(restarted, key, 'gate')).next('error')).toMatchObject({ code: 'key-revoked' });

@@ -19,11 +19,12 @@ An entry point loads only what its capability needs. Each one but \`skein/shards
 |---|---|
 | \`skein/fleet\` | [Fleets](#fleets) and [flows](#flows) |
 | \`skein/client\` | The [client](#client) of the HTTP API, for any runtime with \`fetch\` |
+| \`skein/member\` | [Remote members](#remote-members) of a mesh, for any runtime with \`WebSocket\` |
 | \`skein/testing\` | The simulator, replay and fuzzing, for [testing](#testing) |
 | \`skein/memory\` | [Memory](#memory) |
 | \`skein/mesh\` | The [mesh](#mesh) |
 | \`skein/runs\` | [Runs](#runs) and [goals](#goals) |
-| \`skein\` | Everything on this page except a fleet's shards, the decision blocks and the adapters |
+| \`skein\` | Everything on this page except a fleet's shards, remote members, the decision blocks and the adapters |
 | \`skein/ai-sdk\` | The adapter for the [AI SDK](#ai-sdk), and [chats](#models-and-chats) |
 | \`skein/openai-agents\` | The adapter for the [OpenAI Agents SDK](#openai-agents-sdk), and [chats](#models-and-chats) |
 | \`skein/shards\` | Only [shards in a fleet](#shards-in-a-fleet) |
@@ -41,10 +42,12 @@ const TAG_LABELS: Readonly<Record<string, string>> = {
 export function apiPage(entry: string, deprecatedEntry: string, ...otherEntries: readonly string[]): string {
   const deprecated = exportsOf(deprecatedEntry).map(({ name }) => name);
   const current = exportsOf(entry).filter(({ name }) => !deprecated.includes(name));
-  const sections = Map.groupBy(
-    [...current, ...otherEntries.flatMap(exportsOf), ...adapterExports(entry)],
-    ({ section }) => section,
+  // `skein/member` repeats the errors and the types that it shares with `joinMesh`.
+  const inRoot = new Set(current.map(({ name }) => name));
+  const others = otherEntries.flatMap((path) =>
+    exportsOf(path).filter(({ name }) => !path.endsWith('member.ts') || !inRoot.has(name)),
   );
+  const sections = Map.groupBy([...current, ...others, ...adapterExports(entry)], ({ section }) => section);
   const titles = [...sections.keys(), 'Deprecated'];
   return `${[
     INTRODUCTION,

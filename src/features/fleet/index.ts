@@ -45,6 +45,10 @@ export type {
 } from './mesh/verb-types.ts';
 export { selectorNames } from './mesh/cascade.ts';
 export { joinMesh } from './mesh/join.ts';
+export { LINE_BYTES_MAX } from './mesh/lines.ts';
+export { findMemberSocket } from './mesh/socket.ts';
+export { fleetOfMemberToken } from './users/tokens.ts';
+export type { MemberToken, MemberTokenOptions } from './users/token-types.ts';
 export { checkRegion, describeMissingUrl, readRegions, type Region } from './cluster/regions/registry.ts';
 export { findStoredFleet, storedFleets } from './cluster/settings.ts';
 export {

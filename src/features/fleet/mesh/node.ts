@@ -37,6 +37,7 @@ import { MemberConnection } from './member-connection.ts';
 import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
+import { type CheckMemberToken, RemoteMembers } from './remote-members.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
@@ -50,9 +51,10 @@ export interface MeshNodeOptions {
   readonly link?: MeshLink | undefined;
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
+  readonly checkMemberToken: CheckMemberToken;
 }
 
-type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health'>>;
+type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health' | 'claimedBy'>>;
 
 /** An action in progress. `digest` is the hash of its contract type and payload. */
 interface OpenAct extends PromiseWithResolvers<ActResult> {
@@ -74,6 +76,7 @@ export class MeshNode implements Sector {
   readonly #hosts = new Map<string, AttachedHost>();
   readonly #agentHosts: AgentHost[] = [];
   readonly #connections = new Set<MemberConnection>();
+  readonly #remoteMembers: RemoteMembers;
   readonly #acts = new Map<string, OpenAct>();
   readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
   /** Maps each member that `answerers.list` has returned to the connection through which it is called. */
@@ -92,6 +95,10 @@ export class MeshNode implements Sector {
     this.guard = new MemberGuard(definition, home, () => link?.hasLease() ?? true);
     this.labels = link?.labels ?? {};
     this.agents = definition.agents.map(({ plan }) => plan.name);
+    this.#remoteMembers = new RemoteMembers(
+      options.checkMemberToken,
+      async (members) => link && this.#survey({ members }, { claimedBy: link.node }),
+    );
     this.#coordinator = new Coordinator({
       incarnation: randomUUID(),
       node: link?.node ?? 'local',
@@ -105,6 +112,7 @@ export class MeshNode implements Sector {
       accounts: spending,
       warn,
       handle: (input) => this.#driver.handle(input),
+      hasRun: (run) => this.#coordinator.hasRun(run),
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
       findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
     });
@@ -134,6 +142,7 @@ export class MeshNode implements Sector {
     this.#hosts.set(host, attached);
     return {
       send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame })),
+      measured: (path) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-measured', host, path })),
       detach: () => void (this.#hosts.delete(host) && this.#driver.handle({ type: 'host-closed', host })),
     };
   }
@@ -148,7 +157,7 @@ export class MeshNode implements Sector {
     this.guard.acknowledgeFor((name) =>
       this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
     );
-    const connection = new MemberConnection(socket, this);
+    const connection = new MemberConnection(socket, this, this.#remoteMembers);
     this.#connections.add(connection);
     socket.once('close', () => this.#connections.delete(connection));
   }
@@ -229,8 +238,11 @@ export class MeshNode implements Sector {
       );
     // `absent` lists quarantined members that are not connected at the moment.
     const changed = [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)];
-    const shared = how === 'heal' ? await this.keys.registry.heal(names && [...names, ...changed]) : [];
-    return [...changed, ...shared.filter((name) => !changed.includes(name))].toSorted();
+    // A member with a key may move to another node, so its quarantine is also kept in the key registry.
+    const { registry } = this.keys;
+    if (how === 'quarantine') await registry.quarantine(changed, 'an operator quarantined it');
+    const shared = new Set(how === 'heal' ? await registry.heal(names && [...names, ...changed]) : []);
+    return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
   async status(): Promise<protocol.MeshHealth> {
@@ -271,14 +283,14 @@ export class MeshNode implements Sector {
         })
         .toSorted(byName);
     },
-    call: async (member, type, payload, { id, signal, calls }) => {
+    call: async (member, type, payload, options) => {
       const connection = this.#connectionByMember.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
-      const task = { id, type, payload };
+      const task = { id: options.id, type, payload };
       const veto = this.#vetoInThisTick(task)(member.name);
       if (veto !== null) throw new Error(veto);
-      signal.throwIfAborted();
-      return connection.ask(member.name, task, signal, calls);
+      options.signal.throwIfAborted();
+      return connection.ask(member.name, task, options);
     },
   };
 
@@ -336,7 +348,10 @@ export class MeshNode implements Sector {
       case 'members':
         this.#surveys.get(effect.query)?.resolve(effect);
         return void this.#surveys.delete(effect.query);
+      case 'claimed':
+        return this.#remoteMembers.disconnect(effect.names);
       case 'quarantined':
+        if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':
         return this.spending.attest({

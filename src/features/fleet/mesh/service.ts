@@ -26,6 +26,8 @@ import { listenForMembers } from './socket.ts';
 import type { FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { operationCaller, TASK_PREFIX } from '../names.ts';
+import type { ServedTokens } from '../users/methods.ts';
+import type { MemberTokenCheck } from '../users/token-types.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { KeyRegistry, RegistryCluster } from '../keys/registry.ts';
 import type { ExternalResult } from '../keys/signed-results.ts';
@@ -34,7 +36,7 @@ import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends MeshNodeOptions {
+export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'> {
   readonly cluster?: (FleetGathersOptions['cluster'] & RegistryCluster) | undefined;
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
@@ -52,6 +54,7 @@ export class MeshService implements HandlerMesh {
   #registry: Promise<KeyRegistry> | null = null;
   #delegations: Promise<Delegations> | null = null;
   #stopListening: (() => void) | null = null;
+  #answerToken: ServedTokens | null = null;
   #isDraining = false;
   #closing: Promise<void> | null = null;
 
@@ -78,7 +81,8 @@ export class MeshService implements HandlerMesh {
    * Opens the member socket. If any agent takes part in coordinated actions (`acting`), it first starts the `MeshNode`, which
    * makes those agents members. Call it once this process has the fleet open.
    */
-  async open(): Promise<void> {
+  async open(answerToken: ServedTokens): Promise<void> {
+    this.#answerToken = answerToken;
     const { definition, home } = this.#options;
     if (definition.agents.some(({ acting }) => acting !== undefined)) await this.#ensureStarted();
     const listening = listenForMembers(home, definition.name, (socket) => {
@@ -256,8 +260,11 @@ export class MeshService implements HandlerMesh {
 
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
-    const registry = await this.#openRegistry();
-    const node = new (await import('./node.ts')).MeshNode(this.#options, this.#warn, accounts, registry);
+    // Only a connection calls this, and `open` has set `#answerToken` before it accepts any.
+    const checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
+      (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
+    const options = { ...this.#options, checkMemberToken };
+    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts, await this.#openRegistry());
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();

@@ -7,11 +7,13 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
+import { findContradictions, memberSignatures } from '../../../../src/features/fleet/inspect/proof-statements.ts';
 import { KeyRegistry } from '../../../../src/features/fleet/keys/registry.ts';
 import { agent, connectFleet, defineContract, fleet, http, Type, worker } from '../../../../src/fleet.ts';
 import { openResponseSigner } from '../../../../src/member.ts';
 import { backUp, restore } from '../../../../src/operations/backup/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
+import { runCli } from '../places.ts';
 import { newHome } from '../running-fleets.ts';
 import { disconnect, keyHolder, memberNamed, newKey, presenting, signedAnswer } from './key-holders.ts';
 import { checkSender } from './member-proofs.ts';
@@ -32,7 +34,7 @@ async function serve() {
   onTestFinished(() => api.close());
   const [app] = api.fleets;
   const newToken = async () => (await app.createMemberToken({ members: ['*'], ...LONG_LEASE })).token;
-  return { app, newToken, url: api.origin, token: await newToken() };
+  return { api, app, newToken, url: api.origin, token: await newToken() };
 }
 
 async function prove({ home }, id: string) {
@@ -50,7 +52,7 @@ test("the reference's test vector is a valid statement", () => {
 });
 
 test('members of one connection share signatures, and a proof shows their key and its later revocation', async () => {
-  const { app, url, token, newToken } = await serve();
+  const { api, app, url, token, newToken } = await serve();
   const members = Array.from({ length: 200 }, (_, i) => `m${i}`);
   const key = join(newHome(), 'member.key');
   const { joined: all, errors } = await remote({ url, token, key, members, ...voter, actions: [Switch], commit() {} });
@@ -62,19 +64,27 @@ test('members of one connection share signatures, and a proof shows their key an
   const proof = await prove(app, gathered.id);
   expect(JSON.parse(proof.reports[0].text).statements.length).toBeLessThan(5);
   expect(JSON.stringify(proof)).not.toContain('agrees');
-  expect((await checkSender(proof, 'm7', '--answer', '"m7 agrees"')).sent).toMatchObject([{ memberSignatures: [{ key: all.publicKey }] }]);
+  expect((await checkSender(proof, 'm7', '--answer', '"m7 agrees"')).sent).toMatchObject([
+    { memberSignatures: [{ key: all.publicKey }] },
+  ]);
   expect((await checkSender(await prove(app, acted.id), 'm7')).sent).toMatchObject([
     { data: 'committed', memberSignatures: [{ key: all.publicKey }] },
   ]);
 
-  expect((await command(app.home, 'mesh', 'revoke', 'm7', 'nobody')).code).not.toBe(0);
+  expect((await api.post('/fleets/edge/mesh/revoke', { targets: ['m7', 'nobody'] })).status).toBe(404);
+  expect((await api.post('/fleets/edge/mesh/revoke', { targets: ['m7'] }, { as: 'viewer' })).status).toBe(403);
   expect(all.isConnected).toBe(true);
   const { revoked } = JSON.parse((await command(app.home, 'mesh', 'revoke', 'm7')).out);
   expect(revoked).toMatchObject([{ key: all.publicKey, members: members.toSorted() }]);
   expect(await memberNamed(app, 'm8')).toBeUndefined();
   await expect.poll(() => errors, PATIENT).toEqual(['key-revoked']);
-  const [{ memberSignatures }] = (await checkSender(await prove(app, gathered.id), 'm7')).sent;
-  expect(memberSignatures).toMatchObject([{ revokedAt: revoked[0].revokedAt }]);
+  expect((await api.post('/fleets/edge/mesh/revoke', { targets: [all.publicKey] })).body).toEqual({ revoked });
+  const [file, keys] = [join(newHome(), 'proof.json'), join(newHome(), 'keys')];
+  writeFileSync(keys, proof.keys.join('\n'));
+  writeFileSync(file, JSON.stringify(await prove(app, gathered.id)));
+  expect((await runCli(['proof', '--check', file, '--keys', keys, '--sender', 'm7'], true)).out).toContain(
+    `it signed with its own key ${all.publicKey}, which was revoked later`,
+  );
 
   const again = { url, members: ['m7'], ...voter };
   await expect(remote({ ...again, token: await newToken(), key })).rejects.toMatchObject({ code: 'key-revoked' });
@@ -91,7 +101,10 @@ test('a token alone takes neither a name with a stored key nor that of a connect
   const unsigned = await rawClient(url);
   await unsigned.admit(token);
   unsigned.send({ type: 'join', members: ['gate'] });
-  expect(await unsigned.next('error')).toMatchObject({ code: 'key-mismatch', message: expect.stringContaining('skein mesh revoke gate') });
+  expect(await unsigned.next('error')).toMatchObject({
+    code: 'key-mismatch',
+    message: expect.stringContaining('skein mesh revoke gate'),
+  });
   expect([owner.joined.isConnected, owner.errors]).toEqual([true, []]);
   await owner.joined.leave();
   await left(app, 'gate');
@@ -131,7 +144,8 @@ test('a key is rotated on request without losing work, and by itself after 30 da
 
   const old = { getItem: (name) => stale.get(name), setItem() {} };
   await expect(remote({ url, token, key: old, members: ['gate'], ...voter })).rejects.toMatchObject({ code: 'key-mismatch' });
-  for (const [name, value] of items) items.set(name, JSON.stringify({ ...JSON.parse(value), createdAt: Date.now() - 31 * DAY_MS }));
+  for (const [name, value] of items)
+    items.set(name, JSON.stringify({ ...JSON.parse(value), createdAt: Date.now() - 31 * DAY_MS }));
   const aged = await remote({ url, token, key, members: ['gate'], ...voter });
   await expect.poll(async () => (await memberNamed(app, 'gate')).key, PATIENT).not.toBe(second);
   expect((await memberNamed(app, 'gate')).key).toBe(aged.joined.publicKey);
@@ -189,9 +203,13 @@ test('two different signed answers to one call quarantine the member through a r
   await answer('yes', 'yes');
   await answer('no', 'no');
   const id = await answer('yes', 'no');
-  await expect.poll(() => memberNamed(app, 'gate'), PATIENT).toMatchObject({ state: 'quarantined', reason: expect.stringContaining(id) });
+  await expect
+    .poll(() => memberNamed(app, 'gate'), PATIENT)
+    .toMatchObject({ state: 'quarantined', reason: expect.stringContaining(id) });
   await app.close();
-  expect(await checkSender(await prove(app, id), 'gate')).toMatchObject({ contradictions: [{ agent: 'gate', id, key: key.key }] });
+  expect(await checkSender(await prove(app, id), 'gate')).toMatchObject({
+    contradictions: [{ agent: 'gate', id, key: key.key }],
+  });
 
   app = await open([idle], app.home);
   await disconnect(app, await keyHolder(app, newKey(), 'gate', { temporary: true }), 'gate');
@@ -206,15 +224,49 @@ test('two different signed answers to one call quarantine the member through a r
 
 test('three invalid answers in a row quarantine a member, also when only a client has the contract; errors do not', async () => {
   const app = await open();
-  const client = await connectFleet({ home: app.home, fleet: 'edge' });
-  onTestFinished(() => client.close());
+  const client = await connectFleet({ home: app.home });
   let round = 0;
-  const answers = { broken: () => 7, flaky: () => (round === 2 ? 'yes' : 7), dissenter: () => 'no', down: () => Promise.reject(new Error('down')) };
+  const answers = {
+    broken: () => 7,
+    flaky: () => (round === 2 ? 'yes' : 7),
+    dissenter: () => 'no',
+    down: () => Promise.reject(new Error('down')),
+  };
   await joined(app, { members: Object.keys(answers), offers: [Vote], answer: (_, { member }) => answers[member]() });
   const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
   for (; round < 5; round++)
-    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1)) await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
+    for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1))
+      await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
   expect(await quarantined()).toEqual(['broken']);
+});
+
+test('a conflict of a member with a key is stored for all nodes, without its text', async () => {
+  const { app, url, token } = await serve();
+  await remote({ url, token, members: ['gate'], actions: [Switch], prepare: (_, ctx) => ctx.conflict('a secret'), commit() {} });
+  await app.mesh.act(Switch, { version: 1 }, SAFE);
+  const stored = readFileSync(join(partitionDirectory(app.home, 'edge', 0), 'member-keys.jsonl'), 'utf8');
+  expect(stored).toContain('"quarantine":"DATA_CONTRADICTION');
+  expect(stored).not.toContain('a secret');
+  expect(await app.mesh.heal()).toEqual(['gate']);
+  expect(await memberNamed(app, 'gate')).toMatchObject({ state: 'up' });
+});
+
+test('a node cannot put a false statement of a member into its report', () => {
+  const key = newKey();
+  const ask = { fleet: 'edge', id: 'g1', contract: Vote.type, salt: 's', digest: 'd', calls: [{ call: 1, member: 'gate' }] };
+  const { text: json, signature } = signedAnswer(key, ask, 'yes');
+  const report = {
+    fleet: 'edge',
+    id: 'g1',
+    type: Vote.type,
+    kind: 'answer',
+    statements: [{ key: key.key, text: json, signature }],
+  };
+  expect([...memberSignatures(report, []).keys()]).toEqual(['gate']);
+  expect(findContradictions({ ...report, contradicted: ['gate'] }, memberSignatures(report, []))).toEqual([]);
+  expect(() => memberSignatures({ ...report, id: 'g2' }, [])).toThrow('another operation');
+  const changed = { key: key.key, text: json.replace('gate', 'other'), signature };
+  expect(() => memberSignatures({ ...report, statements: [changed] }, [])).toThrow('was not made with the key');
 });
 
 test('a restore keeps a later revocation, and a torn last line of the registry is dropped', async () => {
@@ -223,7 +275,10 @@ test('a restore keeps a later revocation, and a torn last line of the registry i
   await keyHolder(app, key, 'gate');
   await keyHolder(app, newKey(), 'other');
   await app.close();
-  expect(await backUp(home, { home, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({ ok: true, value: { left: [] } });
+  expect(await backUp(home, { home, file, passphrase: null, version: '0', onStep() {} })).toMatchObject({
+    ok: true,
+    value: { left: [] },
+  });
   appendFileSync(join(partitionDirectory(home, 'edge', 0), 'member-keys.jsonl'), '[["name/ga');
   app = await open([idle], home);
   await app.mesh.revoke(['gate']);
@@ -239,14 +294,19 @@ test('a restore keeps a later revocation, and a torn last line of the registry i
 test('the registry writes a ledger entry that a crash has left out, and prunes only old temporary keys', async () => {
   const [home, entries] = [newHome(), []];
   const definition = { name: 'edge', retention: { maxAgeMs: 1 } };
-  const register = (registry, name, isTemporary) => registry.register({ key: newKey().key, earlier: [], isTemporary }, [name], Infinity, new Map());
+  const register = (registry, name, isTemporary) =>
+    registry.register({ key: newKey().key, earlier: [], isTemporary }, [name], Infinity, new Map());
   let registry = await KeyRegistry.open({ definition, home, record: async () => false });
   await Promise.all([register(registry, 'stored', false), register(registry, 'page', true), register(registry, 'revoked', true)]);
   await registry.revoke(['revoked']);
   await registry.close();
   const path = join(partitionDirectory(home, 'edge', 0), 'member-keys.jsonl');
   writeFileSync(path, readFileSync(path, 'utf8').replaceAll(/"since":\d+/g, '"since":1'));
-  registry = await KeyRegistry.open({ definition, home, record: async (entry) => entries.push(`${entry.event} ${entry.members[0]}`) > 0 });
+  registry = await KeyRegistry.open({
+    definition,
+    home,
+    record: async (entry) => entries.push(`${entry.event} ${entry.members[0]}`) > 0,
+  });
   await register(registry, 'new', true);
   await registry.close();
   expect(entries).toEqual(['registered stored', 'registered page', 'registered revoked', 'revoked revoked', 'registered new']);
@@ -267,7 +327,9 @@ test("an HTTP agent's signature is proved until its user is erased, and a result
   }).listen(0, '127.0.0.1');
   await once(server, 'listening');
   onTestFinished(() => void server.close());
-  const app = await open([agent('quote', { offers: [Quote], breaker: false }, http(`http://127.0.0.1:${server.address().port}`))]);
+  const app = await open([
+    agent('quote', { offers: [Quote], breaker: false }, http(`http://127.0.0.1:${server.address().port}`)),
+  ]);
   expect(await app.call(Quote, { who: 'unsigned' })).toEqual({ usd: 5 });
   const { id } = await app.send(Quote, { who: 'ann' });
   expect(await app.result(id)).toEqual({ usd: 5 });
@@ -283,7 +345,7 @@ test("an HTTP agent's signature is proved until its user is erased, and a result
   const signaturesOf = async (answer) => (await checkSender(proof, 'quote', '--answer', answer)).sent[0].memberSignatures;
   expect(await signaturesOf('{"usd": 5}')).toMatchObject([{ key: publicKey, revokedAt: expect.any(Number) }]);
   expect(await signaturesOf('{"usd":5}')).toEqual([]);
-  await command(app.home, 'forget', '--user', 'ann', '--yes');
+  expect((await command(app.home, 'forget', '--user', 'ann')).code).toBe(0);
   expect(JSON.parse((await command(app.home, 'proof', id)).out).reports ?? []).toEqual([]);
 });
 
