@@ -53,9 +53,8 @@ export async function askAgents(
   flags: Parsed,
   surface: Surface,
 ): Promise<ExitCode> {
-  const hasFleetFlag = flags.all('label').length > 0 || flags.text('key') !== null || flags.text('timeout') !== null;
   const isMember = !NUMBERED_TARGET.test(normalizeMeshTarget(flags.text('to') ?? undefined) ?? 'mesh');
-  if (hasFleetFlag || (await memberCommandsIfFleet(flags, surface, isMember)) !== null)
+  if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface, isMember)) !== null)
     return (await import('./member-texts.ts')).sendText(request.verb, flags, surface);
   const [sample, minutes, priority] = [flags.number('sample'), flags.number('minutes'), flags.value<0 | 1 | 2 | 3>('priority')];
   const [target, capability] = [normalizeMeshTarget(flags.text('to') ?? undefined), flags.text('capability')];
@@ -82,6 +81,11 @@ export async function askAgents(
     ...(flags.on('yes') ? { approvedBy: surface.env['USER'] ?? 'operator' } : {}),
   };
   return askMesh(fullRequest, flags, surface);
+}
+
+/** Whether `broadcast`, `ask`, `delegate` or `top` has a flag that a numbered mesh would have to ignore. */
+export function hasFleetFlag(flags: Parsed): boolean {
+  return flags.all('label').length > 0 || ['key', 'timeout', 'home', 'nats'].some((name) => flags.text(name) !== null);
 }
 
 /**

@@ -1,10 +1,10 @@
 /** `skein top`: shows a live view of the mesh until a signal arrives, or one snapshot if the output is piped. */
 import type { Parsed } from '../../../shared/flags.ts';
-import { askMesh, memberCommandsIfFleet, watchMesh } from '../client.ts';
+import { askMesh, hasFleetFlag, memberCommandsIfFleet, watchMesh } from '../client.ts';
 import { type ExitCode, fail, type Surface, wantsJson } from '../../../shared/surface.ts';
 
 export async function topCommand(flags: Parsed, surface: Surface): Promise<ExitCode> {
-  if ((await memberCommandsIfFleet(flags, surface)) !== null)
+  if (hasFleetFlag(flags) || (await memberCommandsIfFleet(flags, surface)) !== null)
     return (await import('../member-top.ts')).watchMembers(flags, surface);
   const json = wantsJson(surface, flags.on('json'));
   if (json || flags.on('once')) return askMesh({ verb: 'top' }, flags, surface);
