@@ -22,10 +22,15 @@ export interface MemberTask {
   readonly id: string;
   readonly type: string;
   readonly payload: Json;
+  /** Set for an agent that handles messages. It can wait for an approval, so a rule that requires one is no veto. */
+  readonly canWait?: boolean;
 }
 
 /** Returns why the member of this name may not do what is asked, or null if it may. */
 export type Veto = (name: string) => string | null;
+
+/** How long `version` reuses its result. Every member connection polls it, and there may be thousands. */
+const VERSION_MS = 5;
 
 export class MemberGuard {
   readonly #fleet: string;
@@ -34,6 +39,7 @@ export class MemberGuard {
   readonly #fleetScopes: readonly string[];
   readonly #agentScopes: ReadonlyMap<string, readonly string[]>;
   readonly #hasLease: () => boolean;
+  #version = { token: '', isInformed: false, until: -Infinity };
   #watch: ReturnType<typeof watchHalts> | undefined;
 
   /** @throws CannotStart if the active policy cannot be read. */
@@ -91,8 +97,17 @@ export class MemberGuard {
 
   /** A token that changes whenever a halt, the lease or the active policy does. */
   version(): string {
+    if (performance.now() < this.#version.until) return this.#version.token;
     const halts = this.#haltsInForce();
-    return `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
+    const token = `${typeof halts === 'string' ? halts : [...halts.keys()].join(' ')} ${this.#gates[0]!.policy}`;
+    this.#version = { token, isInformed: typeof halts !== 'string', until: performance.now() + VERSION_MS };
+    return token;
+  }
+
+  /** Whether the node holds its lease and would learn of a halt. */
+  isInformed(): boolean {
+    this.version();
+    return this.#version.isInformed;
   }
 
   /**
@@ -136,7 +151,7 @@ export class MemberGuard {
    * Evaluates the policies as a flow does before it starts a handler: once for delivering the message to the member, and once for
    * running the member's code (the `effect`). A required approval counts as a denial, because an action cannot wait for one.
    */
-  #checkPolicies(sender: string, name: string, { id, type, payload }: MemberTask): string | null {
+  #checkPolicies(sender: string, name: string, { id, type, payload, canWait = false }: MemberTask): string | null {
     for (const gate of this.#gates)
       for (const kind of ['message', 'effect'] as const) {
         const scope = { kind, name: kind === 'message' ? type : `flow.${name}` };
@@ -148,17 +163,17 @@ export class MemberGuard {
             : { principal: resource, input: { message: { type, data: payload } } };
         // With `granted`, the action needs no `permit` rule, but a `forbid` rule still denies it.
         const common = { id: `${id}/${name}`, resource, approvals: [], at: Date.now(), retried: false, granted: true } as const;
-        const denial = policyDenial(gate, { ...scope, ...asked, ...common });
+        const denial = policyDenial(gate, { ...scope, ...asked, ...common }, canWait);
         if (denial !== null) return denial;
       }
     return null;
   }
 }
 
-function policyDenial(gate: SelectiveGate, action: PolicyAction): string | null {
+function policyDenial(gate: SelectiveGate, action: PolicyAction, canWait: boolean): string | null {
   try {
     const decision = gate.decide(action);
-    if (decision.verdict === 'allow') return null;
+    if (decision.verdict === 'allow' || (decision.verdict === 'ask' && canWait)) return null;
     if (decision.verdict === 'ask') return `a policy requires an approval, which a member cannot wait for: ${decision.why}`;
     return `a policy forbids it: ${(decision.verdict === 'deny' ? decision.policies?.join(', ') : undefined) ?? decision.reason}`;
   } catch (error) {

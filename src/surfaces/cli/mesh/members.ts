@@ -1,11 +1,13 @@
 /**
- * `skein mesh members`, `skein heal`, `skein mesh freeze` and `skein mesh thaw` for the named members of a running fleet.
+ * `skein mesh members`, `skein heal`, `skein mesh freeze`, `thaw` and `revoke` for the named members of a running fleet.
  * Freezing *quarantines* a member, which is then not invited to actions or gathers until it is *healed* (or thawed). Each cluster
  * and sector of members also has a circuit breaker, which healing resets.
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
+import { selectorNames } from '../../../features/fleet/mesh/cascade.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
+import { normalizeMeshTarget } from '../../../operations/mesh-targets.ts';
 import { hasRunningFleet } from '../../../operations/running-fleet.ts';
 import { membersDocument } from '../../shared/documents.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
@@ -15,7 +17,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { contractShortName, withFleet } from '../fleet/running-fleet.ts';
 
-type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
+export type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
 const ROWS_MAX = 50;
 
@@ -26,11 +28,25 @@ export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean
   return home.ok && hasRunningFleet(home.value);
 }
 
-export function listMembers(flags: Parsed, surface: Surface): Promise<ExitCode> {
+/** Lists the members, or those of `target`: a member, agent, cluster, sector or class, in any letter case. */
+export function listMembers(flags: Parsed, surface: Surface, target = 'mesh'): Promise<ExitCode> {
   return withFleet('mesh', flags, surface, async (connection, json) => {
     const { name: fleet } = connection.fleet;
     const mesh = createMeshClient(connection);
-    const [members, health] = await Promise.all([mesh.members(), mesh.status()]);
+    const [all, health] = await Promise.all([mesh.members(), mesh.status()]);
+    const wanted = target.toLowerCase().replace(/^agent\//, '');
+    const isWanted = (name: string): boolean =>
+      normalizeMeshTarget(name)
+        ?.toLowerCase()
+        .replace(/^agent\//, '') === wanted || name.toLowerCase() === wanted;
+    const members = all.filter((each) => target === 'mesh' || [...selectorNames(each), `class/${each.class}`].some(isWanted));
+    if (members.length === 0 && target !== 'mesh' && !health.sectors.some(({ name }) => isWanted(name)))
+      return {
+        kind: 'missing',
+        what: `the fleet ${fleet} has no member in "${target}"`,
+        details: [],
+        next: 'skein mesh members',
+      };
     emit(surface, json, { ...membersDocument(fleet, members), health }, (style) => memberLines(fleet, members, health, style));
     return 0;
   });
@@ -84,8 +100,22 @@ export function changeMembers(
   });
 }
 
+export function revokeKeys(targets: readonly string[], flags: Parsed, surface: Surface): Promise<ExitCode> {
+  return withFleet('mesh', flags, surface, async (connection, json) => {
+    const revoked = await createMeshClient(connection).revoke(targets);
+    emit(surface, json, { schema: 'skein.mesh-revoked.v1', fleet: connection.fleet.name, revoked }, () => [
+      ...revoked.map(({ key, members }) => {
+        const names = members.length > ROWS_MAX ? `${members.length} members; --json lists them` : members.join(', ');
+        return clean(`revoked ${key}, the key of ${names || 'no member'}`);
+      }),
+      'to come back, a member needs a new key and a new token',
+    ]);
+    return 0;
+  });
+}
+
 /** Describes what is wrong with the mesh. Empty if it is healthy. */
-function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
+export function healthLines({ mode, members, active, breaker, sectors, conflicts }: MeshHealth): string[] {
   const lines = [
     ...(mode === 'FULL' ? [] : [`mode ${mode}: ${active} of ${plural(members, 'member')} active`]),
     ...(breaker === 'open' ? ["the mesh's breaker is open"] : []),

@@ -9,7 +9,17 @@
 import type { Json } from '../../../../core/kernel/index.ts';
 import type { ConflictType } from '../conflicts.ts';
 import type { Frame, MeshFailure } from './messages.ts';
-import type { ActRequest, ActResult, MemberSpec, OperationRecords, SectorRecord, SurveyAnswer, SurveyRequest } from './types.ts';
+import type {
+  ActRequest,
+  ActResult,
+  MemberSpec,
+  OperationRecords,
+  Quarantine,
+  RemotePath,
+  SectorRecord,
+  SurveyAnswer,
+  SurveyRequest,
+} from './types.ts';
 
 /**
  * A driver passes inputs to `handle`, calls `poll` soon afterwards (once for many inputs), performs the effects in order, and
@@ -127,12 +137,16 @@ export interface CoordinatorOptions extends MachineOptions {
    * returns the text to record instead, or null to keep the messages.
    */
   readonly redactReason?: (operation: string) => string | null;
+  /** Lets the driver refuse a member that joins, or give it a quarantine that the driver stores for all nodes. */
+  readonly screen?: (host: string, name: string) => Quarantine | 'refused' | null;
 }
 
 export type CoordinatorInput =
   /** A frame from a member host, which the coordinator validates. `host` is the driver's name for the connection. */
   | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown }
   | { readonly type: 'host-closed'; readonly host: string }
+  /** The host's members are remote. Repeated when the measurements change. */
+  | { readonly type: 'host-measured'; readonly host: string; readonly path: RemotePath }
   | { readonly type: 'root-frame'; readonly frame: Frame }
   /** Optional: another root has taken over, so connect now instead of at the next ping. */
   | { readonly type: 'root-changed' }
@@ -155,6 +169,10 @@ export type CoordinatorInput =
   | { readonly type: 'stop'; readonly id: string; readonly reason: string }
   /** The outcomes of a scatter-gather's calls, for the circuit breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
+  /** Quarantines a name on this node until it is healed. */
+  | { readonly type: 'isolate'; readonly name: string; readonly reason: string }
+  /** Starts or ends the quarantine of a connected member that the driver stores for all nodes. */
+  | { readonly type: 'shared-quarantine'; readonly name: string; readonly quarantine: Quarantine | null }
   /** A member query. Without a root, it covers only this sector. */
   | SurveyRequest
   | StoreInput;
@@ -174,9 +192,11 @@ export type CoordinatorEffect =
    * is `missed` or `unknown`.
    */
   | { readonly type: 'concluded'; readonly id: string; readonly action: string; readonly outcomes: readonly [string, string][] }
+  /** Remote members with these names are joining another node. Close their connections before any later effect. */
+  | { readonly type: 'claimed'; readonly names: readonly string[] }
   // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
-  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
+  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string; readonly conflict?: Quarantine['conflict'] }
   | StoreEffect;
 
 export type RootInput =
