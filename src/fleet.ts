@@ -44,9 +44,9 @@ export type { ProgramOptions } from './features/fleet/external/programs.ts';
 export type { EndpointOptions } from './features/fleet/external/endpoint.ts';
 
 // # Flows
+export { openFlow } from './features/fleet/retention/open-flow.ts';
 export {
   agent,
-  openFlow,
   NonRetryableError,
   type Agent,
   type AgentOptions,

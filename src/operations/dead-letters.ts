@@ -4,7 +4,7 @@
  */
 import { DEAD_INDEX_STATE, DEAD_INDEX_TABLE, DEAD_TABLE, type DeadIndexState, type DeadLetter } from '../core/contracts/host.ts';
 import { type Json, errorMessage } from '../core/kernel/index.ts';
-import type { RecordQuery } from '../core/ports/index.ts';
+import type { LetterPosition, LetterTally, RecordQuery } from '../core/ports/index.ts';
 import type { FleetSource, RetryPlan } from '../features/fleet/index.ts';
 import type { DeadLetterDone, Outcome } from '../platform/index.ts';
 import { failure } from '../platform/problem.ts';
@@ -37,6 +37,9 @@ export interface LetterStore {
   readonly fleet: string | null;
   /** Reads the values of some of the host's own records. A store can have more letters than fit in memory. */
   read(query: RecordQuery): Promise<readonly Json[]>;
+  /** The oldest letters after this position, from an index. */
+  oldest(after: LetterPosition, limit: number): Promise<readonly LetterPosition[]>;
+  tally(): Promise<LetterTally>;
   /** Loads the full value of a payload, which may be stored as a blob. */
   load(stored: Json): Promise<Json>;
   /** Opens a reader for the stored state of the fleet or flow that the letters belong to, or returns null if there is none. */
@@ -106,6 +109,9 @@ export async function countDroppedInvalid(store: LetterStore): Promise<number> {
  */
 export async function findLetter({ place, main, hosts }: LetterStores, suffix: string): Promise<FoundLetter> {
   const matchingIn = async (store: LetterStore): Promise<{ readonly store: LetterStore; readonly key: string }[]> => {
+    // A whole key needs no search.
+    if (/^(?:own|in|out)\/[0-9a-f]{32}$/.test(suffix))
+      return (await getLetters(store, [suffix])).map(({ key }) => ({ store, key }));
     const keys: string[] = [];
     for await (const page of letterPages(store)) for (const { key } of page) if (key.endsWith(suffix)) keys.push(key);
     return keys.map((key) => ({ store, key }));

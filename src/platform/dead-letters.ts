@@ -10,6 +10,7 @@ import { canonicalJson, errorMessage, type Json } from '../core/kernel/index.ts'
 import type { RecordQuery } from '../core/ports/cold-records.ts';
 import { StoreError, type StoredWrite } from '../core/ports/store.ts';
 import type { ControlAnswer, ControlRequest } from '../runtime/embedded/index.ts';
+import { countLettersByAudience } from '../runtime/embedded/store/letter-order.ts';
 import { queryStore, readStore, withSnapshot } from '../runtime/embedded/store/reading.ts';
 import { isSealed } from '../runtime/embedded/store/sealed-store.ts';
 import { askHost, changeStoredRecords, type HostCommands, type StoredChange } from './host-commands.ts';
@@ -45,10 +46,7 @@ export function queryHostRecords(store: string, query: RecordQuery): readonly Js
 /** Counts the dead letters in a store by `audience`, without loading them. Throws like `readDeadLetterRecords`. */
 export function countByAudience(store: string): ReadonlyMap<string, number> {
   if (queryHostRecords(store, { table: host.DEAD_TABLE, prefix: '', limit: 1 }).length === 0) return new Map();
-  const select = `SELECT value ->> 'audience' AS audience, count(*) AS count FROM record
-    WHERE realm = (SELECT realm FROM host) AND host = (SELECT host FROM host) AND room = ? AND "table" = ? GROUP BY 1`;
-  const rows = withSnapshot(store, (database) => database.prepare(select).all(host.HOST_ACTOR, host.DEAD_TABLE));
-  return new Map(rows.map(({ audience, count }) => [String(audience), Number(count)]));
+  return withSnapshot(store, countLettersByAudience);
 }
 
 function parseStored({ value }: StoredWrite): Json {

@@ -1,9 +1,16 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { openDatabase } from '../../src/features/fleet/cluster/client.ts';
+import { watchEvictions } from '../../src/features/fleet/cluster/evicted-letters.ts';
 import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.ts';
 import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
-import { migrate, migrateHistory } from '../../src/runtime/postgres/index.ts';
+import {
+  countLettersByAudience,
+  migrate,
+  migrateHistory,
+  migrateStore,
+  readOldestLetters,
+} from '../../src/runtime/postgres/index.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
@@ -42,6 +49,48 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await removeNode(database, 'shop', 's');
     await expect(writeOld(undefined)).rejects.toThrow(REFUSED);
     expect(enabled(await cluster.join('shop'))).toEqual(FEATURES);
+  });
+
+  it('lists the dead letters that any node writes, warns before the cap of 0.3.0, and reports its evictions', async () => {
+    const { cluster, database, writeOld } = await setUp();
+    await writeOld(undefined);
+    const [node, reports] = [await cluster.join('shop'), []];
+    await migrateStore(database);
+    const [{ id }] = await database.query(
+      "INSERT INTO skein.host (realm, host, name, ledger_root) VALUES ('flow', 'h', 'shop', '') RETURNING id",
+    );
+    const head = { id, name: 'shop', database, length: 0 };
+    const check = watchEvictions(
+      { nodes: () => node.nodes(), cipher: async () => null, report: (...report) => reports.push(report) },
+      async () => [head],
+    );
+    await database.query(
+      `INSERT INTO skein.record SELECT $1, 'host', 'dead', ('own/' || n)::bytea, 1, '{"at":' || 5000 - n || ',"audience":"a"}'
+       FROM generate_series(1, 3001) n`,
+      [id],
+    );
+    await database.query("DELETE FROM skein.record WHERE key = 'own/3001'");
+    const listing = async () => [
+      await readOldestLetters(database, id, { at: 0, key: '' }, 2),
+      await countLettersByAudience(database, id),
+    ];
+    const expected = [[3000, 2999].map((n) => ({ at: 5000 - n, key: `own/${n}` })), new Map([['a', 3000]])];
+    expect(await listing()).toEqual(expected);
+    await check();
+    const body = '{"detail":"evicted to make space for newer dead letters","letter":"own/3001","reason":"overloaded"}';
+    await database.query("INSERT INTO skein.ledger_entry VALUES ($1, 0, '\\x0103', '', $2, '', '')", [id, Buffer.from(body)]);
+    head.length = 1;
+    await removeNode(database, 'shop', 's');
+    await until(() => enabled(node).length > 0);
+    await check();
+    await check();
+    expect(reports).toEqual([
+      ['warn', expect.stringContaining('shop has 3000 dead letters or more')],
+      ['error', expect.stringContaining('dead letters of shop were lost (1)')],
+    ]);
+    // A database that no upgraded node has opened yet.
+    await database.query('DROP TABLE skein.letter_order');
+    expect(await listing()).toEqual(expected);
   });
 
   it('compresses the journal only when the last earlier node has left', async () => {

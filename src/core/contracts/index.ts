@@ -21,6 +21,7 @@ export {
   DEAD_INDEX_TABLE,
   type DeadIndexState,
   LETTERS_PAGE,
+  firstLetterPage,
   type MessageRoute,
   type DeadLetter,
   findFutileRetry,

@@ -42,6 +42,8 @@ export interface HostActorParts {
   readonly delivery: Delivery;
   readonly dedupe: Dedupe;
   readonly nextId: () => Id;
+  /** Lets an actor delete what it keeps for a dropped letter. */
+  readonly discard: (actor: string, message: host.MessageRoute, now: Millis, batch: Batch) => void;
   /** Reports halt requests and breaches to the code that decides on halts. */
   readonly observe: ((seen: Observed) => void) | undefined;
   /** Returns the latest ledger entry for a dead letter. Comparing the two shows whether the letter was modified in the store. */
@@ -102,6 +104,8 @@ export class HostActor {
     batch.audit({ kind: 'decision', body }, this.#parts.nextId(), host.letterMessageId(letter) ?? envelope.id, now);
     if (!isDrop) return this.retry(letter, from, now, batch);
     letters.remove(key, batch);
+    const route = host.letterRoute(letter);
+    if (route !== null) this.#parts.discard(letter.room, route, now, batch);
     // Clears the timer's failures, or a later timer with this key would be dropped silently.
     if (letter.kind === 'timer') this.#parts.readmit(letterTimerKey(letter), now);
     return null;

@@ -123,6 +123,7 @@ export class Incarnation {
         failures.allowOneMore(messageName(message.envelope), options.clock.now());
         this.urgent.push(message);
       },
+      discard: (actor, message, now, batch) => this.#discard(actor, message, now, batch),
       readmit: (key, now) => failures.allowOneMore(`timer ${key}`, now),
       // A dead letter names a timer as `<actor>/<key>`, whereas `Timers` separates the two with a NUL.
       fire: (key, now) => this.timers.arm(key.replace('/', '\u0000'), now),
@@ -140,6 +141,7 @@ export class Incarnation {
       read: (query, onRecords) => this.cold.request(query, onRecords),
       retry: (letter, now, batch) => this.hostActor.retry(letter, letter.retryFrom, now, batch),
       prefetch: (actor, message) => this.#prefetch(actor, message),
+      discard: (actor, message, now, batch) => this.#discard(actor, message, now, batch),
     });
   }
 
@@ -285,6 +287,11 @@ export class Incarnation {
       this.cold.request(query, { key, query, causation: null });
     }
     return reads.length > 0;
+  }
+
+  #discard(room: string, { id }: own.MessageRoute, now: Millis, batch: Batch): void {
+    const request = this.actors.get(room)?.room.discardRequest?.(id);
+    if (request !== undefined) this.feed(room, { kind: 'local', requests: [request] }, null, now, batch);
   }
 
   #requestReads(batch: Batch): void {

@@ -19,6 +19,8 @@ interface RecoveryParts {
   retry(letter: host.DeadLetter, now: Millis, batch: Batch): void;
   /** Requests the records that an actor needs for a message. Returns false if it needs none. */
   prefetch(actor: string, message: host.MessageRoute): boolean;
+  /** Lets an actor delete what it keeps for a dropped letter. */
+  discard(actor: string, message: host.MessageRoute, now: Millis, batch: Batch): void;
 }
 
 export class LetterRecovery {
@@ -84,14 +86,18 @@ export class LetterRecovery {
     });
   }
 
-  /** Deletes the letters once more, so that whoever observes the commits sees it while the actors have their records in memory. */
+  /** Completes each drop in a turn in which its actor has the letter's records in memory. */
   #dropNext(drops: readonly Drop[] = this.#drops.splice(0, PAGE)): void {
     if (drops.length === 0) return;
-    const waiting = new Set(drops.filter(({ room, message }) => this.#parts.prefetch(room, message)));
-    // Reads are answered in order, so this empty one waits for those above.
-    this.#parts.read({ ...LETTERS, keys: [] }, (_records, _now, batch) => {
-      for (const drop of drops) if (!waiting.has(drop)) this.#parts.letters.remove(drop.key, batch);
-      this.#dropNext(waiting.size > 0 ? [...waiting] : undefined);
+    // Reads are answered in order, so this empty one waits for the prefetches of the previous round.
+    this.#parts.read({ ...LETTERS, keys: [] }, (_records, now, batch) => {
+      const waiting = drops.filter((drop) => {
+        if (this.#parts.prefetch(drop.room, drop.message)) return true;
+        this.#parts.letters.remove(drop.key, batch);
+        this.#parts.discard(drop.room, drop.message, now, batch);
+        return false;
+      });
+      this.#dropNext(waiting.length > 0 ? waiting : undefined);
     });
   }
 }

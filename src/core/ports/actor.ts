@@ -219,6 +219,11 @@ export interface Actor<I = ActorInput, Q = unknown, A = unknown> {
     message: Pick<Envelope, 'id' | 'type' | 'audience' | 'correlation'> & { readonly data?: unknown },
   ): readonly { readonly key: string; readonly table: string; readonly prefix: string }[];
   /**
+   * The request that makes the actor delete what it keeps for the dead letter of this message. The host passes it as a `local` input
+   * in the commit that drops the letter, while the prefetched records are still in memory.
+   */
+  discardRequest?(message: Id): { readonly key: string };
+  /**
    * Set if each of this actor's activities begins new work, so that none of them starts under `skein freeze`. By default,
    * activities count as continuing work that was already accepted, which a freeze allows.
    */

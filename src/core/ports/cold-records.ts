@@ -54,6 +54,18 @@ export interface ColdActor<Q = unknown, A = unknown> extends Actor<ColdActorInpu
   handle(input: ColdActorInput, ctx: Context, out: ColdEffects): void;
 }
 
+/** A dead letter's place in the order of age. */
+export interface LetterPosition {
+  readonly at: number;
+  readonly key: string;
+}
+
+export interface LetterTally {
+  readonly count: number;
+  /** Changes when a letter is added, removed, failed again or marked for a retry. */
+  readonly version: string;
+}
+
 /** Why a query is invalid, or null. */
 export function queryProblem(query: RecordQuery): string | null {
   if (typeof query !== 'object' || query === null || !isKey(query.table)) return 'a record query needs a `table`';

@@ -92,3 +92,4 @@ export {
   unpackTrace,
 } from './trace-context.ts';
 export { ForgeError } from './forge-error.ts';
+export type { LetterPosition, LetterTally } from './cold-records.ts';

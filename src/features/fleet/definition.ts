@@ -119,6 +119,7 @@ export function fleet(options: FleetOptions): FleetDefinition {
     [FLEET_BRAND]: true,
     // A function, so that logging the definition prints no key.
     memoryOptions: () => ({ ...toMemoryOptions(memory, embeddings), ...(retention && { retention }) }),
+    expiresOutputs: shared.keepOutputs === undefined,
     hasBudget: shared.budget !== undefined,
     compose: (services) => composeFleet({ ...parts, shared }, services),
     open: async (openOptions = {}) => (await import('./open.ts')).startFleet(definition, openOptions),

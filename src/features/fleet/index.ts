@@ -15,6 +15,7 @@ export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/opt
 export { fleet } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
 export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
+export { openFlow } from './retention/open-flow.ts';
 export { aFleetName, partitionDirectory } from './names.ts';
 export { type Caller, fleetMemories } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';

@@ -97,6 +97,8 @@ export interface FleetDefinition<C extends Contract = Contract> {
   /** @internal How long history is kept. */
   readonly retention: Retention | undefined;
   readonly idleStateMs: number | undefined;
+  /** @internal Whether a retention applies to outputs. `keepOutputs` takes its place. */
+  readonly expiresOutputs: boolean;
   /** @internal The fleet's own Cedar rules. */
   readonly policy: FleetOptions['policy'];
   /** @internal Whether the fleet as a whole has a budget. */

@@ -74,7 +74,7 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
   readonly slo?: { readonly p95: number; readonly until: Contract };
   /** Pauses all agents once they have together reported this much with `spend`. Default: no limit. */
   readonly budget?: Budget;
-  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000. */
+  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000, and with `retention` only those of its period. */
   readonly keepOutputs?: number;
   /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
   readonly keepResultsMs?: number;
@@ -181,8 +181,8 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /**
-   * One page of 100 dead letters, in the order of their keys. For the next page, pass the last `key` as `after`. A shorter page is
-   * the last one.
+   * One page of dead letters, in the order of their keys: at most 100, and about 1 MiB. For the next page, pass the last `key` as
+   * `after`, until a page is empty.
    */
   deadLetters(after?: string): Promise<readonly own.DeadLetter[]>;
   /**

@@ -9,7 +9,6 @@ export {
   type FlowOutput,
   GiveUp,
   NonRetryableError,
-  openFlow,
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAgent } from './agent.ts';

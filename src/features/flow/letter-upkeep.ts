@@ -1,6 +1,7 @@
 /**
  * The flow actor retains a dead letter's progress and step log, so that a retry can continue from them. This watches the commits,
- * and tells the actor when a dead letter no longer exists, and when to move retained records out of memory.
+ * and tells the actor when a dead letter no longer exists, and when to move retained records out of memory. A drop does not
+ * depend on this, because the host tells the actor in the same commit (`discardRequest`).
  */
 import { DEAD_TABLE, HOST_ACTOR } from '../../core/contracts/host.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';

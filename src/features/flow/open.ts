@@ -67,24 +67,7 @@ const HOST_RULES: OptionRules<Omit<FlowOptions, keyof FlowDefinition>> = {
   onFailed: is.function,
 };
 
-/**
- * Opens a durable flow of agents, and resumes any messages that an earlier process left unfinished.
- *
- * @throws CannotStart if the agents' inputs and outputs do not connect, and in the same cases as `openHost`.
- * @throws InvalidOptionError if an option is unknown or invalid.
- * @example
- * const flow = await openFlow({ name: 'shop', home: '.skein', inputs: [Order], outputs: [Invoice], agents: [bill] });
- * await flow.send(Order, { customer: 'acme', cents: 1200 }, 'order-1');
- * await flow.settled();
- * await flow.close();
- */
-export function openFlow<const O extends readonly Contract[] = readonly Contract[]>(
-  options: FlowOptions<O>,
-): Promise<Flow<NoInfer<O[number]>>> {
-  return openFlowWith(options, {});
-}
-
-/** `openFlow` with what `fleet()` adds. */
+/** Opens a flow for `openFlow`, or with the `internals` that `fleet()` adds. */
 export async function openFlowWith<O extends readonly Contract[]>(
   given: FlowOptions<O>,
   internals: FlowInternals & HostInternals,

@@ -8,6 +8,8 @@ import { queryHostRecords, retryOrDropLetters } from '../../platform/dead-letter
 import { listHosts } from '../../platform/stored-hosts.ts';
 import { unwrap } from '../../platform/problem.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
+import { readOldestLetters, tallyLetters } from '../../runtime/embedded/store/letter-order.ts';
+import { withSnapshot } from '../../runtime/embedded/store/reading.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
 import { FLOW_HOST, requireHost } from '../host-names.ts';
 import { hostStore } from '../ledger/verify-all.ts';
@@ -87,6 +89,8 @@ function letterStore(home: string, host: string, store: string): LetterStore {
     fleet,
     // The read blocks, so a server handles other requests between two pages.
     read: (query) => nextTurn().then(() => queryHostRecords(store, query)),
+    oldest: async (after, limit) => withSnapshot(store, (database) => readOldestLetters(database, after, limit)),
+    tally: async () => withSnapshot(store, tallyLetters),
     load: async (stored) =>
       (await import('../../features/flow/payloads.ts')).readPayloadSync(join(dirname(store), 'blobs'), stored),
     source: async () =>

@@ -23,6 +23,7 @@ import { clusterSource, readOutline } from '../../features/fleet/inspect/source.
 import { approvingSigners } from '../../features/flow/approval-signature.ts';
 import { loadPayload } from '../../features/flow/payloads.ts';
 import { failure } from '../../platform/problem.ts';
+import { readOldestLetters, tallyLetters } from '../../runtime/postgres/letter-order.ts';
 import type { LetterQuery, LetterStore, LetterStores } from '../dead-letters.ts';
 import type { FlowLogs, Flows, StoredFleet } from '../deployment.ts';
 import { FLOW_HOST } from '../host-names.ts';
@@ -97,6 +98,8 @@ export async function openLetters(link: ClusterClient, { host, isWord }: LetterQ
     host: FLOW_HOST + partition.name,
     fleet,
     read: (query) => queryHostRecords(link, partition, query),
+    oldest: (after, limit) => readOldestLetters(partition.database, partition.id, after, limit),
+    tally: () => tallyLetters(partition.database, partition.id),
     load: async (stored) => loadPayload(await storedBlobs(link, partition), stored, 'the message'),
     source: () => clusterSource(link),
     settle: (keys, action, how) =>

@@ -123,6 +123,7 @@ export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './s
 export { LedgerPruning } from './store/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';
 export {
+  pruneInRounds,
   RETENTION_RULES,
   retentionRule,
   pruneIntervalMs,
@@ -133,6 +134,7 @@ export {
   hostPruner,
   keepExpiring,
 } from './store/retention.ts';
+export { countLettersByAudience, readOldestLetters, tallyLetters } from './store/letter-order.ts';
 export { haltCrypto } from './halt/register.ts';
 export { fromHistory, SqliteHistory, onPruneThread, rowsToCommits } from './store/history.ts';
 export { type SweptBlobs, blobNamesIn } from './store/prune-blobs.ts';

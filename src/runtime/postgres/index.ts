@@ -5,6 +5,7 @@ export { migrate } from './migrate.ts';
 export { postgresBackend } from './backend.ts';
 export { retryDuringOutage } from './outage.ts';
 export { readLedger, readRecords } from './records.ts';
+export { countLettersByAudience, readOldestLetters, tallyLetters } from './letter-order.ts';
 export { PostgresStore } from './store.ts';
 export { migrateStore } from './store-tables.ts';
 export { postgresBlobs } from './blobs.ts';

@@ -3,6 +3,7 @@
  * is the views.
  */
 import type { Database, Queryable } from './database.ts';
+import { migrateLetterOrder } from './letter-order.ts';
 import { migrate } from './migrate.ts';
 
 // There are no foreign keys, because each would cost a lookup per row. Keys are bytes, because `text` cannot contain U+0000.
@@ -36,6 +37,7 @@ const STEPS = [
   )`,
 ];
 
-export function migrateStore(database: Database, within?: Queryable): Promise<void> {
-  return migrate(database, 'store', STEPS, within);
+export async function migrateStore(database: Database, within?: Queryable): Promise<void> {
+  await migrate(database, 'store', STEPS, within);
+  await migrateLetterOrder(database, within);
 }

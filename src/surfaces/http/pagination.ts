@@ -35,7 +35,7 @@ interface PageQuery {
 }
 
 type Key = readonly (string | number)[];
-const Key = Type.Array(Type.Union([Type.String(), Type.Number()]));
+export const SortKey = Type.Array(Type.Union([Type.String(), Type.Number()]));
 
 /**
  * Returns one page of a list that is in memory. The items are sorted ascending by `sortKey`, which must be unique, such as
@@ -57,7 +57,7 @@ export class PageCollector<T> {
   #first: { readonly item: T; readonly key: Key }[] = [];
 
   constructor({ cursor, limit = PAGE_SIZE }: PageQuery, sortKey: (item: T) => Key) {
-    [this.#after, this.#limit, this.#sortKey] = [decodeCursor(cursor, Key), limit, sortKey];
+    [this.#after, this.#limit, this.#sortKey] = [decodeCursor(cursor, SortKey), limit, sortKey];
   }
 
   add(item: T): void {

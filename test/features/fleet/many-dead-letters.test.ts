@@ -1,14 +1,16 @@
 // More dead letters than stay in memory: none is lost, and each continues at its failed step.
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
+import { DropDead } from '../../../src/core/contracts/host.ts';
 import { INVALID_RECORDS_MAX } from '../../../src/core/host/letter-index.ts';
 import { InvalidRecord } from '../../../src/features/fleet/compose.ts';
 import { HOT_INPUTS_MAX } from '../../../src/features/flow/core/index.ts';
 import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/index.ts';
 import { countByAudience, queryHostRecords, retryOrDropLetters } from '../../../src/platform/dead-letters.ts';
 import { readStore } from '../../../src/runtime/embedded/store/reading.ts';
+import { cli } from './erasure.ts';
 import { openPartitions } from './partition/partitions.ts';
 import { newHome, opened } from './running-fleets.ts';
 
@@ -57,8 +59,8 @@ async function sendMany(app, count, send) {
 }
 
 async function allLetters(app) {
-  const all = [...(await app.deadLetters())];
-  for (let full = 100; all.length === full; full += 100) all.push(...(await app.deadLetters(all.at(-1).key)));
+  const all = [];
+  for (let page = await app.deadLetters(); page.length > 0; page = await app.deadLetters(page.at(-1).key)) all.push(...page);
   return all;
 }
 
@@ -87,6 +89,8 @@ describe('dead letters whose progress has left memory', { timeout: 600_000 }, ()
     const letters = await allLetters(app);
     expect(new Set(letters.map(({ key }) => key)).size).toBe(FILLER + 8);
     expect([...countByAudience(store).values()].toSorted((a, b) => a - b)).toEqual([1, FILLER + 7]);
+    const listed = JSON.parse((await cli({ flags: ['--home', home] }, 'dlq', '--json')).out).letters;
+    expect(listed.map(({ key }) => key)).toEqual(letters.toSorted((a, b) => a.at - b.at).map(({ key }) => key));
     // The results of all fillers expire, but not that of the child, which its parent will ask for.
     await until(() => keys('result').length <= 1);
     expect(keys('result')).toHaveLength(1);
@@ -129,6 +133,39 @@ describe('dead letters whose progress has left memory', { timeout: 600_000 }, ()
     await app.settled();
     expect([await app.result(id), state.log]).toEqual(['done', ['pack', `ship ${app.keyIn(0)}`]]);
     expect(await allLetters(app)).toHaveLength(2 * FILLER + 200);
+  });
+});
+
+describe('a page of dead letters', () => {
+  it.each([1, 2])('ends at 1 MiB, and skips no letter of %i partitions', async (count) => {
+    const { definition } = shop();
+    const app = count === 1 ? await opened(definition, { home: newHome() }) : await openPartitions(definition, { count });
+    await sendMany(app, 99, (i) => app.send(Job, { key: `filler ${i}`, part: '"'.repeat(3500) }));
+    const page = await app.deadLetters();
+    expect(page.length).toBeLessThan(99);
+    expect(JSON.stringify(page.slice(0, -1)).length).toBeLessThan(2 ** 20 + 100);
+    expect(new Set((await allLetters(app)).map(({ key }) => key)).size).toBe(99);
+  });
+});
+
+describe('a drop', { timeout: 600_000 }, () => {
+  it('deletes the progress although a move out of memory follows at once', async () => {
+    const [home, { definition }] = [newHome(), shop()];
+    const app = await opened(definition, { home });
+    const id = await fail(app, { key: 'dropped' });
+    const key = letterOf(await app.deadLetters(), id);
+    // Enough to exceed what stays in memory, and too few for the fleet to start a move by itself.
+    await sendMany(app, HOT_INPUTS_MAX + 10, (i) => app.send(Job, { key: `filler ${i}` }));
+    const { keys } = storeOf(home);
+    await Promise.all([
+      app.host.say(DropDead, { key }, { priority: 0 }),
+      ...Array.from({ length: 20 }, async (_, turns) => {
+        for (let turn = 0; turn < turns; turn++) await nextTurn();
+        if (turns > 0) await app.host.submit('flow', [{ do: 'offload', key: '', run: 0 }]);
+      }),
+    ]);
+    expect(keys('retained-cold').length).toBeGreaterThan(0);
+    expect(['step', 'retained', 'retained-cold', 'retained-cold-key'].flatMap((table) => keys(table, id))).toEqual([]);
   });
 });
 

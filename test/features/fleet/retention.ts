@@ -32,7 +32,7 @@ const visit = (app, who, how = 'count') => app.call(Visit, { who, how });
 export function retentionTests(newPlace) {
   it('no table grows with the messages and users, and a saved checkpoint still verifies', async () => {
     const place = await newPlace();
-    const app = await place.open(shop({ maxAgeMs: 1000, idleStateMs: 1000 }, { keepResultsMs: 1000, keepOutputs: 1 }));
+    const app = await place.open(shop({ maxAgeMs: 1000, idleStateMs: 1000 }, { keepResultsMs: 1000 }));
     const saved = join(newHome(), 'checkpoint');
     const round = async (name, count) => {
       await Promise.all(
@@ -53,7 +53,7 @@ export function retentionTests(newPlace) {
       const rows = await place.rows();
       expect(rows['record flow/outline']).toBeGreaterThan(0);
       expect(Object.entries(rows).filter(([, count]) => count > 100)).toEqual([]);
-      for (const table of ['state', 'state-use', 'result', 'view', 'key-budget'])
+      for (const table of ['output', 'state', 'state-use', 'result', 'view', 'key-budget'])
         expect(rows[`record flow/${table}`], table).toBeUndefined();
       expect(rows['record flow/user']).toBeLessThan(10);
     });
@@ -82,6 +82,18 @@ export function retentionTests(newPlace) {
     );
     expect(await app.forgetUser('idle')).toMatchObject({ unreached: [] });
     expect(await place.journal()).not.toContain('idle\\"');
+    await expectVerified(place);
+  });
+
+  it.each([[{ keepHashes: true }], [{}]])('the entry that ends an erasure is never pruned, with %j', async (more) => {
+    const place = await newPlace();
+    const app = await place.open(shop({ maxAgeMs: 1000, ...more }));
+    await visit(app, 'ann');
+    await app.forgetUser('ann');
+    await visit(app, 'bob');
+    const count = async (text) => (await place.ledger()).filter((body) => body.includes(text)).length;
+    await eventually(async () => expect(await count('"agent":"desk"')).toBe(0));
+    expect(await count('"complete":true,"forgot"')).toBe(1);
     await expectVerified(place);
   });
 

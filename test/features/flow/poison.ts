@@ -2,7 +2,8 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { agent, openFlow } from '../../../src/features/flow/open.ts';
+import { openFlow } from '../../../src/features/fleet/retention/open-flow.ts';
+import { agent } from '../../../src/features/flow/open.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 
 const home = process.argv[2]!;

@@ -63,6 +63,23 @@ async function moment() {
   return now;
 }
 
+it('with a retention, deletes old outputs and sweeps the user index, but keeps the outputs that keepOutputs asks for', async () => {
+  const Visit = defineContract('visit', Type.Object({ who: Type.String() }), { user: 'who' });
+  const desk = agent('desk', { offers: [Visit], outputs: [Invoice] }, (_, ctx) => ctx.emit(Invoice, { cents: 1 }));
+  const options = { inputs: [Visit], agents: [desk], retention: { maxAgeMs: 1000 }, keepResultsMs: 1000 };
+  const links = () => flow.host.read('flow', { table: 'user', prefix: 'user/', limit: 10 });
+  const eventually = (check) => vi.waitFor(check, { timeout: 60_000, interval: 200 });
+  await open({ ...options, keepOutputs: 5 });
+  await flow.call(Visit, { who: 'ann' });
+  expect(await links()).not.toEqual([]);
+  await eventually(async () => expect(await flow.host.read('flow', { table: 'user', keys: ['swept'] })).toHaveLength(1));
+  expect(await flow.host.read('flow', { table: 'user', keys: ['output-marks'] })).toEqual([]);
+  expect(await flow.outputs()).toHaveLength(1);
+  await close();
+  await open(options);
+  await eventually(async () => expect([await flow.outputs(), await links()]).toEqual([[], []]));
+}, 180_000);
+
 const places = () => repositoryPlaces(home, process.env, home);
 const store = () => findLedgerStores(places(), []).stores.get('host/flow/shop')!;
 const prune = async (before: number, dryRun = false) => (await pruneHosts({ home, host: 'shop', before, dryRun })).value[0];

@@ -141,6 +141,21 @@ test('with named operators, the server can halt, but no role lets it approve or 
   expect(state.handled).not.toContain('held');
 });
 
+test('dead letters are paged oldest first and counted, in their own list and in the inbox', async () => {
+  state.isBroken = true;
+  for (let n = 0; n < 7; n++) await order(n, 'fails');
+  await api.fleets[0].settled();
+  state.isBroken = false;
+  const letters = (await api.fleets[0].deadLetters()).toSorted((a, b) => a.at - b.at).map(({ key }) => key);
+  await expect.poll(async () => (await api.get('/inbox?limit=1')).body.counts['dead-letter']).toBe(letters.length);
+  for (const path of ['/dead-letters?limit=3', '/inbox?kind=dead-letter&limit=3']) {
+    const pages = [(await api.get(path)).body];
+    while (pages.at(-1).next !== null) pages.push((await api.get(`${path}&cursor=${pages.at(-1).next}`)).body);
+    expect(pages[0].items).toHaveLength(3);
+    expect(pages.flatMap(({ items }) => items.map((one) => (one.item ?? one).key))).toEqual(letters);
+  }
+});
+
 test('many requests share one read of a source, an action causes another, and a failure is not an empty list', async () => {
   let reads = 0;
   const source = new CachedSource('the tray', 3_600_000, async (_, reading) => {

@@ -8,11 +8,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/index.ts';
-import { pruneIntervalMs, type Retention } from '../../../runtime/embedded/store/retention.ts';
+import { pruneInRounds, pruneIntervalMs, type Retention } from '../../../runtime/embedded/store/retention.ts';
 import { readWitness } from '../../../runtime/embedded/store/witness.ts';
 import { type FleetStores, type LocatedHead, locatedHeads } from '../../../runtime/postgres/fleet-stores.ts';
 import { indexHistory } from '../../../runtime/postgres/history-index.ts';
-import { inSnapshot, type LedgerHead } from '../../../runtime/postgres/history-rows.ts';
+import { inSnapshot, type LedgerHead, readLedgerHead } from '../../../runtime/postgres/history-rows.ts';
 import { migrateHistory } from '../../../runtime/postgres/history-tables.ts';
 import { applyPrunings, planPrune } from '../../../runtime/postgres/prune.ts';
 import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
@@ -21,6 +21,7 @@ import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
 import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
 import { clusterPartition } from '../inspect/source.ts';
 import { indexInBackground } from '../search/indexer.ts';
+import { watchEvictions } from './evicted-letters.ts';
 import { expireClaims } from './memory-claims.ts';
 import { everyNodeSupports } from './roster.ts';
 import { encryptStoredRows } from './security/encrypt-stored.ts';
@@ -81,14 +82,22 @@ export async function startHistory(
     const isUpgraded = everyNodeSupports({ nodes: await node.nodes() }, 'subtree-roots');
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
     const all = await heads();
-    for (const head of all.filter(isHeld)) {
-      const { database } = head;
-      const { record, entries, commits } = await inSnapshot(database, (snapshot) =>
-        planPrune(snapshot, head, before, isUpgraded && !keepHashes),
-      );
-      if (entries + commits > 0)
-        await pruneThroughOwner(database, head, record, (request) => node.ask({ host: head.name }, request, { signal }), signal);
-    }
+    for (const held of all.filter(isHeld))
+      await pruneInRounds(async () => {
+        const { database } = held;
+        // Each round needs the ledger's current length.
+        const head = { ...held, length: (await readLedgerHead(database, held))!.length };
+        const plan = await inSnapshot(database, (snapshot) => planPrune(snapshot, head, before, isUpgraded && !keepHashes));
+        if (plan.entries + plan.commits > 0)
+          await pruneThroughOwner(
+            database,
+            head,
+            plan.record,
+            (request) => node.ask({ host: head.name }, request, { signal }),
+            signal,
+          );
+        return plan;
+      });
     for (const [database, [first]] of Map.groupBy(all, (head) => head.database))
       if (isHeld(first!)) {
         await sweepBlobs(database, { fleet: fleet.name, before, keys: node, signal });
@@ -128,6 +137,7 @@ export async function startHistory(
   const others = [
     repeat('indexing the history', fleet.leaseMs, indexLedgers),
     repeat('indexing the messages', fleet.leaseMs, indexMessages),
+    repeat('checking for evicted dead letters', fleet.leaseMs, watchEvictions(node, heads)),
   ];
   if (cipher !== null) others.push(repeat('encrypting the stored rows', fleet.leaseMs, encryptRows));
   if (retention !== undefined)

@@ -1,4 +1,4 @@
-/** A number that takes I/O to measure. It is measured when somebody reads it, so it has no timer of its own. */
+/** A number that takes I/O to measure. It is measured when it is read, so it has no timer of its own. */
 
 const READ_AGE_MS = 1_000;
 const PEEK_AGE_MS = 30_000;

@@ -1,10 +1,11 @@
-/** Periodically deletes the records that a fleet's `retention` makes unnecessary: idle states, and entries of the user index. */
+/** Periodically deletes the records that a fleet's `retention` makes unnecessary: old outputs, idle states, and entries of the user index. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { pruneIntervalMs } from '../../../runtime/embedded/store/retention.ts';
 import { FLOW_ACTOR, SWEPT_KEY, USER_TABLE } from '../../flow/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import { expireIdleStates } from './idle-states.ts';
+import { expireOutputs } from './outputs.ts';
 import type { ExpiringPartition } from './partition.ts';
 import { sweepUserIndex } from './user-index.ts';
 
@@ -21,10 +22,10 @@ export interface ExpiryContext {
 
 /** Returns a function that stops it, and resolves once nothing is being read. */
 export function keepRecordsExpiring(
-  definition: FleetDefinition,
+  definition: Pick<FleetDefinition, 'retention' | 'idleStateMs' | 'expiresOutputs' | 'agents'>,
   { partitions, warn, stopping }: ExpiryContext,
 ): () => Promise<void> {
-  const { retention, idleStateMs, agents } = definition;
+  const { retention, idleStateMs, expiresOutputs, agents } = definition;
   const closed = new AbortController();
   const signal = AbortSignal.any([stopping, closed.signal]);
   const repeat = async (
@@ -54,6 +55,9 @@ export function keepRecordsExpiring(
   const loops: Promise<void>[] = [];
   if (retention !== undefined)
     loops.push(repeat('pruning the user index', retention.maxAgeMs, (all) => sweepIfDue(all, retention.maxAgeMs)));
+  // The first partition has the output log.
+  if (retention !== undefined && expiresOutputs)
+    loops.push(repeat('expiring outputs', retention.maxAgeMs, (all) => expireOutputs(all[0]!, retention.maxAgeMs)));
   if (idleStateMs !== undefined)
     loops.push(repeat('expiring idle states', idleStateMs, (all) => expireIdleStates(all, plans, idleStateMs, signal)));
   return async () => {

@@ -2,7 +2,7 @@
  * Implements `skein simulate fleet.ts`: sends the same inputs to a simulated fleet with and without faults, and reports where the
  * results differ.
  */
-import { type DeadLetter, LETTERS_PAGE } from '../../../core/contracts/host.ts';
+import type { DeadLetter } from '../../../core/contracts/host.ts';
 import { canonicalJson, type Json, seededRandom } from '../../../core/kernel/index.ts';
 import { type Contract, sampleDocuments } from '../../../core/protocol/index.ts';
 import { findAmbiguity, offerersByType } from '../../flow/core/plan.ts';
@@ -147,8 +147,8 @@ function without(all: readonly string[], removed: readonly string[]): string[] {
 }
 
 async function allLetters(app: { deadLetters(after?: string): Promise<readonly DeadLetter[]> }): Promise<DeadLetter[]> {
-  const all = [...(await app.deadLetters())];
+  const all: DeadLetter[] = [];
   // oxlint-disable-next-line no-await-in-loop -- page by page
-  for (let full = LETTERS_PAGE; all.length === full; full += LETTERS_PAGE) all.push(...(await app.deadLetters(all.at(-1)!.key)));
+  for (let page = await app.deadLetters(); page.length > 0; page = await app.deadLetters(page.at(-1)!.key)) all.push(...page);
   return all;
 }

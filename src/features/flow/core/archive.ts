@@ -91,6 +91,8 @@ export class Archive {
   #range = NO_OUTPUTS;
   /** Later outputs are not deleted. It is not stored, because the fleet may have other sinks after a restart. */
   #released: number;
+  /** The last output that is older than the retention period. */
+  #aged = 0;
   /** Whether the expiry timer or its read is pending. It starts as true, because the actor sets the timer when it loads. */
   #isSweeping = true;
 
@@ -124,6 +126,11 @@ export class Archive {
 
   releaseOutputs(through: number, now: Millis, out: ColdEffects): void {
     this.#released = through;
+    this.trimReleased(now, out);
+  }
+
+  expireOutputs(through: number, now: Millis, out: ColdEffects): void {
+    this.#aged = Math.min(through, this.#range.last);
     this.trimReleased(now, out);
   }
 
@@ -218,7 +225,7 @@ export class Archive {
   }
 
   #lastExpired(last: number): number {
-    return Math.min(last - this.#keepOutputs, this.#released);
+    return Math.min(Math.max(last - this.#keepOutputs, this.#aged), this.#released);
   }
 
   #trim(last: number, out: ColdEffects): void {

@@ -10,6 +10,8 @@ export interface ExpiryRequest {
    * search finds none either. Otherwise it is `used` again, as it is whenever the flow writes it.
    */
   readonly index?: { readonly keys: readonly string[]; readonly become: 'unused' | 'used' | 'deleted' };
+  /** The outputs up to the number `through` have expired. `marks` is stored for the next request. */
+  readonly outputs?: { readonly through: number; readonly marks: readonly (readonly [at: number, last: number])[] };
   /** Records that a search of the user index has ended. */
   readonly isSwept?: true;
 }

@@ -1,5 +1,5 @@
 /**
- * The flow actor's part in a fleet's retention: it deletes idle states, and the entries of the user index that lead to no data.
+ * The flow actor's part in a fleet's retention: it deletes old outputs, idle states, and the entries of the user index that lead to no data.
  * The fleet finds the candidates outside the actor. Before it deletes one, the actor reads its record again. That read reflects
  * every write so far, so no message can come between the check and the deletion.
  */
@@ -15,6 +15,8 @@ import type { Workload } from './workload.ts';
 export const EXPIRE_READ = '#expire ';
 /** The key in the user index whose value is the time at which its last search ended. */
 export const SWEPT_KEY = 'swept';
+/** The key in the user index whose value is the `marks` of the last request to expire outputs. */
+export const OUTPUT_MARKS_KEY = 'output-marks';
 
 /** Whether a state can expire. Skein's own agents and those with `order: 'all'` have few states, and keep them. */
 export function isExpirable(owner: string): boolean {
@@ -54,7 +56,11 @@ export class Expiry {
   }
 
   handle(request: ExpiryRequest, now: Millis, out: ColdEffects): void {
-    const { idleStates = [], uses = [], index, isSwept } = request;
+    const { idleStates = [], uses = [], index, isSwept, outputs } = request;
+    if (outputs !== undefined) {
+      out.put(USER_TABLE, OUTPUT_MARKS_KEY, outputs.marks as unknown as Json);
+      this.#work.archive.expireOutputs(outputs.through, now, out);
+    }
     if (isSwept) out.put(USER_TABLE, SWEPT_KEY, now);
     const keys = index?.keys ?? [...uses, ...idleStates.map(([owner]) => stateUseKey(owner))];
     if (keys.length === 0) return;

@@ -234,6 +234,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
     return this.#work.coldRetained.prefetch(message);
   }
 
+  discardRequest(letter: string): Report {
+    return { do: 'discard', letter, key: '', run: 0 };
+  }
+
   query(question: FlowQuestion): FlowAnswer {
     const { lines, items, counters, approvals, archive, partition } = this.#work;
     switch (question.ask) {

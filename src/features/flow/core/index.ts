@@ -22,6 +22,8 @@ export {
 export {
   KEEP_OUTPUTS,
   OUTPUT_TABLE,
+  type OutputRange,
+  RANGE_TABLE,
   type OutputRelease,
   outputKey,
   RESULT_TABLE,
@@ -132,7 +134,7 @@ export {
   writersPrefix,
 } from './user-index.ts';
 export { userFromSession, withUser } from './users.ts';
-export { isExpirable, stateUseKey, SWEPT_KEY } from './expiry.ts';
+export { isExpirable, OUTPUT_MARKS_KEY, stateUseKey, SWEPT_KEY } from './expiry.ts';
 export type { ExpiryRequest } from './expiry-request.ts';
 export {
   PARTS_MAX,

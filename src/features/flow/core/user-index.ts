@@ -14,6 +14,7 @@
  *   signal/<type>/<field>        the field that names the user in a signal's contract; empty if it has none
  *   trace/<hash>/<kind>/<name>   where their data went outside their own messages; see `TraceKind`
  *   swept                        when a retention last searched for entries that lead to no data; those have the value false
+ *   output-marks                 for a retention: the number of the last output at a few points in time
  */
 import { canonicalJson, type Json, sha256Hex, splitScopedKey } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';

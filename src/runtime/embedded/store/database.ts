@@ -9,6 +9,7 @@ import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { HISTORY_TABLES } from './history-tables.ts';
+import { LETTER_INDEXES } from './letter-order.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
 /**
@@ -124,6 +125,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
     if (layout < 4) database.exec(HISTORY_TABLES);
     database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
+  database.exec(LETTER_INDEXES);
 }
 
 /** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */

@@ -3,14 +3,14 @@ import type { PrunePlan, PruneRecord } from '../../../core/ports/history.ts';
 import { erasedIndexes, LEDGER_KINDS } from '../../../core/protocol/ledger.ts';
 import { asBuffer } from './history-blocks.ts';
 import { addEntryKeys } from './history-index.ts';
-import { parsePruneRecord, Ranges } from './prune-record.ts';
+import { parsePruneRecord, type Range, Ranges } from './prune-record.ts';
 import type { StoredEntry } from './segment.ts';
 
 /**
  * The most ranges of entries that one pruning removes, so that its plan fits in one request to a running host. If there are more,
  * the shortest ranges are left for the next pruning.
  */
-const RANGES_MAX = 2000;
+export const RANGES_MAX = 2000;
 
 export interface LedgerStorage {
   /** Returns the disk space that pruning this entry frees. */
@@ -31,8 +31,8 @@ export class LedgerPruning {
    */
   readonly #counts = { keptOpen: 0, keptDamaged: 0, bytes: 0 };
   readonly #collapse: boolean;
-  /** When collapsing: the ranges of earlier prunings, and the indexes of the old entries that record them. */
-  readonly #recorded: PruneRecord['pruned'][] = [];
+  /** When collapsing: the ranges of earlier prunings by the index of their entries, and which of those entries are old. */
+  readonly #recorded = new Map<number, PruneRecord['pruned']>();
   readonly #oldRecords: number[] = [];
   /** When collapsing: the old entries whose bodies are gone, until the erasure that explains it is seen. */
   readonly #bodiless = new Set<number>();
@@ -57,7 +57,7 @@ export class LedgerPruning {
     if (isDamaged) this.#counts.keptDamaged += 1;
     else if (Number(asBuffer(entry.header).readBigUInt64BE(16)) >= this.#before) return false;
     else if (isNeededToVerify(entry)) this.#considerNeeded(entry);
-    else if (this.#collapse && this.#provesErasure(entry)) return true;
+    else if (this.#provesErasure(entry)) return true;
     else if (this.#storage.isMemory === true && mayProveMemoryErasure(entry)) return true;
     else if (this.#mentionsUnfinishedWork(entry)) this.#counts.keptOpen += 1;
     else {
@@ -75,29 +75,42 @@ export class LedgerPruning {
    */
   inherit({ index, header, body }: StoredEntry): boolean {
     const record = this.#collapse && header[1] === LEDGER_KINDS.erasure && body !== null ? parsePruneRecord(body, index) : null;
-    if (record !== null) this.#recorded.push(record.pruned);
+    if (record !== null) this.#recorded.set(index, record.pruned);
     return record !== null;
   }
 
   /** Returns the complete plan. `journal` is what the caller has planned to remove from the journal. */
   finish(journal: Pick<PrunePlan, 'commits' | 'bytes'>): PrunePlan {
     const own = new Ranges(this.#ranges.map(({ from, to }) => [from, to])).all;
-    const merged = new Ranges([...own, ...this.#recorded.flat(), ...this.#oldRecords.map((at) => [at, at + 1] as const)]).all;
+    const known = [...own, ...[...this.#recorded.values()].flat()];
+    const whole = new Ranges([...known, ...this.#oldRecords.map(only)]);
     // The entry of an earlier pruning can go only if this one repeats all of its ranges.
-    const isWhole = merged.length <= RANGES_MAX;
-    const added = isWhole
-      ? own
-      : own
-          .toSorted((a, b) => b[1] - b[0] - (a[1] - a[0]))
-          .slice(0, RANGES_MAX)
-          .toSorted((a, b) => a[0] - b[0]);
+    const pruned = whole.all.length <= RANGES_MAX ? whole : this.#choose(own, new Ranges(known));
+    const added = [...own, ...this.#oldRecords.map(only)].filter(([from]) => pruned.has(from));
     return {
-      record: { before: this.#before, pruned: isWhole ? merged : added, ...(this.#collapse && { collapse: true as const }) },
-      entries: added.reduce((sum, [from, to]) => sum + to - from, isWhole ? this.#oldRecords.length : 0),
+      record: { before: this.#before, pruned: pruned.all, ...(this.#collapse && { collapse: true as const }) },
+      entries: added.reduce((sum, [from, to]) => sum + to - from, 0),
       commits: journal.commits,
       ...this.#counts,
       bytes: Math.round(this.#counts.bytes + journal.bytes),
     };
+  }
+
+  /**
+   * Chooses at most `RANGES_MAX` ranges: first for the new entries (`own`), and then for as many old prunings as fit. Each range is
+   * widened to the one around it in `known`, so an old pruning needs fewer once the gaps between its ranges are pruned too.
+   */
+  #choose(own: readonly Range[], known: Ranges): Ranges {
+    const chosen = new Set<Range>();
+    for (const [from] of own.toSorted((a, b) => b[1] - b[0] - (a[1] - a[0])))
+      if (chosen.size < RANGES_MAX) chosen.add(known.around(from)!);
+    const old = this.#oldRecords.map((at) => [
+      only(at),
+      ...new Set(this.#recorded.get(at)!.map(([from]) => known.around(from)!)),
+    ]);
+    for (const ranges of old.toSorted((a, b) => a.length - b.length))
+      if (chosen.size + ranges.filter((one) => !chosen.has(one)).length <= RANGES_MAX) for (const one of ranges) chosen.add(one);
+    return new Ranges([...chosen]);
   }
 
   #considerNeeded(entry: StoredEntry): void {
@@ -114,7 +127,7 @@ export class LedgerPruning {
     if (entry.header[1] !== LEDGER_KINDS.decision) return false;
     const body = asBuffer((this.#storage.decrypt?.(entry) ?? entry).body!);
     return (
-      body.includes('"forgot":') && /,"complete":(?:true|false),"forgot":"[0-9a-f]+","messages":\d+\}$/.test(body.toString())
+      body.includes('"forgot":') && /[{,]"complete":(?:true|false),"forgot":"[0-9a-f]+","messages":\d+\}$/.test(body.toString())
     );
   }
 
@@ -125,6 +138,10 @@ export class LedgerPruning {
     addEntryKeys(header, body, keys);
     return [...keys].some((key) => this.#unfinishedKeys.has(key));
   }
+}
+
+function only(index: number): Range {
+  return [index, index + 1];
 }
 
 /** Whether it may be the entry that says who erased a memory, and why. A decision under a passphrase cannot be read here. */

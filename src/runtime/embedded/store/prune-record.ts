@@ -12,7 +12,7 @@ import { addIds, letterKey } from './history-index.ts';
 import { digestId } from './journal-parts.ts';
 import { type JournalRow, parseInputs } from './journal-rows.ts';
 
-type Range = PruneRecord['pruned'][number];
+export type Range = PruneRecord['pruned'][number];
 
 /** The tables whose records represent unfinished work. */
 export const OPEN_TABLES: readonly (readonly [room: string, table: string])[] = [
@@ -66,13 +66,19 @@ export class Ranges {
 
   /** Returns the lowest index at or after `index` that is not in the set. */
   firstOutside(index: number): number {
+    return this.around(index)?.[1] ?? index;
+  }
+
+  /** Returns the range that contains `index`. */
+  around(index: number): Range | undefined {
     let [low, high] = [0, this.#ranges.length];
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#ranges[middle]![0] <= index) low = middle + 1;
       else high = middle;
     }
-    return Math.max(index, this.#ranges[low - 1]?.[1] ?? 0);
+    const range = this.#ranges[low - 1];
+    return range !== undefined && index < range[1] ? range : undefined;
   }
 
   has(index: number): boolean {

@@ -17,6 +17,7 @@ import { readStoreStatus, withSnapshot } from './reading.ts';
 export const LIVE_BLOB_AGE_MS_MIN: number = 3_600_000;
 /** The bounds of the time between periodic prunings, and the delay before the first. */
 const INTERVAL_MS = { min: 1000, max: 3_600_000, first: 5000 } as const;
+const ROUNDS_MAX = 100;
 const POLL_MS = 50;
 const STALL_MS_MAX = 60_000;
 
@@ -131,6 +132,15 @@ export function pruneIntervalMs(maxAgeMs: number): number {
   return Math.min(Math.max(maxAgeMs / 10, INTERVAL_MS.min), INTERVAL_MS.max);
 }
 
+/** Calls `prune` again while its plan has as many ranges as fit, so that a retention keeps up with any number of gaps. */
+export async function pruneInRounds(prune: () => Promise<PrunePlan>): Promise<void> {
+  const { RANGES_MAX } = await import('./prune-ledger.ts');
+  for (let round = 0; round < ROUNDS_MAX; round++) {
+    const { entries, record } = await prune(); // oxlint-disable-line no-await-in-loop -- one pruning at a time
+    if (entries < RANGES_MAX || record.pruned.length < RANGES_MAX) return;
+  }
+}
+
 /** Periodically prunes history and deletes unreferenced blobs, until `signal` aborts. */
 async function keepRetention(
   path: string,
@@ -142,12 +152,15 @@ async function keepRetention(
   const runOnce = async (delay: number): Promise<void> => {
     await sleep(delay, undefined, { signal, ref: false });
     const before = Math.max(0, Math.floor(Date.now() - maxAgeMs));
-    const entry = readLedgerLength(path);
-    const plan = await onPruneThread<PrunePlan>({ kind: 'plan', path, before, collapse: !keepHashes }, signal);
-    if (plan.entries + plan.commits > 0) {
-      record(plan.record);
-      await awaitPruning(path, entry, signal);
-    }
+    await pruneInRounds(async () => {
+      const entry = readLedgerLength(path);
+      const plan = await onPruneThread<PrunePlan>({ kind: 'plan', path, before, collapse: !keepHashes }, signal);
+      if (plan.entries + plan.commits > 0) {
+        record(plan.record);
+        await awaitPruning(path, entry, signal);
+      }
+      return plan;
+    });
     await onPruneThread(
       { kind: 'blobs', path, before: Math.min(before, Date.now() - LIVE_BLOB_AGE_MS_MIN), assume: null },
       signal,

@@ -1,40 +1,51 @@
-/** `skein dlq list`. It reads the letters in pages, and for text output keeps only those that it shows. */
+/** `skein dlq list`. It reads the letters in pages, and keeps only the newest and the keys of the others. */
 import type { host } from '../../../core/contracts/index.ts';
-import { allStores, countDroppedInvalid, letterPages, type LetterStores } from '../../../operations/dead-letters.ts';
+import {
+  allStores,
+  countDroppedInvalid,
+  getLetters,
+  letterPages,
+  type LetterStore,
+  type LetterStores,
+} from '../../../operations/dead-letters.ts';
 import { type LetterFilter, visitLetters } from '../../../operations/letter-groups.ts';
 import { iso } from '../../shared/summary.ts';
-import type { Reply } from '../../shared/surface.ts';
+import type { ExitCode, Reply, Terminal } from '../../shared/surface.ts';
 import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { letterOwnerName } from './dlq-groups.ts';
 
 const SHOWN_MAX = 200; // text output only; the JSON document lists all
+/** A longer JSON list is read again and written in parts of this size. */
+const PART = 500;
 
 /** The matching letters of one owner. `run` is a run's number, or `host/...` for any other host. */
 interface Listing {
   readonly run: string;
-  /** The newest ones, or all. */
+  readonly store: LetterStore;
+  /** The newest ones. */
   letters: host.DeadLetter[];
   readonly keys: string[];
+  /** The time of each of `keys`. */
+  readonly times: number[];
   readonly droppedInvalid: number;
 }
 
 /**
  * `main` is the store that `--run` names, or else the newest run's, and may be null. `hosts` are the other stores. The JSON lists
- * the letters of `main` if there is one, and otherwise those of all `hosts`.
+ * the letters of `main` if there is one, and otherwise those of all `hosts`. `json` is where a JSON document goes, or null for text.
  */
-export async function listLetters(stores: LetterStores, filter: LetterFilter, isJson: boolean): Promise<Reply> {
+export async function listLetters(stores: LetterStores, filter: LetterFilter, json: Terminal | null): Promise<Reply | ExitCode> {
   const [{ unreadable }, isFiltered] = [stores, Object.keys(filter).length > 0];
-  const all = await readListings(stores, isFiltered ? filter : null, isJson ? Infinity : SHOWN_MAX);
+  const all = await readListings(stores, isFiltered ? filter : null, json === null ? SHOWN_MAX : PART);
   const [main, hosts] = stores.main === null ? [null, all] : [all[0]!, all.slice(1)];
-  const letters =
-    main === null
-      ? hosts.flatMap(({ run, letters: own }) => own.map((one) => ({ run, ...withTimes(one) })))
-      : main.letters.map(withTimes);
+  const listed = main === null ? hosts : [main];
+  const format = (run: string, letter: host.DeadLetter): object => ({ ...(main === null && { run }), ...withTimes(letter) });
+  const letters = listed.flatMap(({ run, letters: own }) => own.map((one) => format(run, one)));
   const counts = hosts.map(({ run, keys }) => ({ run, count: keys.length }));
   const more = hosts.length + unreadable.length === 0 ? {} : { hosts: counts, unreadable };
   const shown = all.filter((one) => one.keys.length > 0 || (one === main && !isFiltered));
   const dropped = all.flatMap(({ run, droppedInvalid: count }) => (count === 0 ? [] : [{ run, count }]));
-  return {
+  const reply: Reply = {
     document: {
       schema: 'skein.dead-letters.v1',
       run: main?.run ?? null,
@@ -51,6 +62,30 @@ export async function listLetters(stores: LetterStores, filter: LetterFilter, is
       ...unreadable.map((line) => style.paint('alarm', clean(line))),
     ],
   };
+  if (json === null || listed.every(({ keys }) => keys.length <= PART)) return reply;
+  await writeInParts(json, reply.document, listed, format);
+  return 0;
+}
+
+/** Writes `document` with all letters of `listings`, which may be more than fit in one string. */
+async function writeInParts(
+  out: Terminal,
+  document: object,
+  listings: readonly Listing[],
+  format: (run: string, letter: host.DeadLetter) => object,
+): Promise<void> {
+  const [head, tail] = JSON.stringify({ ...document, letters: [] }, null, 2).split('\n  "letters": []');
+  out.write(`${head}\n  "letters": [`);
+  let written = 0;
+  for (const { run, store, keys, times } of listings) {
+    const order = [...keys.keys()].toSorted((a, b) => times[a]! - times[b]!);
+    for (let start = 0; start < order.length; start += PART) {
+      const some = order.slice(start, start + PART).map((i) => keys[i]!);
+      const letters = await getLetters(store, some); // oxlint-disable-line no-await-in-loop -- in order
+      out.write(letters.map((one) => `${written++ === 0 ? '' : ','}\n    ${JSON.stringify(format(run, one))}`).join(''));
+    }
+  }
+  out.write(`\n  ]${tail}\n`);
 }
 
 export function withTimes(letter: host.DeadLetter): object {
@@ -62,13 +97,21 @@ export function withTimes(letter: host.DeadLetter): object {
 async function readListings(stores: LetterStores, filter: LetterFilter | null, keep: number): Promise<Listing[]> {
   const all = allStores(stores);
   const dropped = await Promise.all(all.map(countDroppedInvalid));
-  const listings = all.map((store, i): Listing => ({ run: store.host, letters: [], keys: [], droppedInvalid: dropped[i]! }));
+  const listings = all.map((store, i): Listing => ({
+    run: store.host,
+    store,
+    letters: [],
+    keys: [],
+    times: [],
+    droppedInvalid: dropped[i]!,
+  }));
   const trim = (listing: Listing): void => {
     listing.letters = listing.letters.toSorted((a, b) => a.at - b.at).slice(-keep);
   };
   const add = (run: string, letter: host.DeadLetter): void => {
     const listing = listings.find((one) => one.run === run)!;
     listing.keys.push(letter.key);
+    listing.times.push(letter.at);
     if (listing.letters.push(letter) > 2 * keep) trim(listing);
   };
   if (filter !== null) await visitLetters(all, filter, ({ store, letter }) => add(store.host, letter));

@@ -19,13 +19,13 @@ import { listLetters, withTimes } from './dlq-list.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
-import { type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
+import { type ExitCode, type Reply, type Surface, wantsJson } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'groups', 'show', 'retry', 'drop'];
 const BYTES_SHOWN_MAX = 4000;
 
-export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply> {
+export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply | ExitCode> {
   const [action = 'list', keySuffix] = flags.words;
   const [isAll, isDryRun] = [flags.on('all'), flags.on('dry-run')];
   // Where a retry starts in the handler. `--from` names a step, and `--restart` gives an empty string, which repeats all steps.
@@ -44,12 +44,12 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
   if (from !== undefined && (action !== 'retry' || isAll))
     throw failure('usage', '--restart and --from are for the retry of one dead letter', 'skein help dlq');
   if (isDryRun && action !== 'retry' && !isAll) throw failure('usage', '--dry-run is for retry and --all', 'skein help dlq');
-  return operate(flags, surface, hostTarget(flags.text('run')), async (deployment) => {
+  return operate(flags, surface, hostTarget(flags.text('run')), async (deployment): Promise<Reply | ExitCode> => {
     // `isWord` marks `host` as a name that the user typed, which has to be resolved, instead of an exact name.
     const stores = await deployment.deadLetters({ host: flags.text('run'), isWord: true });
     if (isAll) return settleAll(stores, filter, action === 'retry' ? 'retry' : 'drop', flags, surface);
     if (action === 'groups') return listGroups(stores, filter);
-    if (action === 'list') return listLetters(stores, filter, wantsJson(surface, flags.on('json')));
+    if (action === 'list') return listLetters(stores, filter, wantsJson(surface, flags.on('json')) ? surface.stdout : null);
     const found = await findLetter(stores, keySuffix!);
     const plan = action === 'drop' ? null : await planRetry(found, from);
     const [{ store, letter }, run, retry] = [found, found.store.host, plan && { retry: plan }];

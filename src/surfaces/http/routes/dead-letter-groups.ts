@@ -5,6 +5,7 @@
 import { Type } from '../../../core/protocol/index.ts';
 import {
   groupLetters,
+  type LetterGroup,
   parseFilter,
   planLetters,
   type SelectedLetter,
@@ -13,6 +14,7 @@ import {
 } from '../../../operations/index.ts';
 import { Page, PAGE, PageCollector, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
+import { LetterScans } from './dead-letter-scans.ts';
 import { DEAD_LETTERS, DroppedInvalid, readDroppedInvalid, readStores } from './dead-letters.ts';
 import { Unreadable } from './inbox-sources.ts';
 import { FILTER, LetterAddress, MessageRow } from './message-search-schemas.ts';
@@ -71,6 +73,9 @@ const Settled = Type.Object(
   { title: 'SettledDeadLetters' },
 );
 
+const GROUPS = new LetterScans<readonly LetterGroup[]>();
+const PAGES = new LetterScans<PageCollector<SelectedLetter>>();
+
 export const LETTER_GROUP_ROUTES: readonly Route[] = [
   route({
     id: 'groupDeadLetters',
@@ -83,7 +88,7 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     response: Type.Object({ ...Page(Group).properties, total, unreadable: Unreadable }, { title: 'DeadLetterGroupList' }),
     async handle({ context, query }) {
       const [filter, { items, unreadable }] = [parseFilter(query), await readStores(context, null)];
-      const groups = await groupLetters(items, filter);
+      const groups = await GROUPS.read(context, items, filter, () => groupLetters(items, filter));
       const matching = groups.reduce((sum, { count }) => sum + count, 0);
       return { ...paginate(groups, query, ({ count, id }) => [-count, id]), total: matching, unreadable };
     },
@@ -102,8 +107,11 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
     ),
     async handle({ context, query }) {
       const [filter, { items: stores, unreadable }] = [parseFilter(query), await readStores(context, null)];
-      const page = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
-      await visitLetters(stores, filter, (letter) => page.add(letter));
+      const page = await PAGES.read(context, stores, [filter, query.cursor, query.limit], async () => {
+        const found = new PageCollector<SelectedLetter>(query, ({ store, letter }) => [-letter.at, store.host, letter.key]);
+        await visitLetters(stores, filter, (letter) => found.add(letter));
+        return found;
+      });
       const { items, next } = page.finish();
       return {
         items: Array.from(items, ({ store, message }) => ({ fleet: store.fleet, ...message })),
@@ -134,7 +142,7 @@ export const LETTER_GROUP_ROUTES: readonly Route[] = [
   settleRoute('drop', 'Delete exactly these dead letters, and report on each'),
 ];
 
-/** The route that retries or drops the listed dead letters, and then clears the cached list `DEAD_LETTERS`. */
+/** The route that retries or drops the listed dead letters, and then clears the cached counts `DEAD_LETTERS`. */
 function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   return route({
     id: `${action}DeadLetters`,

@@ -5,21 +5,14 @@
 import type { Static } from 'typebox';
 import { host as own } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
-import {
-  countDroppedInvalid,
-  type FoundLetter,
-  getLetters,
-  letterPages,
-  type LetterStore,
-  planRetry,
-} from '../../../operations/index.ts';
+import { countDroppedInvalid, type FoundLetter, getLetters, type LetterStore, planRetry } from '../../../operations/index.ts';
 import { ProblemError } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { parseJsonOrNull } from '../../shared/calls.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError, unwrap } from '../errors.ts';
-import { Page, PAGE, paginate } from '../pagination.ts';
+import { decodeCursor, Page, PAGE, PAGE_SIZE, paginate, SortKey } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Thrown } from './fleets-schemas.ts';
 import { ReadResult, CachedSource, Unreadable } from './inbox-sources.ts';
@@ -74,10 +67,14 @@ const LetterDetail = Type.Object({
 /** What is needed to sort and find a dead letter. The rest is read for one page at a time. */
 export type LetterEntry = Pick<LetterSummary, 'host' | 'key' | 'at'>;
 
-/** The cached list of all dead letters, which is refreshed at most once a second. The console's inbox uses it too. */
-export const DEAD_LETTERS = new CachedSource<LetterEntry>('the dead letters', 1000, (context, reading) =>
-  readEntries(context, null, reading),
-);
+/** The cached number of dead letters of each host, which is refreshed at most once a second. */
+export const DEAD_LETTERS = new CachedSource<number>('the dead letters', 1000, async (context, reading) => {
+  const { items, unreadable } = await readStores(context, null);
+  reading.unreadable.push(...unreadable);
+  await Promise.all(
+    items.map((store) => reading.add(`the dead letters of ${store.host}`, async () => [(await store.tally()).count])),
+  );
+});
 
 export const DroppedInvalid = Type.Optional(
   Type.Integer({ description: 'How many invalid records were ever dropped to make space for newer ones, if any' }),
@@ -105,11 +102,10 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
       unreadable: Unreadable,
     }),
     async handle({ context, query }) {
-      const fresh = new ReadResult<LetterEntry>();
-      if (query.host !== undefined) await readEntries(context, query.host, fresh);
-      const entries = query.host === undefined ? await DEAD_LETTERS.read(context) : fresh;
-      const { items, next } = paginate(entries.items, query, ({ at, host, key }) => [at, host, key]);
+      const [at, host, key] = decodeCursor(query.cursor, SortKey) ?? [];
       const stores = await readStores(context, query.host ?? null);
+      const entries = await readEntries(stores.items, at, `${host} ${key}`, query.limit);
+      const { items, next } = paginate(entries.items, query, (one) => [one.at, one.host, one.key]);
       return {
         items: (await summarizeEntries(stores.items, items)).filter((one) => one !== undefined),
         next,
@@ -150,7 +146,7 @@ export const DEAD_LETTER_ROUTES: readonly Route[] = [
 
 /**
  * The route that retries or drops one dead letter. In its response, `handed-in` means that the message was delivered again.
- * `DEAD_LETTERS.change` clears the cached list afterwards.
+ * `DEAD_LETTERS.change` clears the cached counts afterwards.
  */
 function settleRoute(action: 'retry' | 'drop', summary: string): Route {
   return route({
@@ -204,16 +200,25 @@ function summarizeLetter({ host, fleet }: LetterStore, letter: own.DeadLetter): 
   return { host, key, fleet, type, source, audience, reason, detail, attempts, ...retry, ...more };
 }
 
-async function readEntries(context: ApiContext, only: string | null, reading: ReadResult<LetterEntry>): Promise<void> {
-  const { items, unreadable } = await readStores(context, only);
-  reading.unreadable.push(...unreadable);
-  const read = async (store: LetterStore): Promise<LetterEntry[]> => {
-    const entries: LetterEntry[] = [];
-    for await (const page of letterPages(store))
-      for (const { key, at } of page) entries.push({ host: store.host, key, at: iso(at) });
-    return entries;
+/**
+ * Reads the candidates for one page: from each store, one more than `limit`. The previous page ended with the letter of the time
+ * `since` and the `id` `<host> <key>`. Without a valid time, this is the first page.
+ */
+export async function readEntries(
+  stores: readonly LetterStore[],
+  since: string | number | undefined,
+  id: string,
+  limit: number = PAGE_SIZE,
+): Promise<ReadResult<LetterEntry>> {
+  const [reading, time] = [new ReadResult<LetterEntry>(), Date.parse(String(since))];
+  const startIn = (prefix: string): { readonly at: number; readonly key: string } => {
+    if (Number.isNaN(time)) return { at: 0, key: '' };
+    return id.startsWith(prefix) ? { at: time, key: id.slice(prefix.length) } : { at: time + Number(prefix < id), key: '' };
   };
-  await Promise.all(items.map((store) => reading.add(`the dead letters of ${store.host}`, () => read(store))));
+  const read = async (store: LetterStore): Promise<LetterEntry[]> =>
+    (await store.oldest(startIn(`${store.host} `), limit + 1)).map(({ key, at }) => ({ host: store.host, key, at: iso(at) }));
+  await Promise.all(stores.map((store) => reading.add(`the dead letters of ${store.host}`, () => read(store))));
+  return reading;
 }
 
 /** Reads the letters of one page. The result has undefined for a letter that is gone, or whose store is not among `stores`. */

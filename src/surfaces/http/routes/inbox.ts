@@ -1,9 +1,10 @@
 /** The route for the inbox: one list of everything that needs a person's attention, most urgent first. */
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import type { LetterStore } from '../../../operations/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
-import { Page, PAGE, paginate } from '../pagination.ts';
+import { decodeCursor, Page, PAGE, paginate, SortKey } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Approval, APPROVAL_ROUTES, APPROVALS } from './approvals.ts';
 import {
@@ -11,6 +12,7 @@ import {
   DEAD_LETTERS,
   type LetterEntry,
   LetterSummary,
+  readEntries,
   readStores,
   summarizeEntries,
 } from './dead-letters.ts';
@@ -32,6 +34,7 @@ import { HeldChange, Question } from './runs-schemas.ts';
  * As an exception, alerts of the low severity `ticket` are sorted last.
  */
 const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
+const LETTER_RANK = KINDS.indexOf('dead-letter');
 
 function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
   const since = Type.Union([Type.String(), Type.Null()]);
@@ -100,12 +103,31 @@ export const INBOX_ROUTES: readonly Route[] = [
       { title: 'Inbox' },
     ),
     async handle({ context, query }) {
-      const all = await readInbox(context);
+      const isListed = (kind: string): boolean => kind === (query.kind ?? kind) && kind !== query.without;
+      const [rank = 0, since, id] = decodeCursor(query.cursor, SortKey) ?? [];
+      const { others, letterCount, unreadable } = await readInbox(context);
+      const needsLetters = letterCount > 0 && isListed('dead-letter') && Number(rank) <= LETTER_RANK;
+      const stores = needsLetters ? await readStores(context, null) : { items: [], unreadable: [] };
+      const letters = await readEntries(stores.items, rank === LETTER_RANK ? since : undefined, String(id), query.limit);
+      const problems = [...new Set([...unreadable, ...stores.unreadable, ...letters.unreadable])];
+      const all = [
+        ...problems.map((detail): ListedItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
+        ...others,
+      ];
       const counts: Record<string, number> = Object.fromEntries(KINDS.map((kind) => [kind, 0]));
       for (const { kind } of all) counts[kind]! += 1;
-      const chosen = all.filter(({ kind }) => kind === 'unreadable' || (kind === (query.kind ?? kind) && kind !== query.without));
+      counts['dead-letter'] = letterCount;
+      const chosen = [
+        ...all.filter(({ kind }) => kind === 'unreadable' || isListed(kind)),
+        ...letters.items.map((item): ListedItem => ({
+          kind: 'dead-letter',
+          id: `${item.host} ${item.key}`,
+          since: item.at,
+          item,
+        })),
+      ];
       const { items, next } = paginate(chosen, query, (one) => [urgencyRank(one), one.since ?? '', one.id]);
-      return { items: await withLetters(context, items), next, total: all.length, counts };
+      return { items: await withLetters(stores.items, items), next, total: all.length + letterCount, counts };
     },
   }),
   ...APPROVAL_ROUTES,
@@ -114,13 +136,13 @@ export const INBOX_ROUTES: readonly Route[] = [
   ...HALT_ROUTES,
 ];
 
-async function withLetters(context: ApiContext, page: readonly ListedItem[]): Promise<InboxItem[]> {
+async function withLetters(stores: readonly LetterStore[], page: readonly ListedItem[]): Promise<InboxItem[]> {
   const entries = page.flatMap((one) => (one.kind === 'dead-letter' ? [one.item] : []));
-  const summaries = entries.length === 0 ? [] : await summarizeEntries((await readStores(context, null)).items, entries);
+  const summaries = await summarizeEntries(stores, entries);
   return page.flatMap((one): InboxItem[] => {
     if (one.kind !== 'dead-letter') return [one];
     const item = summaries[entries.indexOf(one.item)];
-    return item === undefined ? [] : [{ ...one, item }];
+    return item === undefined ? [] : [{ ...one, since: item.at, item }];
   });
 }
 
@@ -128,7 +150,7 @@ function urgencyRank(one: ListedItem): number {
   return one.kind === 'alert' && one.item.severity === 'ticket' ? KINDS.length : KINDS.indexOf(one.kind);
 }
 
-async function readInbox(context: ApiContext): Promise<ListedItem[]> {
+async function readInbox(context: ApiContext): Promise<{ others: ListedItem[]; letterCount: number; unreadable: string[] }> {
   const readings = await Promise.all([
     ALERTS.read(context),
     HALTS.read(context),
@@ -138,9 +160,7 @@ async function readInbox(context: ApiContext): Promise<ListedItem[]> {
     CONFLICTS.read(context),
   ]);
   const [alerts, halts, approvals, tasks, letters, conflicts] = readings;
-  const unreadable = new Set(readings.flatMap((one) => one.unreadable));
-  return [
-    ...[...unreadable].map((detail): InboxItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
+  const others: ListedItem[] = [
     ...alerts.items.map((item): InboxItem => ({ kind: 'alert', id: `${item.subject} ${item.detail}`, since: null, item })),
     ...halts.items.map((item): InboxItem => ({
       kind: 'halt',
@@ -150,7 +170,6 @@ async function readInbox(context: ApiContext): Promise<ListedItem[]> {
     })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
     ...tasks.items,
-    ...letters.items.map((item): ListedItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
     ...conflicts.items.map((item): InboxItem => ({
       kind: 'conflict',
       id: `${item.memory} ${item.id}`,
@@ -158,4 +177,6 @@ async function readInbox(context: ApiContext): Promise<ListedItem[]> {
       item,
     })),
   ];
+  const letterCount = letters.items.reduce((sum, count) => sum + count, 0);
+  return { others, letterCount, unreadable: readings.flatMap((one) => one.unreadable) };
 }

@@ -9,7 +9,7 @@ import { decisionsAmong, type RecordedDecision } from '../../../../platform/host
 import type { RecordQuery, StoredRecord } from '../../../../core/ports/index.ts';
 import type { Blobs } from '../../../../runtime/embedded/index.ts';
 import { postgresBlobs } from '../../../../runtime/postgres/blobs.ts';
-import { type Database, readLedger } from '../../../../runtime/postgres/index.ts';
+import { countLettersByAudience, type Database, readLedger } from '../../../../runtime/postgres/index.ts';
 import { readRecords } from '../../../../runtime/postgres/records.ts';
 import type { Account } from '../../../flow/core/budgets.ts';
 import { partitionHost, PARTITIONS_MAX } from '../../names.ts';
@@ -78,12 +78,8 @@ export async function queryHostRecords(link: Link, { database, id }: StoredParti
 
 /** Counts a partition's dead letters by `audience`. The database does that, unless they are encrypted. */
 export async function countByAudience(link: Link, partition: StoredPartition): Promise<ReadonlyMap<string, number>> {
-  const rows = await partition.database.query<{ audience: string | null; count: string }>(
-    `SELECT substring(left(value, 512) FROM '^[{]"at":[^,]*,"audience":"([^"]*)"') AS audience, count(*) AS count
-     FROM skein.record WHERE host = $1 AND room = $2 AND "table" = $3 GROUP BY 1`,
-    [partition.id, HOST_ACTOR, DEAD_TABLE],
-  );
-  if (rows.every(({ audience }) => audience !== null)) return new Map(rows.map((row) => [row.audience!, Number(row.count)]));
+  const indexed = await countLettersByAudience(partition.database, partition.id);
+  if (indexed !== null) return indexed;
   const counts = new Map<string, number>();
   for (let position = {}; ;) {
     const query = { table: DEAD_TABLE, prefix: '', limit: COUNT_PAGE, ...position };

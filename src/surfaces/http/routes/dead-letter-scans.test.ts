@@ -1,0 +1,26 @@
+import { expect, it } from 'vitest';
+import { LetterScans } from './dead-letter-scans.ts';
+import { readEntries } from './dead-letters.ts';
+
+it('searches many letters again only after they have changed', async () => {
+  const [scans, context] = [new LetterScans(), {}];
+  let [count, searches] = [5000, 0];
+  const stores = [{ host: 'a', tally: async () => ({ count, version: String(count) }) }];
+  const read = (filter = {}) => scans.read(context, stores, filter, async () => (searches += 1));
+  expect([await read(), await read(), await read({ agent: 'other' })]).toEqual([1, 1, 2]);
+  count = 4999;
+  expect([await read(), await read()]).toEqual([3, 3]);
+  count = 10;
+  expect([await read(), await read()]).toEqual([4, 5]);
+});
+
+it('asks each store for one page after the cursor, also if letters have the same time', async () => {
+  const asked = [];
+  const stores = ['a', 'a/1', 'b'].map((host) => ({ host, oldest: async (...request) => (asked.push(request), []) }));
+  await readEntries(stores, new Date(7).toISOString(), 'a/1 own/x', 3);
+  expect(asked).toEqual([
+    [{ at: 8, key: '' }, 4],
+    [{ at: 7, key: 'own/x' }, 4],
+    [{ at: 7, key: '' }, 4],
+  ]);
+});
