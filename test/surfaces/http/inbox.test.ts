@@ -1,7 +1,7 @@
 // The inbox, approvals, dead letters, memory conflicts and halts over HTTP, before a live fleet. The tests build on each other.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { haltsIn, operatorKey } from '../../../src/platform/index.ts';
 import { CachedSource } from '../../../src/surfaces/http/routes/inbox-sources.ts';
 import { type Api, startApi } from './fixture.ts';
@@ -142,17 +142,19 @@ test('with named operators, the server can halt, but no role lets it approve or 
 });
 
 test('dead letters are paged oldest first and counted, in their own list and in the inbox', async () => {
-  state.isBroken = true;
-  for (let n = 0; n < 7; n++) await order(n, 'fails');
-  await api.fleets[0].settled();
-  state.isBroken = false;
-  const letters = (await api.fleets[0].deadLetters()).toSorted((a, b) => a.at - b.at).map(({ key }) => key);
-  await expect.poll(async () => (await api.get('/inbox?limit=1')).body.counts['dead-letter']).toBe(letters.length);
-  for (const path of ['/dead-letters?limit=3', '/inbox?kind=dead-letter&limit=3']) {
-    const pages = [(await api.get(path)).body];
-    while (pages.at(-1).next !== null) pages.push((await api.get(`${path}&cursor=${pages.at(-1).next}`)).body);
-    expect(pages[0].items).toHaveLength(3);
-    expect(pages.flatMap(({ items }) => items.map((one) => (one.item ?? one).key))).toEqual(letters);
+  const broken = till();
+  broken.state.isBroken = true;
+  const own = await startApi({ fleets: [broken.definition] });
+  onTestFinished(() => own.close());
+  for (let cents = 0; cents < 7; cents++) await own.fleets[0].send(Order, { cents, note: 'fails' });
+  await own.fleets[0].settled();
+  const letters = (await own.fleets[0].deadLetters()).toSorted((a, b) => a.at - b.at).map(({ key }) => key);
+  expect((await own.get('/inbox?limit=1')).body.counts['dead-letter']).toBe(7);
+  for (const path of ['/dead-letters?limit=4', '/inbox?kind=dead-letter&limit=4']) {
+    const first = (await own.get(path)).body;
+    const second = (await own.get(`${path}&cursor=${first.next}`)).body;
+    expect([...first.items, ...second.items].map((one) => (one.item ?? one).key)).toEqual(letters);
+    expect(second.next).toBeNull();
   }
 });
 
