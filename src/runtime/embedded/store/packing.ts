@@ -21,7 +21,7 @@ const WRITE_BYTES = 20;
 const ENTRY_BYTES = 4 + LEDGER_HEADER_BYTES;
 const UTF8_BYTES_MAX = 3; // for each UTF-16 code unit
 const SHORT_NAME_CHARS = 32;
-const LARGE_VALUE_BYTES = 4096;
+export const LARGE_VALUE_BYTES = 4096;
 const FIRST_BYTES = 64 * 1024;
 
 /**
@@ -241,15 +241,21 @@ export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
 
 /** Whether values of several kilobytes, such as payloads, make up at least a third of a journal row. */
 export function hasLargeValues(inputs: Uint8Array, writes: Uint8Array): boolean {
+  const largeBytes = largeValueRanges(writes).reduce((sum, [start, end]) => sum + end - start, 0);
+  return largeBytes * 3 > inputs.length + writes.length;
+}
+
+/** Where packed writes have values of several kilobytes. */
+export function largeValueRanges(writes: Uint8Array): (readonly [start: number, end: number])[] {
   const bytes = Buffer.from(writes.buffer, writes.byteOffset, writes.byteLength);
-  let largeBytes = 0;
+  const ranges: [number, number][] = [];
   for (let at = 0; at + WRITE_BYTES <= bytes.length;) {
     const stored = bytes.readUInt32LE(at + 16);
     const size = stored === DELETE ? 0 : stored;
-    if (size >= LARGE_VALUE_BYTES) largeBytes += size;
     at += WRITE_BYTES + bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) + bytes.readUInt32LE(at + 12) + size;
+    if (size >= LARGE_VALUE_BYTES) ranges.push([at - size, at]);
   }
-  return largeBytes * 3 > inputs.length + writes.length;
+  return ranges;
 }
 
 /** Decodes only the writes to tables with these ASCII names, of any actor. */

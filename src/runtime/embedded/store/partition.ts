@@ -21,7 +21,8 @@ import { type HostRow, openForWriting, prepareTables, storeError } from './datab
 import { signerBeside } from './host-key.ts';
 import { rowWeight } from './history-archive.ts';
 import { HistoryKeeper } from './history-keeper.ts';
-import { noteOpening } from './journal.ts';
+import { DIGESTED_REALM, noteOpening } from './journal.ts';
+import { withoutCopies } from './journal-copies.ts';
 import { writeLedgerName } from './ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
@@ -256,7 +257,7 @@ export class Partition {
               first + commit,
               0,
               encryptTextForStore(database, full),
-              encryptForStore(database, writes),
+              encryptForStore(database, realm === DIGESTED_REALM ? withoutCopies(full, writes) : writes),
             );
           if (window === null) return;
           const rowWrites = full === null ? writes : EMPTY_BYTES; // a commit's writes are stored in only one of its rows
