@@ -74,6 +74,8 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'extendCo
   readonly isHeld?: (() => boolean) | undefined;
   /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
   readonly mayOffload?: (() => boolean) | undefined;
+  /** In a cluster: whether every node can read a step's result that refers to an earlier one. */
+  readonly mayShareValues?: (() => boolean) | undefined;
   /**
    * In a cluster: runs a handler whose message is suspected of crashing the process. It holds a node-wide lock, so that only one
    * suspect runs at a time and a crash can be attributed.
@@ -138,6 +140,7 @@ export class FlowActivities {
       // Only the port of a simulation has no `traceSource`, and only a fleet has an agent that offers `TOOL_TYPE`.
       isSimulated: port.traceSource === undefined,
       hasEncrypted,
+      mayShareValues: hooks.mayShareValues ?? (() => true),
       isFleet: offered.has(TOOL_TYPE),
       holds: hooks.holds,
       findRecipient: hooks.findRecipient,

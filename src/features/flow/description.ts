@@ -78,6 +78,8 @@ export interface FlowInternals {
   readonly isHeld?: (() => boolean) | undefined;
   /** In a cluster: whether every node can read the progress of dead letters that was moved out of memory. */
   readonly mayOffload?: (() => boolean) | undefined;
+  /** In a cluster: whether every node can read a step's result that refers to an earlier one. */
+  readonly mayShareValues?: (() => boolean) | undefined;
   /**
    * Runs the handler of a message that is suspected of having crashed the process. Only one such handler runs in the process at a
    * time.
@@ -218,6 +220,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         isolate: options.isolate,
         isHeld: options.isHeld,
         mayOffload: options.mayOffload,
+        mayShareValues: options.mayShareValues,
       });
       const client: FlowClient = new FlowClient(
         port,

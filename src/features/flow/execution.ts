@@ -180,6 +180,7 @@ export class Execution {
   /** Calls the handler, and then `finishWork` if it has returned. Never rejects. */
   run(handler: () => unknown, finishWork?: () => Promise<void> | undefined): Promise<RunEnd> {
     this.log.loaded();
+    this.log.values.beginRun();
     this.#order.beginTurn();
     let hasWaited = false;
     const raced = new Set([...this.log.operations.values()].flatMap(({ contestants = [] }) => contestants));
@@ -210,6 +211,7 @@ export class Execution {
   /** Continues a suspended handler in a new run. Never rejects. */
   resume(link: StepLink, signal: AbortSignal): Promise<RunEnd> {
     [this.#link, this.#signal, this.#end] = [link, signal, null];
+    this.log.values.beginRun();
     this.#signals.graph.setRecording(this.#signals.graph.isComplete);
     return new Promise((resolve) => {
       this.#finish = resolve;

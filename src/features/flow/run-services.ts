@@ -51,6 +51,8 @@ export interface FlowServices {
   readonly isFleet: boolean;
   /** Whether any contract of the flow has encrypted fields. */
   readonly hasEncrypted: boolean;
+  /** Whether a step's result may refer to a value that an earlier step stored. */
+  readonly mayShareValues: () => boolean;
   readonly replayRules: ReplayRules;
   /** Whether a budget covers the agent. */
   readonly hasBudget: boolean;

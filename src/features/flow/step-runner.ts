@@ -16,13 +16,23 @@ import {
   InvalidOptionError,
   type Json,
   seededRandom,
+  StorageError,
   TimeoutError,
 } from '../../core/kernel/index.ts';
 import { referencedBlob } from '../../core/protocol/index.ts';
 import { nextRetry, type RetryPolicy } from '../../core/structures/index.ts';
 import { currentBranch } from './call-sites.ts';
 import type { Step, StepOptions } from './context.ts';
-import type { AgentPayload, LoggedOperation, ModelNote, Operation, Spend, StepNote, StoredError } from './core/index.ts';
+import {
+  type AgentPayload,
+  isSharedResult,
+  type LoggedOperation,
+  type ModelNote,
+  type Operation,
+  type Spend,
+  type StepNote,
+  type StoredError,
+} from './core/index.ts';
 import type { BeginOperation } from './execution-types.ts';
 import type { Execution } from './execution.ts';
 import { asFinal, errorFrom, isFinal, isStorageFailure, NonRetryableError, storedError } from './failures.ts';
@@ -252,6 +262,8 @@ export class StepRunner {
     const decode = ({ value, error }: { readonly value?: Json; readonly error?: StoredError }): unknown => {
       if (error !== undefined) throw errorFrom(error);
       if (value === undefined) return undefined;
+      if (isSharedResult(value))
+        throw new StorageError(`cannot read ${resultName(name)}: an earlier step's record is damaged; run skein verify`);
       return referencedBlob(value) === null
         ? parse(value)
         : loadPayload(environment().blobs, value, resultName(name)).then(parse);
@@ -319,11 +331,14 @@ export class StepRunner {
       flow?.unstored.set(idempotencyKey, result);
       hasWritten = output.hasWritten;
     }
-    const stored =
-      result === null || textStaysInline(result) ? result : await storePayload(environment.blobs, result, description);
+    let stored: Json = result;
+    let chars = result?.length ?? 0;
+    if (result !== null && !textStaysInline(result))
+      [stored, chars] = [await storePayload(environment.blobs, result, description), 0];
+    else if (result !== null && flow?.mayShareValues() === true) stored = execution.log.values.share(result);
     const request = { do: 'store', ...operation, tookMs, ...(stored === null ? {} : { value: stored }) } as const;
     const send = (): void =>
-      void execution.send(request, stored === result ? (result?.length ?? 0) : 0).then((isDurable) => {
+      void execution.send(request, chars).then((isDurable) => {
         if (!isDurable) return;
         flow?.unstored.delete(idempotencyKey);
         publisher.stored(operation.at);

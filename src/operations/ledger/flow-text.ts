@@ -6,6 +6,7 @@
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
+import { isSharedResult } from '../../features/flow/core/index.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -94,6 +95,8 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   if (action !== 'store') return null;
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
+  if (kind === 'step' && isSharedResult(value))
+    return `${operation} returned ${clip(String((value as Body)['text']))}, with null for large values of earlier steps`;
   // A step's result is stored as JSON text or as a blob reference. The result of `CALLBACK_STEP` is hidden, because it is the
   // secret with which anyone could complete the callback.
   return value === undefined || name === CALLBACK_STEP

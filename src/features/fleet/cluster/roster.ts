@@ -17,6 +17,7 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `expiry`: the requests that delete idle states and old entries of the user index.
  * - `compressed-journal`: journal rows in the formats of `journal-compression.ts`. It also waits for `refuseEarlierCommands`.
  * - `cold-letters`: the progress of dead letters in the table `retained-cold`.
+ * - `shared-values`: step results that refer to a large value of an earlier step.
  * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
  * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
  */
@@ -28,6 +29,7 @@ export const FEATURES = [
   'expiry',
   'compressed-journal',
   'cold-letters',
+  'shared-values',
   'source-positions',
   'refused-outputs',
 ] as const;

@@ -12,7 +12,7 @@ import { basename } from 'node:path';
 import type { ErrorInfo, Json } from '../../../core/kernel/index.ts';
 import type { Outcome } from '../../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
-import { errorInfo, type Failure, type ModelNote, type RunOutcome } from '../../flow/core/index.ts';
+import { errorInfo, type Failure, type ModelNote, type RunOutcome, SharedValuesByItem } from '../../flow/core/index.ts';
 import {
   type EntryFact,
   type Facts,
@@ -100,6 +100,7 @@ export class Timeline {
   /** The dead letters that `#addDecision` has added an event for, by commit and contract type. */
   readonly #gaveUp = new Set<string>();
   readonly #approvals = new Map<string, TimelineEvent>();
+  readonly #sharedValues = new SharedValuesByItem();
 
   constructor(facts: Facts) {
     this.#facts = facts;
@@ -238,7 +239,8 @@ export class Timeline {
    * - `paused`: it will run again. With an `error` it waits for a retry, and without one for room in a budget.
    */
   #addStep(fact: StepFact): void {
-    const { item, index, step, at, partition } = fact;
+    const { item, index, at, partition } = fact;
+    const step = this.#sharedValues.restore(item, index, fact.step);
     if (step.is === 'abandoned') return this.#abandon(item, step.at, at);
     if (step.is !== 'begun' && step.is !== 'ended' && step.is !== 'paused') return;
     if (step.kind === 'map' || step.kind === 'race') return; // their operations have events of their own

@@ -5,11 +5,13 @@
 import { type Json, StorageError } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/index.ts';
 import type { Blobs } from '../../../runtime/embedded/blobs.ts';
+import { isSharedResult } from '../../flow/core/index.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readableValue } from '../../flow/values.ts';
 
 const INLINE_BYTES_MAX = 4096;
 const HIDDEN = '[encrypted]';
+const SOURCE_PRUNED: ShownValue = { state: 'missing', reason: 'it repeats the result of an earlier step, which was pruned' };
 
 export interface StoredValue {
   readonly stored: Json;
@@ -25,12 +27,14 @@ export type ShownValue =
   | { readonly state: 'missing'; readonly reason: string };
 
 export function previewValue({ stored, isText }: StoredValue, encrypted: readonly string[]): ShownValue {
+  if (isText === true && isSharedResult(stored)) return SOURCE_PRUNED;
   const blob = referencedBlob(stored);
   const bytes = blob?.bytes ?? Buffer.byteLength(JSON.stringify(stored));
   return blob !== null || bytes > INLINE_BYTES_MAX ? { state: 'large', bytes } : toShownValue(stored, isText, encrypted);
 }
 
 export async function loadValue({ stored, blobs, isText }: StoredValue, encrypted: readonly string[]): Promise<ShownValue> {
+  if (isText === true && isSharedResult(stored)) return SOURCE_PRUNED;
   try {
     return toShownValue(await loadPayload(blobs, stored, 'the value'), isText, encrypted);
   } catch (error) {

@@ -197,6 +197,7 @@ export async function startPartitions(
         confirmReservation: budgets?.confirm,
         isHeld: () => lease.isHeld(),
         mayOffload: () => everyNodeSupports(node.view, 'cold-letters'),
+        mayShareValues: () => everyNodeSupports(node.view, 'shared-values'),
         isolate: (run) => lease.isolate(run),
       },
     });

@@ -9,7 +9,16 @@ import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts';
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
-import { decodeMessageRecord, PAYLOAD_TABLE, STATE_TABLE, type StatePart } from '../../flow/core/index.ts';
+import {
+  decodeMessageRecord,
+  parseStepKey,
+  PAYLOAD_TABLE,
+  SharedValuesByItem,
+  STATE_TABLE,
+  type StatePart,
+  STEP_TABLE,
+  type StepEntry,
+} from '../../flow/core/index.ts';
 import { loadPayload } from '../../flow/payloads.ts';
 import { readState } from '../../flow/state-text.ts';
 import { findEnvelope, MESSAGE_TABLES } from './ownership.ts';
@@ -38,9 +47,12 @@ export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records'
 
 export async function exportPartition(store: ErasableStore, data: UserData): Promise<PartitionExport> {
   const writes = new Map<string, RecordWrite>();
+  const sharedValues = new SharedValuesByItem();
   const keep = (write: RecordWrite): void => {
-    if (write.value !== null && !BOOKKEEPING.has(write.table) && !isStepMarker(write))
-      writes.set(`${write.table}/${write.key}`, write);
+    const { table, key, value } = write;
+    if (value === null || BOOKKEEPING.has(table) || isStepMarker(write)) return;
+    const step = table === STEP_TABLE ? sharedValues.restore(...parseStepKey(key), JSON.parse(value) as StepEntry) : null;
+    writes.set(`${table}/${key}`, step === null ? write : { ...write, value: JSON.stringify(step) });
   };
   const inputs: Json[] = [];
   const signals: ExportedSignal[] = [];

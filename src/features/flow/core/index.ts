@@ -49,6 +49,7 @@ export {
 export type { BreakerStatus } from './breaker.ts';
 export { HOT_INPUTS_MAX } from './cold-retained.ts';
 export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
+export { isSharedResult, SharedValuesByItem } from './shared-values.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';

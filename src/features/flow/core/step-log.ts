@@ -4,6 +4,7 @@
  */
 import type { Id, Json, Millis } from '../../../core/kernel/index.ts';
 import { type OperationEntry, planRewind, type Rewind } from './rewind.ts';
+import { SharedValues } from './shared-values.ts';
 import {
   isNumbered,
   type ItemPosition,
@@ -79,6 +80,8 @@ export class StepLog {
   readonly written: Map<number, number> = new Map();
   /** By id: the results that `ctx.result` has received. A rewind keeps them, because the actor's copies expire. */
   readonly childResults: Map<Id, EndedEntry> = new Map();
+  /** The large values that the results of its steps share. */
+  readonly values: SharedValues = new SharedValues();
   /** The number of entries. */
   length = 0;
   /** One more than the highest position of an operation, not counting those of items, races and compensations. */
@@ -98,7 +101,8 @@ export class StepLog {
   /** The positions of the failed operations that ended the last attempt. */
   #blamed: readonly number[] = [];
 
-  add(entry: StepEntry): void {
+  add(stored: StepEntry): void {
+    const entry = this.values.restore(this.length, stored);
     this.length += 1;
     if (entry.is === 'wrote')
       return void (entry.count === null ? this.written.delete(entry.at) : this.written.set(entry.at, entry.count));

@@ -16,8 +16,8 @@ import { SEGMENT_TABLE } from './segment.ts';
  * - 2 made the ledger a Merkle log.
  * - 3 added a table for activity results.
  * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
- * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, and the positions of
- * sources.
+ * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, the positions of
+ * sources, and references to large values in step logs and journal rows.
  */
 export const LAYOUT: number = 5;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII

@@ -3,9 +3,11 @@
  * commit usually writes that value into a record. In that case the request is journaled with `valueIn`, the index of that write,
  * instead of the value. The value is restored when the journal is read.
  */
+import { canonicalJson, getField } from '../../../core/kernel/index.ts';
 import type { JournalInput, LocalRequest, RecordWrite } from '../../../core/ports/index.ts';
 
 interface JournaledRequest extends LocalRequest {
+  readonly kind?: unknown;
   readonly value?: unknown;
   readonly valueIn?: number;
 }
@@ -14,10 +16,12 @@ interface JournaledRequest extends LocalRequest {
 export function withValueReferences<T extends JournalInput>(inputs: readonly T[], writes: readonly RecordWrite[]): readonly T[] {
   let nextWrite = 0; // records are written in the order of their requests
   const withReference = (request: JournaledRequest): JournaledRequest => {
-    if (typeof request.value !== 'string') return request;
+    // A step's result is text, or an object with text and references. Any other object keeps its order of fields here.
+    const isText = typeof request.value === 'string';
+    if (!isText && (request.kind !== 'step' || getField(request.value, 'text') === undefined)) return request;
     // Records are canonical JSON with sorted keys. A match at the very end can only be the record's own `value` field.
     // For a long value, comparing a slice is much quicker than `endsWith`.
-    const ending = `,"value":${JSON.stringify(request.value)}}`;
+    const ending = `,"value":${isText ? JSON.stringify(request.value) : canonicalJson(request.value)}}`;
     for (let index = nextWrite; index < writes.length; index++) {
       const { key, value } = writes[index]!;
       if (value === null || !key.startsWith(request.key) || value.slice(-ending.length) !== ending) continue;

@@ -3,6 +3,7 @@ import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
 import { CALLBACK_STEP } from '../../../features/flow/callbacks.ts';
+import { parseStepKey, SharedValuesByItem, STEP_TABLE, type StepEntry } from '../../../features/flow/core/index.ts';
 import { iso } from '../../shared/summary.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
@@ -14,8 +15,12 @@ export function summarizeFacts(facts: readonly ProvedFact[]): string[] {
   // A message has one record for each agent and partition that it reaches.
   const seen = new Set<string>();
   const isNew = (id: string): boolean => !seen.has(id) && seen.add(id).has(id);
+  const sharedValues = new SharedValuesByItem();
   const lines = facts.flatMap((fact) => {
-    const text = describeFact(fact, isNew);
+    const { kind, key, value } = fact;
+    const isStep = kind === STEP_TABLE && key !== null && value !== null;
+    const whole = isStep ? (sharedValues.restore(...parseStepKey(key), value as unknown as StepEntry) as unknown as Json) : value;
+    const text = describeFact({ ...fact, value: whole }, isNew);
     return text === null ? [] : [`${iso(fact.time)}  ${clean(text)}`];
   });
   const unreadable = facts.filter(({ key, value }) => key === null && typeof value === 'string').length;

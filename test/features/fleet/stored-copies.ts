@@ -1,0 +1,74 @@
+// How often a payload is stored, and that everything still reads it whole, for any place of a fleet.
+import { randomBytes } from 'node:crypto';
+import { expect, it, vi } from 'vitest';
+import { agent, defineContract, fleet, NonRetryableError, Type } from '../../../src/fleet.ts';
+import { checkMessageProof } from '../../../src/features/fleet/inspect/proof-check.ts';
+import { summarizeFacts } from '../../../src/surfaces/cli/commands/proof-summary.ts';
+import { cli, expectVerified } from './erasure.ts';
+
+const schema = Type.Object({ who: Type.String(), n: Type.Integer(), text: Type.String() });
+export const Process = defineContract('process', schema, { user: 'who', result: schema });
+export const newItem = (who = 'ann') => ({ who, n: 0, text: randomBytes(15_000).toString('base64') });
+
+/** Three steps return the payload. `last` is a fourth step. */
+export function pipeline(last = (): unknown => null) {
+  const ran = [];
+  const work = agent('work', { offers: [Process] }, async (item, ctx) => {
+    for (const name of ['one', 'two', 'three'])
+      item = await ctx.step(name, () => (ran.push(name), { who: item.who, n: item.n + 1, text: item.text }));
+    await ctx.step('last', last);
+    return item;
+  });
+  return { ran, work, definition: fleet({ name: 'shop', agents: [work] }) };
+}
+
+/**
+ * `newPlace` resolves with a place from `places.ts` that also has `holders(text)`, `tablesOfRecords(text)` with one name for each
+ * record that has the text, and `journalCopies(text)`.
+ */
+export function storedCopiesTests(newPlace) {
+  it('a payload that is the input, the result of three steps and the result is in four records and three journal rows', async () => {
+    const [place, item, reached, gate] = [await newPlace(), newItem(), Promise.withResolvers(), Promise.withResolvers()];
+    const app = await place.open(pipeline(() => (reached.resolve(null), gate.promise)).definition);
+    const result = app.call(Process, item);
+    await reached.promise;
+    const inFlight = await place.tablesOfRecords(item.text);
+    gate.resolve(null);
+    expect(await result).toEqual({ ...item, n: 3 });
+    expect(inFlight.toSorted()).toEqual(['activity', 'payload', 'step']);
+    expect(await place.tablesOfRecords(item.text)).toEqual(['result']);
+    expect(await place.journalCopies(item.text)).toBe(3);
+  });
+
+  it('shared values outlast a restart and retries, are shown whole, and are erased with their user', async () => {
+    const [place, item] = [await newPlace(), newItem()];
+    let failures = 2;
+    const { ran, definition } = pipeline(() => ((failures -= 1) >= 0 ? Promise.reject(new NonRetryableError('no')) : null));
+    const first = await place.open(definition);
+    await expect(first.call(Process, item, { id: 'job' })).rejects.toThrow('no');
+    await first.close();
+    const app = await place.open(definition);
+    const retry = async (options?) => {
+      await app.retry((await vi.waitUntil(async () => (await app.deadLetters())[0], 30_000)).key, options);
+      await app.settled();
+    };
+    await retry({ from: 'three' });
+    await retry();
+    expect([await app.result('job'), ran]).toEqual([{ ...item, n: 3 }, ['one', 'two', 'three', 'three']]);
+    await app.call(Process, { ...item, who: 'bob' }, { id: 'of bob' });
+    await expectVerified(place);
+
+    const steps = ['one', 'two', 'three'].map((name, n) => ({ name, result: { ...item, who: 'bob', n: n + 1 } }));
+    const stepsOfBob = async () => (await app.exportUser('bob')).report.messages[0].steps.slice(0, 3);
+    expect(await stepsOfBob()).toEqual(steps);
+    const shown = `{"who":"bob","n":2,"text":"${item.text.slice(0, 20)}`;
+    const { facts } = checkMessageProof((await cli(place, 'proof', 'of bob')).out, null);
+    expect(summarizeFacts(facts).join('\n')).toContain(`work step two: ${shown}`);
+
+    await app.forgetUser('ann');
+    await expectVerified(place);
+    expect(await stepsOfBob()).toEqual(steps);
+    await app.forgetUser('bob');
+    expect(await place.holders(item.text.slice(100, 140))).toEqual([]);
+  });
+}
