@@ -45,6 +45,7 @@ export type {
   RateLimit,
   Spend,
 } from './core/index.ts';
+export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './payloads.ts';
 export { CALLBACK_PREFIX, CHAT_USER_PERSON, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
 export {
   describeFlow,

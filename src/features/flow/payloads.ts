@@ -18,6 +18,7 @@ import { BLOB_FIELD, referencedBlob, type Contract, type Validator } from '../..
 import { type Blobs, readBlobSync } from '../../runtime/embedded/blobs.ts';
 
 export { referencedBlob } from '../../core/protocol/index.ts';
+export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './core/index.ts';
 
 /**
  * Larger values go to a blob. Above this size, a blob's two disk flushes cost less than copying the value into records, the

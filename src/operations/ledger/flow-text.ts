@@ -6,7 +6,7 @@
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
-import { isSharedResult } from '../../features/flow/core/index.ts';
+import { isSharedResult } from '../../features/flow/payloads.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 

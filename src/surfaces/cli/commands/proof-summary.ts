@@ -3,7 +3,7 @@ import { getField, type Json } from '../../../core/kernel/index.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
 import type { ProvedFact } from '../../../features/fleet/inspect/proof-check.ts';
 import { CALLBACK_STEP } from '../../../features/flow/callbacks.ts';
-import { parseStepKey, SharedValuesByItem, STEP_TABLE, type StepEntry } from '../../../features/flow/core/index.ts';
+import { parseStepKey, SharedValuesByItem, type StepEntry } from '../../../features/flow/payloads.ts';
 import { iso } from '../../shared/summary.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 
@@ -18,7 +18,7 @@ export function summarizeFacts(facts: readonly ProvedFact[]): string[] {
   const sharedValues = new SharedValuesByItem();
   const lines = facts.flatMap((fact) => {
     const { kind, key, value } = fact;
-    const isStep = kind === STEP_TABLE && key !== null && value !== null;
+    const isStep = kind === 'step' && key !== null && value !== null;
     const whole = isStep ? (sharedValues.restore(...parseStepKey(key), value as unknown as StepEntry) as unknown as Json) : value;
     const text = describeFact({ ...fact, value: whole }, isNew);
     return text === null ? [] : [`${iso(fact.time)}  ${clean(text)}`];

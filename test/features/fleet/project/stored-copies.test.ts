@@ -1,3 +1,4 @@
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
@@ -5,8 +6,9 @@ import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { replayFlow } from '../../../../src/features/flow/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { timelinePath } from '../../../surfaces/http/fleets-desk.ts';
-import { filesWith } from '../erasure.ts';
+import { expectVerified, filesWith } from '../erasure.ts';
 import { embeddedPlace } from '../places.ts';
+import { newHome } from '../running-fleets.ts';
 import { newItem, pipeline, Process, storedCopiesTests } from '../stored-copies.ts';
 
 function newPlace() {
@@ -30,6 +32,15 @@ function newPlace() {
 
 describe('in an embedded fleet', () => {
   storedCopiesTests(newPlace);
+
+  it('an encrypted store reads its references back', async () => {
+    const [place, item, key] = [newPlace(), newItem(), join(newHome(), 'key')];
+    writeFileSync(key, 'ab'.repeat(32));
+    const app = await place.open(pipeline().definition, { security: { keySource: `file:${key}` } });
+    expect(await app.call(Process, item)).toEqual({ ...item, n: 3 });
+    await expectVerified(place);
+    expect(place.holders(item.text.slice(100, 140))).toEqual([]);
+  });
 
   it('a replay and a timeline read the values that steps share', async () => {
     const [api, item, { work, definition }] = [await startApi(), newItem(), pipeline()];
