@@ -611,6 +611,8 @@ export interface LedgerReport {
   readonly journal?: JournalVerdict;
   /** For a memory: how many of its memories match their signed logs, and what could not be checked. */
   readonly memory?: { readonly memories: number; readonly unchecked: string | null };
+  /** Set if encrypted data was not checked for lack of its key. `sound` then covers only the rest. */
+  readonly keyMissing?: true;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
   /** The number of entries that the host's signature covers. */

@@ -30,6 +30,8 @@ export interface FleetLedgers {
   readonly checkpoint: string | null;
   /** The result of comparing each memory's records with its signed logs. Absent if there is no memory. */
   readonly memories?: readonly NamedMemoryVerdict[];
+  /** Set if encrypted data was not checked for lack of its key. `sound` then covers only the rest. */
+  readonly keyMissing?: true;
 }
 
 export interface NamedMemoryVerdict extends MemoryVerdict {

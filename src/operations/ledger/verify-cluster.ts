@@ -154,6 +154,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     uncheckedBlobs: blobResults.reduce((sum, { unchecked }) => sum + unchecked, 0),
     witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
     uncheckedBodies,
+    ...(cipher === 'no-key' && { keyMissing: true }),
   };
   return { ok: true, value: withMemories(report, memories) };
 }

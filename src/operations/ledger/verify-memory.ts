@@ -29,7 +29,8 @@ export async function withMemoryRecords(home: string, path: string, report: Ledg
   if (verdict === undefined) return report;
   const found = verdict.findings.map((detail) => ({ index: report.entries, problem: 'record' as const, detail }));
   const memory = { memories: verdict.memories, unchecked: verdict.unchecked };
-  return { ...report, sound: report.sound && found.length === 0, findings: [...report.findings, ...found], memory };
+  const [sound, findings] = [report.sound && found.length === 0, [...report.findings, ...found]];
+  return { ...report, sound, findings, memory, ...(verdict.keyMissing && { keyMissing: true }) };
 }
 
 /** Adds the verdicts to a report. A memory's findings are also those of its ledger or, if that is not listed, of the whole. */
@@ -44,5 +45,6 @@ export function withMemories<Report extends FleetLedgers>(report: Report, memori
     return { ...ledger, sound: false, finding: first };
   });
   const findings = [...failed].flatMap(([name, own]) => own.map((finding) => `${name}: ${finding}`));
-  return { ...report, sound, ledgers, findings: [...report.findings, ...findings], memories };
+  const missing = memories.some(({ keyMissing }) => keyMissing === true) ? ({ keyMissing: true } as const) : {};
+  return { ...report, sound, ledgers, findings: [...report.findings, ...findings], memories, ...missing };
 }

@@ -75,7 +75,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
       expect((await runCli(['proof', '--check', cluster.write('proof.json', out)])).code).toBe(0);
     }
     const keyless = await cli({ flags: ['--store', cluster.store, '--home', cluster.directory] }, 'verify', '--all');
-    expect([keyless.code, keyless.memories[0].unchecked]).toEqual([0, expect.stringContaining("the fleet's key")]);
+    expect([keyless.code, keyless.memories[0].unchecked]).toEqual([4, expect.stringContaining("the fleet's key")]);
     expect(keyless.uncheckedBodies).toBeGreaterThan(0);
     expect(await a.forgetUser('ann')).toMatchObject({ memories: 2, unreached: [] });
     expect(await inHome(cluster, 'a', 'verify', '--all')).toMatchObject({
@@ -191,7 +191,8 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     await app.close();
     vi.unstubAllEnvs();
     const { code, memories } = await inHome(cluster, 'a', 'verify');
-    expect([code, memories[0].unchecked]).toEqual([0, expect.stringContaining('without SKEIN_MEMORY_KEY')]);
+    expect([code, memories[0].unchecked]).toEqual([4, expect.stringContaining('without SKEIN_MEMORY_KEY')]);
+    expect((await inHome(cluster, 'a', 'verify', '--without-key')).code).toBe(0);
     expect(await cli({ flags: ['--store', cluster.store, '--home', cluster.directory] }, 'forget', '--list')).toMatchObject({
       code: 4,
     });

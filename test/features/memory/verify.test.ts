@@ -76,7 +76,13 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
 
   it('checks an encrypted memory with its key, and says that it cannot without', async () => {
     const { home, id } = await stored({ passphrase: 'secret' });
-    expect(await verify(home)).toMatchObject({ code: 0, memories: [{ unchecked: expect.stringContaining('SKEIN_MEMORY_KEY') }] });
+    const keyless = await verify(home);
+    const memories = [{ unchecked: expect.stringContaining('SKEIN_MEMORY_KEY') }];
+    expect(keyless).toMatchObject({ code: 4, sound: true, keyMissing: true, memories });
+    expect(await verify(home, keyless.ledgers[0].name)).toMatchObject({ code: 4, keyMissing: true });
+    expect(await verify(home, '--without-key')).toMatchObject({ code: 0, keyMissing: true, memories });
+    setEnv('SKEIN_MEMORY_KEY', 'wrong');
+    expect(await verify(home)).toMatchObject({ code: 4, keyMissing: true });
     setEnv('SKEIN_MEMORY_KEY', 'secret');
     expect(await verify(home)).toMatchObject({ code: 0, memories: [{ memories: 3, unchecked: null }] });
     sql(home, `UPDATE record SET value = (SELECT value FROM record WHERE "table" = 'engram' AND key <> ?1) WHERE key = ?1`, id);

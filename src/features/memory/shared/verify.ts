@@ -60,6 +60,7 @@ export async function inspectSharedRows(
       ]),
       unchecked: locked === 0 ? null : `${locked + checked.skipped} of its ${rows.length} rows were not checked ${why}`,
       ...(isExplained ? {} : { incomplete: true }),
+      ...(locked > 0 && isExplained ? { keyMissing: true } : {}),
     },
     erased: checked.erased,
     isComplete: locked + changed.length + checked.findings.length === 0 && !lacksNewest,

@@ -26,6 +26,8 @@ export interface MemoryVerdict {
   readonly unchecked: string | null;
   /** Set if rows could not be checked and no known key explains that, so that the verification does not pass. */
   readonly incomplete?: true;
+  /** Set if records could not be checked, because this process lacks their key. */
+  readonly keyMissing?: true;
 }
 
 /** A verdict, and the ids of the memories that the verified logs have erased. */
@@ -50,7 +52,7 @@ export async function inspectStoredMemory(home: string, { host, realm, store }: 
     if (stored.some(({ value }) => isSealed(value))) keys = await unlockClusterKey(options).then(() => encryptionKeys(options));
   } catch (error) {
     return {
-      verdict: { memories: 0, findings: [], unchecked: `its records were not checked: ${errorMessage(error)}` },
+      verdict: { memories: 0, findings: [], unchecked: `its records were not checked: ${errorMessage(error)}`, keyMissing: true },
       erased: [],
       isComplete: false,
     };

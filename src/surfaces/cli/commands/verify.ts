@@ -30,16 +30,18 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
     ];
     const verified = await deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
     if (flags.on('checkpoint')) return printCheckpoint(verified, (text) => deployment.keepCheckpoints(text), flags, surface);
-    const text: Reply['text'] = (style) => {
+    const isIncomplete = verified.report.sound && verified.report.keyMissing === true && !flags.on('without-key');
+    const details = (style: Style): readonly string[] => {
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
       if (verified.of === 'directory') return directoryText(verified.report, style);
       const { of, name, report } = verified;
       return ledgerText(of === 'run' ? `run ${name}` : name === 'policy' ? 'policy ledger' : displayName(name), report, style);
     };
+    const failure = verified.of === 'cluster' && isOnlyIncomplete(verified.report) ? 4 : 1;
     return {
       document: verificationDocument(verified),
-      text,
-      exit: verified.report.sound ? 0 : verified.of === 'cluster' && isOnlyIncomplete(verified.report) ? 4 : 1,
+      text: (style) => [...(isIncomplete ? [style.paint('alarm', KEY_MISSING)] : []), ...details(style)],
+      exit: isIncomplete ? 4 : verified.report.sound ? 0 : failure,
     };
   });
 }
@@ -49,6 +51,7 @@ function isOnlyIncomplete({ findings, unreached, ledgers }: ClusterLedgers): boo
   return findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound);
 }
 
+const KEY_MISSING = 'verification is incomplete: encrypted data was not checked. Set its key, or pass --without-key';
 const SINCE = ' since the checkpoint';
 
 type Scope = { readonly skipped?: number | undefined };
