@@ -1,6 +1,7 @@
 /**
  * Counts the model calls that a tool or a guardrail makes by itself: those that it reports with `reportUsage`, and those that the
- * AI SDK reports to its telemetry integrations. The latter works under either adapter, and does not load the AI SDK.
+ * AI SDK reports to its telemetry integrations. The latter works under either adapter, and does not load the AI SDK. A
+ * provider's request that neither accounts for gives a warning.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Telemetry } from 'ai';
@@ -9,6 +10,7 @@ import type { SpendReport } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { hasReportedSpend, runningStep } from '../flow/step-runner.ts';
 import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { watchSdkRequests } from './sdk-requests.ts';
 
 /** The argument of `reportUsage`. It needs at least one of the token counts or `usd`. */
 export interface UsageReport {
@@ -43,6 +45,7 @@ interface ObservedCall {
 const WITHOUT_TOKENS = new Set(['ai.generateSpeech', 'ai.transcribe', 'ai.streamTranscribe', 'ai.rerank']);
 
 const tools = new AsyncLocalStorage<ToolUsage | undefined>();
+let isWatchingRequests = false;
 
 const INTEGRATION: Telemetry = {
   onLanguageModelCallStart: ({ callId, modelId }) => void tools.getStore()?.requestedModels.set(callId, modelId),
@@ -78,6 +81,8 @@ export function reportUsage(usage: UsageReport): void {
 export async function countingUsage<T>(name: string, account: UsageAccount, run: () => T): Promise<Awaited<T>> {
   const integrations = (globalThis.AI_SDK_TELEMETRY_INTEGRATIONS ??= []);
   if (!integrations.includes(INTEGRATION)) integrations.push(INTEGRATION);
+  if (!isWatchingRequests) watchSdkRequests(() => tools.getStore()?.startRequest());
+  isWatchingRequests = true;
   const tool = new ToolUsage(name, account);
   try {
     return await tools.run(tool, run);
@@ -115,6 +120,8 @@ class ToolUsage {
   readonly #reportedModels = new Set<string>();
   /** They run when the tool ends, because until then it can still report a cost itself. */
   readonly #checks: (() => void)[] = [];
+  /** The successful requests of the AI SDK's providers, minus the calls that the SDK has reported. */
+  #unobservedRequests = 0;
 
   constructor(name: string, account: UsageAccount) {
     this.#name = name;
@@ -148,6 +155,7 @@ class ToolUsage {
     const { spend, findPrice, missingPrice, fail } = this.#account;
     const index = this.durableCalls.indexOf(callKey(model, usage));
     if (index >= 0) return void this.durableCalls.splice(index, 1);
+    this.#unobservedRequests -= 1;
     // A replay skips `ctx.spend` outside steps by its position, so such a call cannot be charged.
     if (runningStep() === undefined)
       return this.#warn(model, 'outside a step, so each replay repeats it uncounted; use durable or ctx.step');
@@ -166,6 +174,17 @@ class ToolUsage {
     }
     spend(asObserved({ ...aiUsage(counts, price), model, provider }));
     if (problem !== undefined) this.#unlessReported(fail.bind(undefined, problem));
+  }
+
+  /** Notes a request of one of the AI SDK's providers. Call the result if it succeeds. */
+  startRequest(): () => void {
+    this.#unlessReported(() => {
+      if (this.#unobservedRequests <= 0 || this.#reportedModels.size > 0) return;
+      this.#account.warn(
+        `${this.#name} makes an AI SDK call that budgets do not count, such as a plain generateImage or one without the global telemetry; use durable or reportUsage`,
+      );
+    });
+    return () => void (this.#unobservedRequests += 1);
   }
 
   end(): void {

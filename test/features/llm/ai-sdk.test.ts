@@ -384,7 +384,31 @@ describe('other models', () => {
   const speak = () => ai.generateSpeech({ model: speaker, text: 'Hello' });
   const embedder = { ...painter, doEmbed: async () => ({ embeddings: [[1]], usage: { tokens: 7 }, warnings: [] }) };
 
+  const withTelemetry = (telemetry) => (_, inner) => async () => void (await ai.generateText({ ...inner, telemetry }));
+  const remoteImage = async () => ({
+    model: createOpenAICompatible({ name: 'mock', baseURL: (await modelServer(() => ({ image: 'Bw==' }))).url }).imageModel(
+      'painter',
+    ),
+    prompt: 'A cat',
+  });
+
   it.each([
+    [
+      'reported',
+      true,
+      () => async () => void [await ai.generateImage(await remoteImage()), reportUsage({ model: 'painter', usd: 1 })],
+      240,
+      1,
+    ],
+    ['charged', true, (ctx) => async () => void [await ai.generateImage(await remoteImage()), ctx.spend({ usd: 1 })], 240, 1],
+    [
+      'priced',
+      true,
+      (ctx) => async () => void (await ai.generateImage(durable(ctx, await remoteImage(), { pricePerImage: 1 }))),
+      240,
+      1,
+    ],
+    ['streaming', true, (_, inner) => () => ai.streamText(inner).text, 360, 0],
     ['stepped', false, (ctx, inner) => () => ctx.step('check', async () => void (await ai.generateText(inner))), 360, 0],
     ['speech', true, () => async () => void [await speak(), reportUsage({ model: 'speaker', usd: 0.5 })], 240, 0.5],
     [
@@ -408,6 +432,15 @@ describe('other models', () => {
   it.each([
     ['plain', false, (_, inner) => async () => void (await ai.generateText(inner)), 'each replay repeats it'],
     ['speech', true, () => async () => void (await speak()), 'reportUsage'],
+    ['image', true, () => async () => void (await ai.generateImage(await remoteImage())), 'budgets do not count'],
+    [
+      'parallel',
+      true,
+      (_, inner) => async () => void (await Promise.all([ai.generateImage(await remoteImage()), ai.generateText(inner)])),
+      'budgets do not count',
+    ],
+    ['silent', true, withTelemetry({ isEnabled: false }), 'budgets do not count'],
+    ['traced', true, withTelemetry({ integrations: [] }), 'budgets do not count'],
   ])('warns of the %s call of a tool, which it cannot count', async (name, isStep, makeExecute, warning) => {
     expect((await runTool(name, isStep, makeExecute)).warnings).toEqual([expect.stringContaining(warning)]);
   });

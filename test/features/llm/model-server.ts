@@ -16,7 +16,7 @@ export function shop({ messages }) {
 }
 
 /**
- * `script(body, number)` returns `{ text, calls, status, error, usage, cut, hold }`. After two words, `cut` ends the response (`end`) or the
+ * `script(body, number)` returns `{ text, calls, status, error, usage, cut, hold, image }`. After two words, `cut` ends the response (`end`) or the
  * connection (`destroy`), and `hold` is a promise to wait for.
  */
 export async function modelServer(script = shop) {
@@ -24,10 +24,11 @@ export async function modelServer(script = shop) {
   const reply = async (request, response) => {
     const body = await json(request);
     const number = requests.push(body);
-    const { text = '', calls = [], status = 200, usage = USAGE, cut, hold, error } = script(body, number);
+    const { text = '', calls = [], status = 200, usage = USAGE, cut, hold, error, image } = script(body, number);
     response.writeHead(status, { 'content-type': status === 200 && body.stream ? 'text/event-stream' : 'application/json' });
     if (status !== 200)
       return response.end(JSON.stringify({ error: { message: `status ${status} for key sk-secret`, ...error } }));
+    if (image !== undefined) return response.end(JSON.stringify({ data: [{ b64_json: image }] }));
     const head = { id: `response-${number}`, created: 1, model: body.model };
     const toolCalls = calls.map(([name, input, id], index) => ({
       index,

@@ -1,0 +1,28 @@
+/**
+ * Notices the HTTP requests of the AI SDK's providers. The SDK reports some calls to no telemetry integration, such as those of
+ * `generateImage`, but its providers name themselves in each request, and Node's `fetch` publishes its requests.
+ */
+import { subscribe } from 'node:diagnostics_channel';
+
+interface FetchEvent {
+  /** `headers` has names and values in turn. */
+  readonly request: { readonly method: string; readonly headers: unknown };
+  readonly response?: { readonly statusCode: number };
+}
+
+const PROVIDER_AGENT = /\bai-sdk[-/]provider-utils\//;
+
+/** Calls `onRequest` in the asynchronous context of each provider's POST request, and its result if the request succeeds. */
+export function watchSdkRequests(onRequest: () => (() => void) | undefined): void {
+  const pending = new WeakMap<object, (() => void) | undefined>();
+  subscribe('undici:request:create', (event) => {
+    const { request } = event as FetchEvent;
+    const headers: readonly unknown[] = request.method === 'POST' && Array.isArray(request.headers) ? request.headers : [];
+    const at = headers.findIndex((name, index) => index % 2 === 0 && String(name).toLowerCase() === 'user-agent');
+    if (at >= 0 && PROVIDER_AGENT.test(String(headers[at + 1]))) pending.set(request, onRequest());
+  });
+  subscribe('undici:request:headers', (event) => {
+    const { request, response } = event as Required<FetchEvent>;
+    if (response.statusCode >= 200 && response.statusCode < 300) pending.get(request)?.();
+  });
+}
