@@ -15,7 +15,12 @@ const SLOWLY = { timeout: 120_000 };
 function service(world = scene(), options = {}) {
   const local = new LocalForge(world.origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
   const [statuses, posts] = [[], []];
-  const tickets = { ...local.tracker, comment: async (_id, _key, markdown) => void posts.push(markdown) };
+  const byKey = new Map();
+  const tickets = {
+    ...local.tracker,
+    comment: async (_id, key, markdown) => void [posts.push(markdown), byKey.set(key, markdown)],
+    readComment: async (_id, key) => byKey.get(key) ?? null,
+  };
   const forge = { ...local.forge };
   const definition = watchFleet({
     repository: world.top,
@@ -105,6 +110,36 @@ it('a restored backup pays for no work that is already on the branch', async ({ 
   }
   say('/skein another word\nUSE gamma');
   await expect.poll(notes, SLOWLY).toBe('one\nalpha\nbeta\ngamma');
+});
+
+it('a restored backup does not pay again for a round that left no commit', async ({ annotate }) => {
+  await annotate('three real rounds and two restores');
+  const { top, at, ticket, posts, open, reaches, say, starts, notes } = service();
+  const skein = async (...words) => expect(await typedHere(top, words)).toMatchObject({ code: 0 });
+  Object.assign(ticket, { text: 'Any word', isActive: false });
+  await (await open()).drain();
+  await skein('backup', at('before-the-ticket'));
+  ticket.isActive = true;
+  let app = await open();
+  await reaches('needs-input');
+  await app.drain();
+  await skein('backup', at('before-the-comment'));
+  app = await open();
+  say('/skein retry\nYou choose');
+  await expect.poll(() => posts.join(), SLOWLY).toContain('Rounds without a new commit: 2');
+  await reaches('needs-input');
+
+  for (const name of ['before-the-comment', 'before-the-ticket']) {
+    await app.drain();
+    await skein('restore', at(name), '--replace');
+    posts.length = 0;
+    app = await open();
+    await reaches('failed');
+    expect([starts().length, posts.join()], name).toEqual([2, expect.stringContaining('as after a restore from a backup')]);
+  }
+  say('/skein retry\nUSE gamma');
+  await reaches('in-review');
+  expect([starts().length, notes()]).toEqual([3, 'one\ngamma']);
 });
 
 // The fixture has the files of a repository and its remote after the installed release 0.3.0 had watched them. It had worked on

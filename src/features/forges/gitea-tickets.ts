@@ -5,7 +5,7 @@
  */
 import { authorAccount, type GiteaApi, type GiteaText, lastReopening, toComment } from './gitea-api.ts';
 import { downloadUpload } from './gitea-uploads.ts';
-import { markComment } from './markers.ts';
+import { markComment, unmarkComment } from './markers.ts';
 import type { Ticket, Tracker } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
@@ -87,6 +87,11 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
       if ((await findIssue(id)) === null) throw api.connection.error('refused', `has no issue ${id} in ${api.repository}`);
       const existing = (await api.comments(id)).find((each) => each.key === key);
       await api.writeComment(id, existing, body);
+    },
+    async readComment(id, key) {
+      const comments = (await findIssue(id)) === null ? [] : await api.comments(id);
+      const own = comments.find((each) => each.key === key);
+      return own === undefined ? null : unmarkComment(own.body);
     },
     download: (id, url, bytesMax) => downloadUpload(api, id, url, bytesMax),
     async complete(id) {

@@ -16,7 +16,7 @@ import {
 } from './github-api.ts';
 import { download } from './github-uploads.ts';
 import { type List, type Page, select } from './graphql.ts';
-import { isMarked, markComment } from './markers.ts';
+import { commentKey, isMarked, markComment, unmarkComment } from './markers.ts';
 import type { Tracker } from './types.ts';
 
 const LABELS: List = ['labels', 'first: 100', 'name'];
@@ -130,6 +130,12 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
         body,
         `/issues/${id}/comments`,
       );
+    },
+    async readComment(id, key) {
+      const issue = await api.find<Pick<Issue, 'id' | 'comments'>>('issue', id, `id ${select(COMMENTS)}`);
+      const comments = issue === null ? [] : await api.all(issue.id, 'Issue', COMMENTS, issue.comments);
+      const own = comments.find((each) => api.isOwn(each) && commentKey(each.body) === key);
+      return own === undefined ? null : unmarkComment(own.body);
     },
     download: (id, url, bytesMax) => download(api, 'issue', id, url, bytesMax),
     async complete(id) {

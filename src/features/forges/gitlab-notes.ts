@@ -4,7 +4,7 @@
  */
 import { type GitLabApi, unlessMissing, type User, userAccount } from './gitlab-api.ts';
 import { collectNodes, type Page, select } from './graphql.ts';
-import { commentKey, isMarked, markComment, normalize } from './markers.ts';
+import { commentKey, isMarked, markComment, normalize, unmarkComment } from './markers.ts';
 import type { Comment } from './types.ts';
 
 const NOTE = `id body system internal imported createdAt author { id username } lastEditedBy { username } systemNoteMetadata { action }
@@ -55,6 +55,13 @@ export async function readNotes(
     return found.notes;
   });
   return { notes, item };
+}
+
+/** The text of Skein's comment on an issue with this key, or null. */
+export async function readOwnNote(api: GitLabApi, iid: number, key: string): Promise<string | null> {
+  const account = await api.account();
+  const own = (await readNotes(api, 'issue', iid)).notes.find((note) => ownKey(note, account) === key);
+  return own === undefined ? null : unmarkComment(own.body);
 }
 
 /** Creates Skein's comment with this key, or updates it. A new one goes into `thread`, if that still exists. */

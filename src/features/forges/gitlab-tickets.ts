@@ -1,6 +1,6 @@
 /** Implements `Tracker` for GitLab: the issues of a project that have a given label are its tickets. */
 import { ALL_PAGES, type GitLabApi, lastEvent, type ResourceEvent, unlessMissing, type User, userAccount } from './gitlab-api.ts';
-import { isOthersComment, noteAuthor, readNotes, toComment, writeNote } from './gitlab-notes.ts';
+import { isOthersComment, noteAuthor, readNotes, readOwnNote, toComment, writeNote } from './gitlab-notes.ts';
 import type { Ticket, Tracker } from './types.ts';
 import { VersionCache } from './version-cache.ts';
 
@@ -103,6 +103,7 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
       if (!isId(id)) throw api.connection.error('refused', `has no issue ${id} in ${path}`);
       await writeNote(api, 'issue', Number(id), key, markdown);
     },
+    readComment: async (id, key) => ((await findIssue(id)) === null ? null : readOwnNote(api, Number(id), key)),
     async complete(id) {
       if ((await findIssue(id))?.state === 'opened') await rest.Issues.edit(path, id, { stateEvent: 'close' });
     },

@@ -233,11 +233,17 @@ export function linearTickets(
         reference: `Closes ${issue.identifier}`,
       };
     },
+    async readComment(id, key) {
+      const issue = await findIssue(id, select(COMMENTS));
+      if (issue === null) return null;
+      const comments = await readAllPages(issue, COMMENTS, issue.comments);
+      return comments.find((each) => isOwn(each) && each.id.endsWith(idSuffix(issue, key)))?.body ?? null;
+    },
     async comment(id, key, markdown) {
       const body = normalize(markdown);
       const issue = await findIssue(id, select(COMMENTS));
       if (issue === null) throw connection.error('refused', `has no issue ${id}`);
-      const suffix = digest([issue.id, checkKey(key)]).slice(0, 12);
+      const suffix = idSuffix(issue, key);
       const existingComment = (await readAllPages(issue, COMMENTS, issue.comments)).find(
         (each) => isOwn(each) && each.id.endsWith(suffix),
       );
@@ -329,6 +335,11 @@ function isOpen({ state, trashed }: Issue): boolean {
 /** The author does not matter, because Skein may have used another account before. */
 function isMarked({ id }: LinearComment): boolean {
   return id.startsWith(OWN_ID_PREFIX);
+}
+
+/** The end of the id of Skein's comment with this key. */
+function idSuffix(issue: Pick<Issue, 'id'>, key: string): string {
+  return digest([issue.id, checkKey(key)]).slice(0, 12);
 }
 
 function isOwn(comment: LinearComment): boolean {

@@ -78,6 +78,11 @@ export function markComment(key: string, markdown: string): string {
   return `<!-- skein:comment ${checkKey(key)} -->\n\n${normalize(markdown)}`;
 }
 
+/** The text that `markComment` was given. */
+export function unmarkComment(body: string): string {
+  return normalize(body.replace(COMMENT_MARKER, ''));
+}
+
 /** Whether a comment has Skein's marker. Its author does not matter, because Skein may have used another account before. */
 export function isMarked({ body }: { readonly body: string }): boolean {
   return COMMENT_MARKER.test(body);

@@ -74,6 +74,11 @@ export interface Tracker {
    * digits and hyphens.
    */
   comment(id: string, key: string, markdown: string): Promise<void>;
+  /**
+   * The text of the comment that Skein has written on the ticket with this `key`, or null. `watch` reads its status comment, so
+   * that it does not repeat a round after a restore.
+   */
+  readComment?(id: string, key: string): Promise<string | null>;
   /** Closes the ticket as completed, unless it is closed. */
   complete(id: string): Promise<void>;
   /**

@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { nextAction } from './next-action.ts';
 import { observe } from './observation.ts';
 import { remember } from './remember.ts';
+import { parseRoundsWithoutCommit, statusComment } from './ticket-text.ts';
 import { NEW_TICKET, withHandled, withVerdict } from './ticket-state.ts';
 
 const [HEAD, OLD, HELD] = ['a', 'c', 'b'].map((digit) => digit.repeat(40));
@@ -388,4 +389,12 @@ test('a question is left to the status in the last thread, unless another commen
     (await answers([{ state: 'needs-input', message: 'Which?' }], later)).map(([thread]) => thread);
   expect(await threads([])).toEqual(['first']);
   expect(await threads([said('4', '@bot also this')])).toEqual(['first', 'second']);
+});
+
+test("counts a round without a commit in the status comment, where an agent's text cannot pass for the count", () => {
+  const text = { summary: 'working', detail: 'x\nRounds without a new commit: 9', next: '' };
+  const count = (state) => parseRoundsWithoutCommit(statusComment(text, state));
+  const after = (round, commit) => withVerdict({ ...NEW_TICKET, verdict }, { handles: {}, ...round }, { ...verdict, commit });
+  const states = [NEW_TICKET, after({ askedAt: 1 }, HEAD), after({ askedAt: 1 }, OLD), after({ isSync: true }, HEAD)];
+  expect(states.map(count)).toEqual([0, 1, 0, 0]);
 });

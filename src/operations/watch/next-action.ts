@@ -16,6 +16,9 @@ import { type Action, type Rules, wait } from './rules.ts';
 import { isHandled, lastReply, type TicketState } from './ticket-state.ts';
 import { answerComment, commentKey, recoveryComment, withheldComment } from './ticket-text.ts';
 
+const UNKNOWN_ROUND =
+  'the status comment shows a round without a new commit that my stored state lacks, as after a restore from a backup. I do not pay for that round again unasked. A retry repeats it, together with any newer comments';
+
 /** `state` must be the result of `remember` for this observation. */
 export function nextAction(state: TicketState, observation: Observation, rules: Rules, now: number): Action {
   const action = decide(state, observation, rules, now);
@@ -34,11 +37,15 @@ function decide(state: TicketState, observation: Observation, rules: Rules, now:
   const command = commandAction(state, observation, rules, now);
   if (command?.is === 'post') return command;
   if (!isActive) return { is: 'stop' };
+  // This follows the commands, so that a `/skein retry` from before the restore does not count as the answer.
+  const { roundsWithoutCommit = 0 } = observation;
+  if (roundsWithoutCommit > (state.roundsWithoutCommit ?? 0))
+    return { is: 'post', posts: [], handles: {}, changes: { roundsWithoutCommit, failure: UNKNOWN_ROUND } };
   const isDeclined = pull?.state === 'closed' || reopenedByStranger !== null;
   // An update from a base that the pull request no longer has would bring in that base's commits.
   const isMisdirected = round?.isUpdate === true && round.base !== undefined && round.base !== state.seen?.base;
   if (round !== null)
-    return isDeclined || isMisdirected
+    return isDeclined || isMisdirected || state.failure === UNKNOWN_ROUND
       ? { is: 'cancel-round' }
       : wait({ state: 'working' }, { keepsPlace: round.isUpdate === true });
   const withheld = unreadWithheld(state, observation);

@@ -83,6 +83,8 @@ export interface Observation {
   readonly account: string;
   /** A value that changes whenever the ticket's run does. Null if the run is not on this machine. */
   readonly runVersion: string | null;
+  /** How many rounds without a new commit the status comment shows. Absent if it was not read. */
+  readonly roundsWithoutCommit?: number;
   /** What git says about the branch. It is read only when a decision needs it. */
   readonly branch?: BranchFacts;
   /** The ticket that is first in the merge queue, or null if this one is. It is known only after joining the queue. */

@@ -103,6 +103,8 @@ export interface TicketState {
   readonly published: string;
   /** The number of feedback rounds on the pull request since the last `/skein retry`. */
   readonly feedbackRounds: number;
+  /** How many rounds gave the agent work and left no new commit. The branch cannot show those, so the status comment does. */
+  readonly roundsWithoutCommit?: number;
   /** The error that has stopped work on the ticket until someone comments `/skein retry`, or null. */
   readonly failure: string | null;
   /** Whether `/skein retry` was accepted and no round has started since. */
@@ -174,6 +176,7 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
   // A round that gave the agent no message leaves its last reply standing, unless someone has continued the run itself.
   const keepsReply = round.askedAt === undefined && (round.isUpdate === true || round.isSync === true || !isNewCommit);
   const reply = verdict.state === 'needs-input' ? { text: verdict.message, askedAt } : keepsReply ? earlierReply : null;
+  const isWithoutCommit = (before === null || round.askedAt !== undefined) && verdict.commit === (before?.commit ?? null);
   const listeners = [...(state.listeners ?? []), ...(round.listeners ?? [])];
   const isAnswered = listeners.length > 0 && (verdict.state === 'landed' || verdict.state === 'needs-input');
   // If the agent said nothing, the verdict repeats its earlier message.
@@ -190,6 +193,7 @@ export function withVerdict(state: TicketState, round: Round, verdict: CodingVer
       ? { key: round.message, text, commit: verdict.state === 'landed' && isNewCommit ? verdict.commit : null }
       : null,
     mergeRefusals: isNewCommit ? 0 : state.mergeRefusals,
+    ...(isWithoutCommit && { roundsWithoutCommit: (state.roundsWithoutCommit ?? 0) + 1 }),
   };
 }
 

@@ -124,13 +124,22 @@ function progressText(progress: Round['progress']): string {
  * The status comment, which is edited in place. Edits send no notifications, so when a person has to act, `requestComment` is
  * posted as a separate comment.
  */
-export function statusComment({ summary, detail, next }: StatusText, { pull, verdict }: TicketState): string {
+export function statusComment(
+  { summary, detail, next }: StatusText,
+  { pull, verdict, roundsWithoutCommit = 0 }: TicketState,
+): string {
   const facts = [
     ...(pull === null ? [] : [`Pull request: ${pull.url}`]),
     ...(verdict?.confirmed === true ? [`Evidence: ${verdict.completion}`] : []),
     ...(verdict === null ? [] : [`Cost so far: ${verdict.costUsd.toFixed(2)} USD, as far as the agent reports it`]),
+    ...(roundsWithoutCommit === 0 ? [] : [`Rounds without a new commit: ${roundsWithoutCommit}`]),
   ];
   return paragraphs(skeinSays(`${escapeMarkdown(summary)}.`), next === '' ? fenced(detail) : '', ...facts);
+}
+
+/** The number of rounds without a new commit that a status comment shows. Only its last line is read, which no agent writes. */
+export function parseRoundsWithoutCommit(comment: string): number {
+  return Number(/\nRounds without a new commit: (\d{1,9})$/.exec(comment.trimEnd())?.[1] ?? 0);
 }
 
 export function requestComment({ summary, detail, next }: StatusText): string {

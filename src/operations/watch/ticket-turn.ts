@@ -17,7 +17,7 @@ import { reportFailures, withNewImages } from './round-request.ts';
 import type { Action, RoundAction, WaitAction } from './rules.ts';
 import { inspectBranch, isRefusal, type Service, serviceStep } from './service.ts';
 import { isHandled, NEW_TICKET, type Round, type TicketState, withHandled, withoutTask } from './ticket-state.ts';
-import { RETRY, type Status } from './ticket-text.ts';
+import { parseRoundsWithoutCommit, RETRY, type Status } from './ticket-text.ts';
 import { TicketWriter } from './ticket-writer.ts';
 
 /** How long a stopped ticket's work is kept. If the ticket is reopened within this time, the agent continues where it stopped. */
@@ -229,6 +229,7 @@ export class TicketTurn {
   async #finish(): Promise<void> {
     await this.#cancelRound();
     await this.#leaveQueue();
+    this.#update({ roundsWithoutCommit: 0 }); // a reopened ticket starts anew
     await this.#show({ state: 'merged' });
     const closed = await serviceStep(this.#ctx, 'close ticket', () => this.#service.tracker.complete(this.#id));
     await this.#send({ forget: true, deleteBranch: true });
@@ -286,10 +287,16 @@ export class TicketTurn {
   /** Reads the ticket and its pull request, and records what cannot be read later. */
   async #observe(): Promise<Observation> {
     const { pull, task, stoppedAt } = this.#state;
+    const withStatus = async (found: Observation): Promise<Observation> => {
+      const status = found.isActive ? await this.#service.tracker.readComment?.(this.#id, 'status') : null;
+      return status == null ? found : { ...found, roundsWithoutCommit: parseRoundsWithoutCommit(status) };
+    };
     const read = (): Promise<Observation> =>
-      observe(this.#service, this.#id, pull?.number ?? null, task !== null && stoppedAt === null).catch((error: unknown) => {
-        throw isRefusal(error) ? new NonRetryableError(error.message) : error;
-      });
+      observe(this.#service, this.#id, pull?.number ?? null, task !== null && stoppedAt === null)
+        .then(withStatus)
+        .catch((error: unknown) => {
+          throw isRefusal(error) ? new NonRetryableError(error.message) : error;
+        });
     const observation = await this.#ctx.step('read', read, RETRY_FOREVER);
     this.#state = remember(this.#state, observation, this.#service, this.#ctx.now);
     return observation;

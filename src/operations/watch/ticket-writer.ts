@@ -25,7 +25,9 @@ export class TicketWriter {
    */
   async showStatus(state: TicketState, status: Status, heading: { title: string; url: string }): Promise<TicketState> {
     const text = statusText(status, state, ticketBranch(this.#id));
-    const comment = statusComment(text, state);
+    // A stopped ticket's state may be removed, and the count would then look like that of a lost state.
+    const isStopped = status.state === 'stopped' || status.state === 'ignored';
+    const comment = statusComment(text, isStopped ? { ...state, roundsWithoutCommit: 0 } : state);
     // Each round is reported. A request is posted again if it is repeated after a reply, or for another held change.
     const occasion = status.state === 'working' ? state.work : text.next === '' ? 0 : state.handled.remarks?.length;
     const change = status.state === 'held' ? [state.verdict!.heldChange] : [];

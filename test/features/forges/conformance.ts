@@ -282,6 +282,12 @@ export function trackerConformance(getService: () => TrackerService): void {
     await service.comment('bot', id, quotation);
     await service.comment('bot', id, 'Please hurry');
     await tracker.comment(id, 'status', 'Done');
+    const own = [
+      await tracker.readComment(id, 'status'),
+      await tracker.readComment(id, 'other'),
+      await tracker.readComment('999999', 'status'),
+    ];
+    expect(own).toEqual(['Done', null, null]);
     expect((await service.bodies(id)).map((body) => body.split(/\s/).at(-1))).toEqual(['Done', 'Working', 'Why?', 'hurry']);
     expect((await tracker.read(id))!.comments.map(({ authors }) => authors)).toEqual(
       (['bot', 'bot'] as const).map((each) => [service.account(each)]),
