@@ -216,7 +216,7 @@ export const direct: Exec = (argv, options) =>
       };
     child.stdout!.on('data', collectInto(stdout, options.onStdout));
     child.stderr!.on('data', collectInto(stderr, options.onStderr));
-    child.stdin?.on('error', () => kill('exit')); // it closed stdin early; its output is still returned
+    child.stdin?.on('error', () => {}); // a program need not read its input, and its exit status tells how it ended
     if (options.stdin !== undefined) child.stdin?.end(options.stdin);
     const finish = (exitCode: number | null, signalName: string | null, error: string): void => {
       clearTimeout(timer);

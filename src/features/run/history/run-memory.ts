@@ -60,7 +60,7 @@ export function extractRunFacts({ run, tasks }: RunView): readonly RunFact[] {
     if (state !== 'landed') {
       const failure = last.failure.slice(0, FAILURE_CHARS_MAX);
       if (failure === '') return [];
-      return [{ about: taskSubject(spec), ms, text: `${last.agent} did not finish "${spec.title}": ${failure}`, failure }];
+      return [{ about: taskSubject(spec), ms, text: last.agent + failureIntro(spec.title) + failure, failure }];
     }
     const after =
       refusals === 0 ? 'without a rejection' : `after ${refusals} rejected ${refusals === 1 ? 'attempt' : 'attempts'}`;
@@ -107,7 +107,7 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
     );
   const taskFacts = tasks.flatMap((task) => {
     const fact = known.get(taskSubject(task));
-    return fact === undefined ? [] : [{ id: task.id, fact }];
+    return fact === undefined ? [] : [{ id: task.id, title: task.title, fact }];
   });
   return {
     durations: {
@@ -115,7 +115,9 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
       agents: durationsByName('agent '),
       tasks: Object.fromEntries(taskFacts.map(({ id, fact }) => [id, fact.ms])),
     },
-    failures: new Map(taskFacts.flatMap(({ id, fact }) => (fact.failure === '' ? [] : [[id, fact.failure]]))),
+    failures: new Map(
+      taskFacts.flatMap(({ id, title, fact }) => (fact.failure === '' ? [] : [[id, failureReason(fact, title)]])),
+    ),
   };
 }
 
@@ -180,7 +182,7 @@ async function rememberedFacts(repository: string): Promise<{ readonly facts: re
   const facts = entries
     .filter(({ changed, archived, subject }) => changed > Date.now() - FACT_LIFETIME_MS && !archived && subject !== null)
     .map(({ subject, object, text, relation }) => {
-      const failure = relation === 'failed' ? text.slice(text.indexOf(': ') + 2) : '';
+      const failure = relation === 'failed' ? text : ''; // only the task's title tells where the reason starts
       return { about: subject!, ms: Number(object), text, failure };
     });
   return { facts, lastRun: Math.max(lastLearned, ...runs) };
@@ -210,6 +212,16 @@ async function runNumbers(home: string): Promise<readonly number[]> {
     .filter((name) => /^[1-9]\d{0,8}$/.test(name))
     .map(Number)
     .toSorted((a, b) => a - b);
+}
+
+function failureIntro(title: string): string {
+  return ` did not finish "${title}": `;
+}
+
+/** The reason in the text of a failed task's fact, or the whole text if someone has reworded it. */
+function failureReason({ text }: RunFact, title: string): string {
+  const at = text.indexOf(failureIntro(title));
+  return at === -1 ? text : text.slice(at + failureIntro(title).length);
 }
 
 function lastLearnedRunFile(home: string): string {

@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, lstatSync, readFileSync, realpathSync } from 'node:fs';
 import { chmod, mkdir, readdir, readFile, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { baselineActivity, checkActivity, Checks } from '../../../../src/features/run/checks/io/index.ts';
 import {
   languageEnv,
@@ -10,7 +10,9 @@ import {
   listMissingIgnoredFiles,
   linkNodeModules,
 } from '../../../../src/features/run/workspace/io/index.ts';
+import { surveyWorkingTree } from '../../../../src/features/run/workspace/io/environment/survey.ts';
 import { direct } from '../../../../src/runtime/embedded/index.ts';
+import { git, repository as gitRepository, temporary } from '../repositories.ts';
 import { judge } from './judge.ts';
 import { check, Repository } from './repository.ts';
 
@@ -339,4 +341,32 @@ describe('packages that are linked from outside the repository', () => {
     const top = realpathSync(store.top);
     expect((await externalLinkTargets(repository.top)).toSorted()).toEqual([join(top, 'linked'), join(top, 'node_modules')]);
   });
+});
+
+it('rewrites the paths in launcher scripts, and leaves binaries as they are', async () => {
+  const [source, clone] = [realpathSync(temporary('source')), realpathSync(temporary('clone'))];
+  const files = { script: `exec ${source}/é`, native: Buffer.of(0x7f, 0xff, 0xfe), padded: `\0${source}/x` };
+  await mkdir(join(source, 'node_modules/.bin'), { recursive: true });
+  for (const [name, content] of Object.entries(files)) await writeFile(join(source, 'node_modules/.bin', name), content);
+  await linkNodeModules(clone, source, null, ['']);
+  expect(Object.keys(files).map((name) => readFileSync(join(clone, 'node_modules/.bin', name)))).toEqual(
+    [`exec ${clone}/é`, files.native, files.padded].map((content) => Buffer.from(content)),
+  );
+});
+
+it('finds an untracked secret although git fails to list the untracked files', async () => {
+  const [top, bin] = [gitRepository('survey', { a: '' }), temporary('bin')];
+  await writeFile(join(top, '.env'), 'KEY=1');
+  const script = `#!/bin/sh\ncase "$*" in *--cached*) exit 128;; esac\nexec ${git(top, '--exec-path')}/git "$@"\n`;
+  await writeFile(join(bin, 'git'), script, { mode: 0o755 });
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('PATH', `${bin}:${process.env.PATH}`);
+  expect((await surveyWorkingTree(top)).secrets).toEqual([join(top, '.env')]);
+});
+
+it('lets a program that closes its input run to its end', async () => {
+  const limits = { timeoutMs: 60_000, keepBytes: 100, outputBytesMax: 100 };
+  const options = { cwd: '/', env: { PATH: process.env.PATH }, stdin: 'x'.repeat(4_000_000), ...limits };
+  const { ended, exitCode, stdout } = await direct(['sh', '-c', 'exec <&-; sleep 0.2; echo done'], options);
+  expect([ended, exitCode, stdout.toString()]).toEqual(['exit', 0, 'done\n']);
 });

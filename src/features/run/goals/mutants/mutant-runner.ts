@@ -75,26 +75,30 @@ export class MutantRunner {
     mutants: readonly Mutant[],
     left: () => number,
   ): Promise<MutantRunner | string> {
-    const temp = await mkdtemp(join(tmpdir(), 'mutants-'));
     if (checks.length === 0) return 'no check runs tests';
     const graph = await moduleGraph(paths, (path) => readFile(join(top, path), 'utf8').catch(() => null));
+    const temp = await mkdtemp(join(tmpdir(), 'mutants-'));
     const copies = copyLanes(top, temp);
     const suites: Suite[] = [];
-    const abort = async (why: string): Promise<string> => {
-      await copies;
-      await rm(temp, { recursive: true, force: true });
-      return why;
-    };
-    for (const check of checks) {
-      const suite = await measureSuite(top, check, paths, mutants, join(temp, `coverage-${suites.length}`), left());
-      if (typeof suite === 'string') return abort(suite);
-      suites.push(suite);
+    let isOpen = false;
+    try {
+      for (const check of checks) {
+        const suite = await measureSuite(top, check, paths, mutants, join(temp, `coverage-${suites.length}`), left());
+        if (typeof suite === 'string') return suite;
+        suites.push(suite);
+      }
+      if (suites.every(({ reach }) => reach?.loadsNoSources === true))
+        return 'the tests load none of the source files; they may run build output instead';
+      const runner = new MutantRunner([top], suites, graph, left, temp);
+      await runner.#addLanes(await copies);
+      isOpen = true;
+      return runner;
+    } finally {
+      if (!isOpen) {
+        await copies;
+        await rm(temp, { recursive: true, force: true });
+      }
     }
-    if (suites.every(({ reach }) => reach?.loadsNoSources === true))
-      return abort('the tests load none of the source files; they may run build output instead');
-    const runner = new MutantRunner([top], suites, graph, left, temp);
-    await runner.#addLanes(await copies);
-    return runner;
   }
 
   get lanes(): number {
@@ -303,7 +307,7 @@ async function copyLanes(top: string, temp: string): Promise<string[]> {
   const wanted = Math.min(LANES_MAX, availableParallelism()) - 1;
   if (wanted < 1) return [];
   const manifest = await readFile(join(top, 'package.json'), 'utf8').catch(() => '{}');
-  const names = await readdir(top);
+  const names = await readdir(top).catch((): string[] => []); // the copy below then fails too
   if (/"workspaces"\s*:/.test(manifest) || names.some((name) => /^(?:pnpm-workspace\.yaml|lerna\.json|\.pnp\.c?js)$/.test(name)))
     return [];
   const lanes: string[] = [];

@@ -1,9 +1,13 @@
 import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import * as fc from 'fast-check';
 import ts from 'typescript-classic';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { programArgv } from '../programs/program-paths.ts';
 import { check, type Fixture, fixture } from '../../../../../test/features/run/goals/fixture.ts';
+import { MutantRunner } from './mutant-runner.ts';
 import { applyMutant, generateMutants, sedScript } from './operators.ts';
 import { wilsonInterval, drawSample } from './sample.ts';
 
@@ -208,4 +212,12 @@ function list2 (x) { if (Array.isArray(x)) return x; go() }
     expect(wilsonInterval(30, 30)[1]).toBe(1);
     expect(wilsonInterval(0, 30)[0]).toBe(0);
   });
+});
+
+it('leaves no temporary directory if no check runs tests', async () => {
+  const temp = mkdtempSync(join(tmpdir(), 'runner-'));
+  onTestFinished(() => void [vi.unstubAllEnvs(), rmSync(temp, { recursive: true })]);
+  vi.stubEnv('TMPDIR', temp);
+  expect(await MutantRunner.open(temp, [], [], [], () => 60_000)).toBe('no check runs tests');
+  expect(readdirSync(temp)).toEqual([]);
 });

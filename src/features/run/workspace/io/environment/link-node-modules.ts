@@ -10,6 +10,7 @@
  * This file never writes to the user's tree. Programs cannot do so through a link either: the sandbox discards such writes with
  * an overlay mount, or else the links point to private copies of the packages (`PrivateCopies`).
  */
+import { isUtf8 } from 'node:buffer';
 import { createHash } from 'node:crypto';
 import { type Dirent, mkdirSync, realpathSync } from 'node:fs';
 import {
@@ -56,7 +57,7 @@ const LOCATION_SENSITIVE = /(?:^|[/+])eslint-config(?:-|@|$)/;
  * few kilobytes.
  */
 const COPY_BYTES_MAX = 32 * 1024 * 1024;
-/** Files in `.bin` up to this size are treated as pnpm or bun launcher scripts, whose absolute paths must be rewritten. */
+/** Text files in `.bin` up to this size are treated as pnpm or bun launcher scripts, whose absolute paths must be rewritten. */
 const LAUNCHER_BYTES_MAX = 64 * 1024;
 
 /**
@@ -206,8 +207,9 @@ class NodeModulesLinker {
         if (!entry.isFile()) return this.linkInstalled(from, to);
         const { size: bytes, mode } = await lstat(from);
         if (bytes > LAUNCHER_BYTES_MAX) return copyFile(from, to);
-        const text = await readFile(from, 'utf8');
-        return writeFile(to, text.replaceAll(`${this.source}/`, `${this.clone}/`), { mode });
+        const content = await readFile(from);
+        if (content.includes(0) || !isUtf8(content)) return copyFile(from, to);
+        return writeFile(to, content.toString().replaceAll(`${this.source}/`, `${this.clone}/`), { mode });
       }),
     );
   }

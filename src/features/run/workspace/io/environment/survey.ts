@@ -29,13 +29,15 @@ const SECRET = /^\.env(?:rc|[._-].+)?$|\.env$|^\.(?:npmrc|netrc|dev\.vars)$|\.(?
  */
 const IGNORED_DIRECTORIES_MAX = 2_000;
 
-/** Scans the working tree at `top`. If it is not a git repository, every file counts as ignored. */
+/** Scans the working tree at `top`. If git cannot list it, as outside a repository, every file counts as untracked. */
 export async function surveyWorkingTree(top: string): Promise<WorkingTreeSurvey> {
-  const [known, ignored, keys] = await Promise.all([
-    listFiles(top, ['--cached', '--others', '--exclude-standard', '--directory', '-t']).catch(() => []),
-    listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => ['./']),
+  // If either list is missing, the whole tree is searched, because a secret could be in either.
+  const [listed, listedIgnored, keys] = await Promise.all([
+    listFiles(top, ['--cached', '--others', '--exclude-standard', '--directory', '-t']).catch(() => null),
+    listFiles(top, ['--others', '--ignored', '--exclude-standard', '--directory']).catch(() => null),
     signingKeyFiles(top),
   ]);
+  const [known, ignored] = [listed ?? [], listed === null || listedIgnored === null ? ['./'] : listedIgnored];
   // With `-t`, git prefixes each path with a status letter and a space. `?` means untracked.
   const tracked = new Set(known.filter((line) => !line.startsWith('?')).map((line) => line.slice(2)));
   const manifests = new Set([...tracked].map((path) => basename(path)).filter((name) => MANIFEST.test(name)));
