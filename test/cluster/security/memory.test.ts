@@ -182,7 +182,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's key and its 
     expect((await inHome(cluster, 'a', 'verify')).code).toBe(4);
   });
 
-  it('verify passes without the passphrase that the nodes use, and says what it left out', async () => {
+  it('verify is incomplete without the passphrase that the nodes use, and says what it left out', async () => {
     const cluster = await servers.create({ partitions: 1 });
     onTestFinished(() => vi.unstubAllEnvs());
     vi.stubEnv('SKEIN_MEMORY_KEY', 'secret');
