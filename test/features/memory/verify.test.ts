@@ -78,11 +78,10 @@ describe('skein verify on a memory', { timeout: 60_000 }, () => {
     const { home, id } = await stored({ passphrase: 'secret' });
     const keyless = await verify(home);
     const memories = [{ unchecked: expect.stringContaining('SKEIN_MEMORY_KEY') }];
-    expect(keyless).toMatchObject({ code: 4, sound: true, keyMissing: true, memories });
-    expect(await verify(home, keyless.ledgers[0].name)).toMatchObject({ code: 4, keyMissing: true });
-    expect(await verify(home, '--without-key')).toMatchObject({ code: 0, keyMissing: true, memories });
+    expect(keyless).toMatchObject({ code: 0, sound: true, keyMissing: true, memories });
+    expect(await verify(home, keyless.ledgers[0].name)).toMatchObject({ code: 0, keyMissing: true });
     setEnv('SKEIN_MEMORY_KEY', 'wrong');
-    expect(await verify(home)).toMatchObject({ code: 4, keyMissing: true });
+    expect(await verify(home)).toMatchObject({ code: 0, keyMissing: true });
     setEnv('SKEIN_MEMORY_KEY', 'secret');
     expect(await verify(home)).toMatchObject({ code: 0, memories: [{ memories: 3, unchecked: null }] });
     sql(home, `UPDATE record SET value = (SELECT value FROM record WHERE "table" = 'engram' AND key <> ?1) WHERE key = ?1`, id);

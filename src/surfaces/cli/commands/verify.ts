@@ -30,7 +30,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
     ];
     const verified = await deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
     if (flags.on('checkpoint')) return printCheckpoint(verified, (text) => deployment.keepCheckpoints(text), flags, surface);
-    const isIncomplete = verified.report.sound && verified.report.keyMissing === true && !flags.on('without-key');
+    const isIncomplete = verified.report.sound && verified.report.keyMissing === true;
     const details = (style: Style): readonly string[] => {
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);
       if (verified.of === 'directory') return directoryText(verified.report, style);
@@ -41,7 +41,7 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
     return {
       document: verificationDocument(verified),
       text: (style) => [...(isIncomplete ? [style.paint('alarm', KEY_MISSING)] : []), ...details(style)],
-      exit: isIncomplete ? 4 : verified.report.sound ? 0 : failure,
+      exit: verified.report.sound ? 0 : failure,
     };
   });
 }
@@ -51,7 +51,7 @@ function isOnlyIncomplete({ findings, unreached, ledgers }: ClusterLedgers): boo
   return findings.length + unreached.length === 0 && ledgers.every(({ sound }) => sound);
 }
 
-const KEY_MISSING = 'verification is incomplete: encrypted data was not checked. Set its key, or pass --without-key';
+const KEY_MISSING = 'encrypted data was not checked, because its key is not set';
 const SINCE = ' since the checkpoint';
 
 type Scope = { readonly skipped?: number | undefined };

@@ -15,7 +15,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: 'Check that a ledger has not been altered',
     description: [
-      'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Without runs, the default is `--all`. Exits with 1 if anything was changed, and with 4 if encrypted data cannot be checked without its key.',
+      'Recomputes the hashes and checks the signatures of a ledger: that of a run (default: the newest), of policy changes (`policy`), or of a host or mesh as `--all` names it. Without runs, the default is `--all`. Exits with 1 if anything was changed.',
       'On a node of a cluster, or with `--store`, it checks every partition and blob of the fleet against the witnesses of its nodes, and the memory in the database and on every running node. Exits with 4 if rows of the memory are marked as encrypted although the nodes use no such key.',
     ],
     flags: {
@@ -31,7 +31,6 @@ export const AUDIT: Commands = {
         help: 'Like --against, but trust what the checkpoint covers and read only the later entries',
       },
       all: { type: 'boolean', help: 'Verify every ledger against the witness, and detect missing ledgers' },
-      'without-key': { type: 'boolean', help: 'Exit with 0 although encrypted data was not checked for lack of its key' },
       keys: {
         type: 'string',
         value: 'FILE',
