@@ -44,7 +44,7 @@ export type { ProgramOptions } from './features/fleet/external/programs.ts';
 export type { EndpointOptions } from './features/fleet/external/endpoint.ts';
 
 // # Flows
-export { openFlow } from './features/fleet/retention/open-flow.ts';
+export { openFlow } from './features/fleet/definition.ts';
 export {
   agent,
   NonRetryableError,

@@ -1,4 +1,5 @@
 /** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
+import { type Flow, type FlowOptions, openFlowWith } from '../flow/open.ts';
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/retention.ts';
@@ -223,4 +224,22 @@ function includesContract(contracts: readonly Contract[], { type }: Contract): b
 
 function distinct(contracts: readonly Contract[]): readonly Contract[] {
   return contracts.filter((one, i) => contracts.findIndex(({ type, hash }) => type === one.type && hash === one.hash) === i);
+}
+
+/**
+ * Opens a durable flow of agents, and resumes any messages that an earlier process left unfinished.
+ *
+ * @throws CannotStart if the agents' inputs and outputs do not connect, and in the same cases as `openHost`.
+ * @throws InvalidOptionError if an option is unknown or invalid.
+ * @example
+ * const flow = await openFlow({ name: 'shop', home: '.skein', inputs: [Order], outputs: [Invoice], agents: [bill] });
+ * await flow.send(Order, { customer: 'acme', cents: 1200 }, 'order-1');
+ * await flow.settled();
+ * await flow.close();
+ */
+export async function openFlow<const O extends readonly Contract[] = readonly Contract[]>(
+  options: FlowOptions<O>,
+): Promise<Flow<NoInfer<O[number]>>> {
+  const flow = await openFlowWith(options, {});
+  return options.retention === undefined ? flow : (await import('./retention/flow-expiry.ts')).expireInFlow(flow, options);
 }

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openFlow } from '../../../src/features/fleet/retention/open-flow.ts';
+import { openFlow } from '../../../src/features/fleet/definition.ts';
 import { agent, GiveUp, NonRetryableError, replayFlow } from '../../../src/features/flow/index.ts';
 import { openShard } from '../../../src/features/shards/index.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { flow } from '../../../src/core/contracts/index.ts';
 import { signDecision } from '../../../src/features/flow/approval-signature.ts';
 import { decideApproval, readApprovals } from '../../../src/features/flow/approval-store.ts';
-import { openFlow } from '../../../src/features/fleet/retention/open-flow.ts';
+import { openFlow } from '../../../src/features/fleet/definition.ts';
 import { agent } from '../../../src/features/flow/index.ts';
 import { openMemory } from '../../../src/features/memory/open.ts';
 import { changeStored } from '../../../src/platform/host-commands.ts';

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
-import { openFlow } from '../../../src/features/fleet/retention/open-flow.ts';
+import { openFlow } from '../../../src/features/fleet/definition.ts';
 import { type Flow, type FlowOptions } from '../../../src/features/flow/index.ts';
 
 export function flowHome(): { home: string; open: (options: Omit<FlowOptions, 'name'>) => Promise<Flow> } {

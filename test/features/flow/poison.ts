@@ -2,7 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openFlow } from '../../../src/features/fleet/retention/open-flow.ts';
+import { openFlow } from '../../../src/features/fleet/definition.ts';
 import { agent } from '../../../src/features/flow/open.ts';
 import { defineContract, Type } from '../../../src/core/protocol/index.ts';
 
