@@ -1,10 +1,12 @@
-/** Defines a fleet: validates its options and infers its inputs and outputs from its agents. Opens nothing. */
-import { type Flow, type FlowOptions, openFlowWith } from '../flow/open.ts';
+/**
+ * `fleet` defines a fleet: it validates its options and infers its inputs and outputs from its agents, and opens nothing. `openFlow`
+ * is here too, because a flow shares the retention of a fleet.
+ */
 import { checkOptions, InvalidOptionError, is, type OptionRule } from '../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../core/protocol/index.ts';
 import { RETENTION_RULES } from '../../runtime/embedded/store/retention.ts';
 import { anAgent } from '../flow/agent.ts';
-import type { Agent } from '../flow/open.ts';
+import { type Agent, type Flow, type FlowOptions, openFlowWith } from '../flow/open.ts';
 import { findPlanProblems } from '../flow/core/index.ts';
 import { DEFINITION_RULES } from '../flow/description.ts';
 import { aFlag } from '../flow/flag.ts';
