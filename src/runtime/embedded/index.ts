@@ -50,6 +50,7 @@ export {
   decryptSegmentRecords,
   verifyLedger,
   type EntryProof,
+  issueProof,
   proveEntry,
   readEntries,
   readWithEntries,
@@ -118,7 +119,8 @@ export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
 export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/checkpoint-check.ts';
-export { keepCheckpoint, readSavedSizes } from './store/saved-checkpoints.ts';
+export { readStamps, STAMP_TRIGGERS } from './store/history-stamps.ts';
+export { keepCheckpoint, readSavedSizes, withKeptCheckpoint } from './store/saved-checkpoints.ts';
 export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/subtree-roots.ts';
 export { LedgerPruning } from './store/prune-ledger.ts';
 export { retryAfterMs } from './retry-after.ts';

@@ -7,7 +7,7 @@
  * that describe the original's running processes are deleted.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { readFrom, storeError } from '../../../runtime/embedded/store/index.ts';
+import { readFrom, STAMP_TRIGGERS, storeError } from '../../../runtime/embedded/store/index.ts';
 import { transaction } from '../../../runtime/embedded/transaction.ts';
 
 /** Copies a consistent snapshot of a database that may be in use. Deleted data is not copied. Throws `StoreError`. */
@@ -29,8 +29,7 @@ export function prepareRestoredDatabase(path: string, counterFloor: number): voi
     const hasTable = (table: string): boolean =>
       database!.prepare("SELECT 1 FROM sqlite_schema WHERE type = 'table' AND name = ?").get(table) !== undefined;
     const triggersAndViews = database.prepare("SELECT sql FROM sqlite_schema WHERE type IN ('trigger', 'view')").all();
-    if (triggersAndViews.some(({ sql }) => ![APPEND_ONLY_TRIGGER, MOVED_TRIGGER].some((allowed) => allowed.test(String(sql)))))
-      throw new Error('it contains triggers or views');
+    if (!triggersAndViews.every(({ sql }) => isOwnTrigger(String(sql)))) throw new Error('it contains triggers or views');
     transaction(database, () => {
       // The tables show which database this is. A host's store has `host`. The halt database has `present` and `permitted`, for
       // its running processes and its lease. The coordination store has `entry`, where `hub` locates the message bus.
@@ -50,7 +49,11 @@ export function prepareRestoredDatabase(path: string, counterFloor: number): voi
   }
 }
 
-/** The only triggers that are allowed: one that keeps a table append-only, and the mark of a store that moved to a cluster. */
+/** Skein's triggers keep a table append-only, mark a store that moved to a cluster, or stamp the rows of its history. */
+function isOwnTrigger(sql: string): boolean {
+  return APPEND_ONLY_TRIGGER.test(sql) || MOVED_TRIGGER.test(sql) || [...STAMP_TRIGGERS.values()].includes(sql);
+}
+
 const APPEND_ONLY_TRIGGER = /^CREATE TRIGGER \w+ BEFORE (?:UPDATE|DELETE) ON \w+ BEGIN SELECT raise\(ABORT, '[^']*'\); END$/;
 const MOVED_TRIGGER = /^CREATE TRIGGER moved BEFORE INSERT ON host BEGIN SELECT RAISE\(ABORT, '(?:[^']|'')*'\); END$/;
 const RAISE_INCARNATION = 'UPDATE host SET incarnation = max(incarnation, ?), pid = NULL, started = NULL';

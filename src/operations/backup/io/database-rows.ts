@@ -1,17 +1,18 @@
 /**
  * Backs up a SQLite database as a set of rows, so that a backup can hold only the rows that differ from an earlier one. Rows are
- * compared by content. Pages would not do: VACUUM moves them all, and they keep deleted data. Nothing here knows the tables, so
- * pruning, erasure, encryption and migration need no special care.
+ * identified by the hash of their content. Those of a store's compressed history are identified by the hash of their stamp (see
+ * `history-stamps.ts`), so that an unchanged one is not read. Pages would not do: VACUUM moves them all, and they keep deleted data.
  *
- *   row    u32 length, little endian, then cells: the table's name, the rowid if the table has one, and each column
+ *   entry  u32 length of the rest, little endian, then the row's hash and the row
+ *   row    cells: the table's name, the rowid if the table has one, and each column
  *   cell   the first letter of its SQLite type, its length in decimal, a colon, and its bytes; numbers are text
  */
 import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
-import { storeError } from '../../../runtime/embedded/store/index.ts';
+import { readStamps, storeError } from '../../../runtime/embedded/store/index.ts';
 import { ArchiveError } from './archive.ts';
-import { hashRow, RowSet } from './row-set.ts';
+import { hashRow, ROW_HASH_BYTES, RowSet } from './row-set.ts';
 
 const PRAGMAS = ['page_size', 'auto_vacuum', 'application_id', 'user_version'] as const;
 const BUFFER_BYTES = 2 ** 20;
@@ -29,7 +30,7 @@ export interface DatabaseChanges {
   /** The path of a file with the rows that were added. */
   readonly rows: string;
   readonly schema: Uint8Array;
-  /** The size of all the database's rows. */
+  /** About the size of all the database's rows. */
   readonly bytes: number;
 }
 
@@ -49,22 +50,40 @@ export function diffDatabase(database: DatabaseSync, indexes: readonly Buffer[],
   mkdirSync(dirname(to), { recursive: true, mode: 0o700 });
   const [index, rows] = [new BufferedFile(`${to}.index`), new BufferedFile(`${to}.rows`)];
   let bytes = 0;
+  const add = (rowHash: Buffer, row: Uint8Array): void => {
+    const length = Buffer.allocUnsafe(4);
+    length.writeUInt32LE(ROW_HASH_BYTES + row.length);
+    index.write(rowHash);
+    for (const piece of [length, rowHash, row]) rows.write(piece);
+  };
+  const compare = (row: Uint8Array): void => {
+    const rowHash = hashRow(row);
+    bytes += row.length;
+    if (!known.take(rowHash)) add(rowHash, row);
+  };
   try {
     for (const [table, columns] of listTables(database)) {
       const cells = ['?1', ...columns].map((column) => {
         const value = `iif(typeof(${column}) = 'real', quote(${column}), ${column})`;
         return `substr(typeof(${column}), 1, 1), octet_length(${value}), ':', ${value}`;
       });
-      const select = database.prepare(`SELECT CAST(concat(${cells.join(', ')}) AS BLOB) AS row FROM main.${quoted(table)}`);
-      for (const { row } of select.iterate(table) as unknown as Iterable<{ row: Uint8Array }>) {
-        const rowHash = hashRow(row);
-        bytes += row.length;
-        if (known.take(rowHash)) continue;
-        const length = Buffer.allocUnsafe(4);
-        length.writeUInt32LE(row.length);
-        index.write(rowHash);
-        rows.write(length);
-        rows.write(row);
+      const select = `SELECT CAST(concat(${cells.join(', ')}) AS BLOB) AS row FROM main.${quoted(table)}`;
+      const stamped = readStamps(database, table);
+      if (stamped === null) {
+        for (const { row } of database.prepare(select).iterate(table)) compare(row as Uint8Array);
+        continue;
+      }
+      const byRowid = database.prepare(`${select} WHERE _rowid_ = ?2`);
+      const read = (rowid: number): Uint8Array => byRowid.get(table, rowid)!['row'] as Uint8Array;
+      for (const { rowid, stamp, bytes: size } of stamped) {
+        if (stamp === null) {
+          compare(read(rowid));
+          continue;
+        }
+        // No trigger sees a new column, or a VACUUM that changes the rowid.
+        const rowHash = hashRow(Buffer.from(`stamp ${stamp} ${rowid} ${size} ${columns.join()}`));
+        bytes += size;
+        if (!known.take(rowHash)) add(rowHash, read(rowid));
       }
     }
     for (const removed of known.remaining()) index.write(removed);
@@ -103,9 +122,11 @@ export async function rebuildDatabase(
     const insert = rowInserter(database);
     const counters: Buffer[] = [];
     for (const file of rowFiles)
-      for await (const rows of splitRows(file))
-        for (const row of rows) {
-          if (!wanted.take(hashRow(row))) continue;
+      for await (const entries of splitEntries(file))
+        for (const entry of entries) {
+          if (entry.length < ROW_HASH_BYTES) throw new ArchiveError('a row of a database is malformed');
+          if (!wanted.take(entry)) continue;
+          const row = entry.subarray(ROW_HASH_BYTES);
           if (row.subarray(0, 19).toString() === `t15:${COUNTERS}`) counters.push(row);
           else insert(row);
         }
@@ -153,8 +174,8 @@ function rowInserter(database: DatabaseSync): (row: Buffer) => void {
   };
 }
 
-/** Yields the complete rows that each chunk adds. */
-async function* splitRows(chunks: AsyncIterable<Buffer>): AsyncGenerator<readonly Buffer[]> {
+/** Yields the complete entries that each chunk adds, without their lengths. */
+async function* splitEntries(chunks: AsyncIterable<Buffer>): AsyncGenerator<readonly Buffer[]> {
   let pending: Buffer[] = [];
   let [available, needed] = [0, 4];
   for await (const chunk of chunks) {

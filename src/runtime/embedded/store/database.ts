@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
+import { prepareStamps } from './history-stamps.ts';
 import { HISTORY_TABLES } from './history-tables.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
@@ -124,6 +125,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
     if (layout < 4) database.exec(HISTORY_TABLES);
     database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
+  prepareStamps(database);
 }
 
 /** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */
