@@ -617,6 +617,8 @@ export interface LedgerReport {
   readonly signed: number;
   /** The newest checkpoint that verifies, as a signed note. */
   readonly checkpoint: string | null;
+  /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */
+  readonly checkpointWarning?: string;
   /** The witness's latest countersignature; null if there is none. */
   readonly witnessed: { readonly by: string; readonly size: number; readonly at: number } | null;
   /** The signing keys recorded in the ledger, with their members and periods of validity. */

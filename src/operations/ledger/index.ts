@@ -15,4 +15,4 @@ export type { Citation, Counted, EventKind, HaltAccount, Period, Postmortem } fr
 export { localPostmortem } from './postmortem/local.ts';
 export { clusterPostmortem } from './postmortem/in-cluster.ts';
 export { verifyMemories, withMemories, withMemoryRecords } from './verify-memory.ts';
-export { isUndamaged, keepLocalCheckpoints } from './saved-checkpoints.ts';
+export { isUndamaged, keepLocalCheckpoints, keepReported } from './saved-checkpoints.ts';

@@ -5,10 +5,10 @@ import { StoreError } from '../../core/ports/store.ts';
 import type { LedgerEntry } from '../../core/ports/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../runtime/embedded/store/entries.ts';
-import { proveEntry } from '../../runtime/embedded/store/proof.ts';
+import { issueProof } from '../../runtime/embedded/store/proof.ts';
 import { locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
 import { decrypted, ledgerName } from '../../runtime/postgres/history-rows.ts';
-import { proveEntry as proveStoredEntry } from '../../runtime/postgres/ledger-proofs.ts';
+import { issueProof as issueStoredProof } from '../../runtime/postgres/ledger-proofs.ts';
 import { readLedger } from '../../runtime/postgres/records.ts';
 import { cipherIfAvailable, type Cluster } from './cluster.ts';
 import type { EntryProofReport } from './types.ts';
@@ -34,7 +34,7 @@ export function localLedgers(home: string): LedgerSource[] {
       isInCluster: false,
       length: () => readEntryRange(path, 0, 0).length,
       read: async (from, count) => readEntryRange(path, from, count).entries,
-      prove: async (index) => proveEntry(path, index),
+      prove: (index) => issueProof(path, index),
     })),
     ...gone.map((name) => unreadableSource(name, false, `the ledger of ${name} ${MISSING_LEDGER_TEXT}`)),
   ];
@@ -67,7 +67,7 @@ export async function clusterLedgers(cluster: Cluster): Promise<LedgerSource[]> 
         const entries = await readLedger(head.database, head.id, { index, count });
         return entries.map((entry) => Object.assign(entry, { body: entry.body && decrypted(host, entry.body) }));
       },
-      prove: async (index) => proveStoredEntry(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index),
+      prove: async (index) => issueStoredProof(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index),
     })),
     ...unreached.flatMap((region) =>
       Array.from(unreachedLedgers([region]), (name) => unreadableSource(name, true, region.problem)),

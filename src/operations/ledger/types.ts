@@ -28,6 +28,8 @@ export interface FleetLedgers {
   readonly findings: readonly string[];
   /** The signed root and the checkpoints that it covers, as one text to be saved elsewhere. */
   readonly checkpoint: string | null;
+  /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */
+  readonly checkpointWarning?: string;
   /** The result of comparing each memory's records with its signed logs. Absent if there is no memory. */
   readonly memories?: readonly NamedMemoryVerdict[];
 }
@@ -59,4 +61,6 @@ export interface EntryProofReport {
   /** The sibling hashes that lead from the entry's `leaf` hash to `root`, in a tree of `size` entries. */
   readonly path: readonly string[];
   readonly checkpoint: string | null;
+  /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */
+  readonly checkpointWarning?: string;
 }

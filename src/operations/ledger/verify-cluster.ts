@@ -15,10 +15,11 @@ import { readKeys } from '../../runtime/embedded/store/host-key.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from '../../runtime/embedded/store/witness.ts';
 import { unreachedLedgers, type UnreachedRegion } from '../../runtime/postgres/fleet-stores.ts';
 import { readLedgerHead, inSnapshot, type LedgerHead, ledgerName } from '../../runtime/postgres/history-rows.ts';
-import { hostLedgerOrigin, proveEntry } from '../../runtime/postgres/ledger-proofs.ts';
+import { hostLedgerOrigin, issueProof } from '../../runtime/postgres/ledger-proofs.ts';
 import { type KeptNote, verifyBlobs, verifyLedger } from '../../runtime/postgres/ledger-verify.ts';
 import { nodeWitnessPath } from '../../runtime/postgres/witness.ts';
-import { cipherIfAvailable, type Cluster, findPartitions } from './cluster.ts';
+import { cipherIfAvailable, type Cluster, findPartitions, keepClusterCheckpoints } from './cluster.ts';
+import { keepReported } from './saved-checkpoints.ts';
 import type { EntryProofReport, FleetLedgers, NamedMemoryVerdict } from './types.ts';
 import { MISSING_LEDGER_TEXT } from './verify-all.ts';
 import { withMemories } from './verify-memory.ts';
@@ -155,7 +156,7 @@ export async function verifyCluster(cluster: Cluster, options: VerifyClusterOpti
     witnesses: witnesses.map(({ name, problem }) => ({ name, problem })),
     uncheckedBodies,
   };
-  return { ok: true, value: withMemories(report, memories) };
+  return { ok: true, value: withMemories(await keepReported(report, (text) => keepClusterCheckpoints(cluster, text)), memories) };
 }
 
 /** Has each running node verify its memory replicas, except the node of `home`, whose files this process reads. */
@@ -193,7 +194,7 @@ export async function proveInCluster(
       [],
       `skein verify fleet/${cluster.fleet.name} --proof ${index}`,
     );
-  const proof = await proveEntry(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index);
+  const proof = await issueProof(head.database, { ...head, cipher: await cipherIfAvailable(cluster) }, index);
   return proof === null
     ? refuse('missing', `${ledgerName(head)} has no entry ${index}`, [], 'skein verify')
     : { ok: true, value: proof };

@@ -8,7 +8,8 @@ import { StoreError } from '../../core/ports/store.ts';
 import type { VerifyOptions } from '../../runtime/embedded/index.ts';
 import { allocateRun, ensureBranch } from '../../features/run/workspace/io/repository/open.ts';
 import { verifyLedger } from '../../runtime/embedded/store/ledger-check.ts';
-import { proveEntry } from '../../runtime/embedded/store/proof.ts';
+import { issueProof } from '../../runtime/embedded/store/proof.ts';
+import { withKeptCheckpoint } from '../../runtime/embedded/store/saved-checkpoints.ts';
 import { readDeadLetterRecords, retryOrDropLetter } from '../../platform/dead-letters.ts';
 import { storePath as meshStore } from '../../platform/mesh-store-path.ts';
 import { POLICY_LEDGER, policyStore } from '../../platform/policy/ledger.ts';
@@ -18,6 +19,7 @@ import { verifyRun } from '../../features/run/history/verify-records.ts';
 import type { DeadLetterDone, Explanation, Outcome } from '../../platform/types.ts';
 import type { LedgerReport, ReplayReport } from '../../features/run/types.ts';
 import type { EntryProofReport, FleetLedgers, ForkReport } from '../ledger/types.ts';
+import { keepLocalCheckpoints, keepReported } from '../ledger/saved-checkpoints.ts';
 import { hostStore, findLedgerStores, verifyAllLedgers } from '../ledger/verify-all.ts';
 import { type Site, missingRun, runsWithStore } from './run-records.ts';
 
@@ -31,6 +33,8 @@ export function verifyOne(site: Site, run: string, options: VerifyOptions = {}):
     const value = isRun
       ? verifyRun(path, { ...options, witness, name: `run/${run}` })
       : await (await memoryChecks()).withMemoryRecords(site.places.home, path, verifyLedger(path, { ...options, witness }));
+    if (value.findings.every(({ problem }) => problem === 'pruned'))
+      return { ok: true, value: await withKeptCheckpoint(value, (text) => keepLocalCheckpoints(site.places.home, text)) };
     const [first, ...others] = value.findings;
     // If the only finding is `unnamed`, the ledger is intact, but the checkpoint in `options.against` does not mention it.
     if (first?.problem !== 'unnamed' || others.length > 0) return { ok: true, value };
@@ -44,7 +48,9 @@ export async function verifyAll(site: Site, against: string | null, isContinued 
   try {
     const all = verifyAllLedgers(site.places, runs, against, isContinued);
     const { verifyMemories, withMemories } = await memoryChecks();
-    return all.ok ? { ok: true, value: withMemories(all.value, await verifyMemories(site.places.home, () => true)) } : all;
+    if (!all.ok) return all;
+    const report = await keepReported(all.value, (text) => keepLocalCheckpoints(site.places.home, text));
+    return { ok: true, value: withMemories(report, await verifyMemories(site.places.home, () => true)) };
   } catch (error) {
     if (!(error instanceof StoreError)) throw error;
     return refuse('missing', `the witness cannot be read: ${error.message}`, [], `the file is ${site.places.witness}`);
@@ -52,8 +58,8 @@ export async function verifyAll(site: Site, against: string | null, isContinued 
 }
 
 export function prove(site: Site, run: string, entry: number): Promise<Outcome<EntryProofReport>> {
-  return withLedger(site, run, () => {
-    const value = proveEntry(ledgerPath(site, run), entry);
+  return withLedger(site, run, async () => {
+    const value = await issueProof(ledgerPath(site, run), entry);
     if (value !== null) return { ok: true, value };
     const what = `run ${run} has no ledger entry ${entry} that can be proven`;
     return refuse(

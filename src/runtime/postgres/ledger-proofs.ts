@@ -16,10 +16,12 @@ import { findEntryDefect } from '../embedded/store/ledger-check.ts';
 import { findResumePoint, type ResumePoint } from '../embedded/store/ledger-resume.ts';
 import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
+import { withKeptCheckpoint } from '../embedded/store/saved-checkpoints.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';
 import { subtreeSize } from '../embedded/store/subtree-roots.ts';
-import type { Queryable } from './database.ts';
+import type { Database, Queryable } from './database.ts';
 import { ENTRIES, isEncryptedLater, type EntryRow, type LedgerHead, storedEntry, type StoredHost } from './history-rows.ts';
+import { keepCheckpoint } from './prune-collapse.ts';
 
 type Root = Pick<Checkpoint, 'size' | 'root'>;
 const PLACEHOLDER_NODE = new Uint8Array(32);
@@ -98,6 +100,12 @@ export async function checkEntries(from: Queryable, head: LedgerHead, indexes: r
     if (problem !== null) problems.push(`entry ${index}: ${problem}`);
   }
   return problems;
+}
+
+/** Like `proveEntry`, for a proof that is given to a user: no retention will delete what verifies its checkpoint. */
+export async function issueProof(database: Database, head: LedgerHead, index: number): Promise<EntryProof | null> {
+  const proof = await proveEntry(database, head, index);
+  return proof && withKeptCheckpoint(proof, () => keepCheckpoint(database, head, proof.size));
 }
 
 /** Returns an inclusion proof, or null if the entry or a node on its path does not exist. */

@@ -46,8 +46,10 @@ export async function collapseLedger(
 }
 
 /** Records that a user is saving the checkpoint of this size. */
-export function keepCheckpoint(database: Database, host: StoredHost, size: number): Promise<void> {
-  return database.transaction(async (transaction) => {
+export async function keepCheckpoint(database: Database, host: StoredHost, size: number): Promise<void> {
+  const saved = `SELECT 1 FROM skein.ledger_saved WHERE host = $1 AND saved_by = 'user' AND size = $2`;
+  if ((await database.query(saved, [host.id, size])).length > 0) return;
+  await database.transaction(async (transaction) => {
     await lockHashes(transaction, host);
     if (await isCollapsed(transaction, host, size))
       throw new StoreError('busy', `${ledgerName(host)} was pruned past its checkpoint during the verification: try again`);

@@ -32,6 +32,7 @@ export function verificationDocument(verified: Verification): object {
     erasures,
     pruned,
     memory: verified.report.memory,
+    checkpointWarning: verified.report.checkpointWarning,
   };
   return { schema: 'skein.verify.v1', run: verified.name, sound, ...counts, root, signed, witnessed, keys, checkpoint, findings };
 }

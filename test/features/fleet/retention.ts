@@ -62,6 +62,38 @@ export function retentionTests(newPlace) {
     expect(code, out).toBe(0);
   });
 
+  it('the checkpoints in reports and proofs still verify', async () => {
+    const place = await newPlace(1);
+    const [ledger, table] = place.flags.includes('--store') ? ['shop', 'ledger_checkpoint'] : ['host/flow/shop', 'checkpoint'];
+    const files = [];
+    const work = async (retention) => {
+      const app = await place.open(shop(retention));
+      await Promise.all(['ann', 'bob', 'eve'].map((who) => visit(app, who)));
+      return app;
+    };
+    const proof = async () => (await cli(place, 'verify', ledger, '--proof', '1')).checkpoint;
+    for (const [flags, read] of [
+      [['--all'], async () => (await cli(place, 'verify', '--all')).checkpoint],
+      [[ledger], async () => (await cli(place, 'verify', ledger)).checkpoint],
+      [[ledger], proof],
+    ]) {
+      await (await work()).close();
+      const file = join(newHome(), 'checkpoint');
+      writeFileSync(file, await read());
+      files.push([...flags, '--against', file]);
+    }
+    // Nobody sees these checkpoints, so their deletion shows that the hashes were collapsed.
+    for (const _ of [1, 2, 3, 4]) await (await work()).close();
+    const before = (await place.rows())[table];
+    const app = await work({ maxAgeMs: 1000 });
+    await eventually(async () => expect((await place.rows())[table]).toBeLessThan(before));
+    await app.close();
+    for (const flags of files) {
+      const { code, out } = await cli(place, 'verify', ...flags);
+      expect(code, out).toBe(0);
+    }
+  });
+
   it('idle state expires, but not while its key has work or a dead letter', async () => {
     isFixed = false;
     const place = await newPlace();

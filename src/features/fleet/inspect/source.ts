@@ -12,12 +12,12 @@ import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
 import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';
 import { readPublicKeyFile } from '../../../runtime/embedded/store/host-key.ts';
-import { type EntryProof, proveEntry } from '../../../runtime/embedded/store/proof.ts';
+import { type EntryProof, issueProof } from '../../../runtime/embedded/store/proof.ts';
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { searchFile } from '../../../runtime/embedded/store/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
-import { proveEntry as proveStoredEntry, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
+import { issueProof as issueStoredProof, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
 import { FLOW_ACTOR, type FlowAgent } from '../../flow/core/index.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory } from '../names.ts';
@@ -94,7 +94,7 @@ export function embeddedPartition(directory: string, realm: string, name: string
     entries: (from, count) => nextTurn().then(() => readEntryRange(path, from, count).entries),
     decrypt: (text) => text,
     cipher: null,
-    prove: (index) => nextTurn().then(() => proveEntry(path, index)),
+    prove: (index) => nextTurn().then(() => issueProof(path, index)),
     keys: async () => readPublicKeyFile(path).split('\n').filter(Boolean),
     openSearch: () => searchFile(path),
   };
@@ -128,7 +128,7 @@ export function clusterPartition(fleet: string, head: postgres.LocatedHead): Par
         .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
     decrypt,
     cipher: cipher ?? null,
-    prove: async (index) => proveStoredEntry(database, (await postgres.readLedgerHead(database, head)) ?? head, index),
+    prove: async (index) => issueStoredProof(database, (await postgres.readLedgerHead(database, head)) ?? head, index),
     keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
     openSearch: () => postgres.postgresSearch(database, head),
   };

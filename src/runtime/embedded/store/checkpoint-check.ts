@@ -18,7 +18,7 @@ type Report = (index: number, problem: 'checkpoint' | 'truncated' | 'pruned', de
 /** The ending of a finding about a saved checkpoint whose size is inside a collapsed subtree. */
 export const UNCOMPARABLE_TEXT: string =
   'cannot be compared, because the retention has deleted the hashes at that size. That is no sign of tampering, unless ' +
-  'skein verify --checkpoint printed it from this store';
+  'Skein printed it from this store, without a warning';
 
 export class CheckpointCheck {
   readonly #due: readonly DueCheckpoint[];

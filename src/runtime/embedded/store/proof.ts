@@ -11,6 +11,7 @@ import { inclusionPath, merkleRoot } from '../../../core/structures/merkle.ts';
 import { type HostRow, readStoreLayout } from './database.ts';
 import { ledgerOrigin } from './partition.ts';
 import { withSnapshot } from './reading.ts';
+import { keepCheckpoint, withKeptCheckpoint } from './saved-checkpoints.ts';
 import { Segments } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
 
@@ -31,6 +32,8 @@ export interface EntryProof {
   readonly path: readonly string[];
   /** A signed note with the size and root, or null if no checkpoint covers the entry yet. */
   readonly checkpoint: string | null;
+  /** Set if the store could not record that this checkpoint must stay verifiable. */
+  readonly checkpointWarning?: string;
 }
 
 export class PrunedEntryError extends StoreError {
@@ -75,6 +78,12 @@ export function proveEntry(path: string, index: number): EntryProof | null {
       checkpoint: note?.note ?? null,
     };
   });
+}
+
+/** Like `proveEntry`, for a proof that is given to a user: no retention will delete what verifies its checkpoint. */
+export async function issueProof(path: string, index: number): Promise<EntryProof | null> {
+  const proof = proveEntry(path, index);
+  return proof && withKeptCheckpoint(proof, () => keepCheckpoint(path, proof.size));
 }
 
 /** Returns the newest checkpoint that covers the entry, or null if there is none or it is malformed. */

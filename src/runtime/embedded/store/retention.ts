@@ -26,7 +26,7 @@ export interface Retention {
   readonly maxAgeMs: number;
   /**
    * Keeps the 32-byte hash of every pruned ledger entry, so that any checkpoint can be verified later, however it was obtained.
-   * Default: only those that `skein verify --checkpoint` has printed can, and the ledger stays bounded.
+   * Default: only those that Skein has printed or served can, and the ledger stays bounded.
    */
   readonly keepHashes?: boolean;
 }

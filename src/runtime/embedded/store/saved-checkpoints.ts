@@ -3,10 +3,12 @@
  * them. In the table `saved_checkpoint`, the row with `is_upgrade` has the ledger's length when this version first opened it.
  */
 import { DatabaseSync } from 'node:sqlite';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
 import { decryptReads } from './encryption.ts';
+import { readFrom } from './reading.ts';
 import { Segments } from './segment.ts';
 import type { KeptSizes } from './subtree-roots.ts';
 
@@ -39,11 +41,12 @@ export function readSavedSizes(database: DatabaseSync): KeptSizes {
 
 /** Records that the checkpoint of this size is being saved. The host may be running. Throws `StoreError`. */
 export function keepCheckpoint(path: string, size: number): void {
+  // A connection that may write would merge the write-ahead log of a killed host as it closes.
+  const { upTo, sizes } = readFrom(path, readSavedSizes);
+  if (size <= upTo || sizes.has(size)) return;
   let opened: DatabaseSync | undefined;
   try {
     const database = (opened = new DatabaseSync(path, { timeout: BUSY_MS }));
-    const { upTo, sizes } = readSavedSizes(database);
-    if (size <= upTo || sizes.has(size)) return;
     database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0');
     transaction(database, () => {
       decryptReads(database, path);
@@ -57,6 +60,24 @@ export function keepCheckpoint(path: string, size: number): void {
     throw storeError(path, error);
   } finally {
     opened?.close();
+  }
+}
+
+/**
+ * Returns a report or proof after `keep` has recorded its checkpoint, which anyone who gets it may save. A reader without the right
+ * to write still gets the document, with a warning.
+ */
+export async function withKeptCheckpoint<T extends { readonly checkpoint: string | null }>(
+  document: T,
+  keep: (checkpoint: string) => Promise<void> | void,
+): Promise<T & { readonly checkpointWarning?: string }> {
+  try {
+    if (document.checkpoint !== null) await keep(document.checkpoint);
+    return document;
+  } catch (error) {
+    if (!(error instanceof SkeinError)) throw error;
+    const checkpointWarning = `the checkpoint was not recorded, so a retention may make it unverifiable: ${error.message}`;
+    return { ...document, checkpointWarning };
   }
 }
 
