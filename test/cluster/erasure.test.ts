@@ -192,6 +192,42 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await expect.poll(async () => String((await app.readiness()).reasons), PATIENTLY).not.toContain(APPLY);
   });
 
+  it('a dump of 0.3.0 counts as a restore and an upgrade does not, and a witness reveals a snapshot', async () => {
+    const [place, restored] = [await newPlace(), await newPlace()];
+    const psql = ({ cluster }, ...args) => servers.postgres.program('psql', cluster.store, '-Xqv', 'ON_ERROR_STOP=1', ...args);
+    const isReported = async (where) => {
+      const app = await where.open(shop());
+      const { reasons } = await app.readiness();
+      await app.close();
+      return String(reasons).includes(APPLY);
+    };
+    const first = await place.open(shop());
+    await visit(first, 'ann', 'Quixobar');
+    await first.close();
+    // Version 0.3.0 stored no identity.
+    await psql(place, '-c', 'DELETE FROM skein.erasure_origin');
+    await servers.postgres.program('pg_dump', place.cluster.store, '-f', 'earlier.sql');
+    const upgraded = await place.open(shop());
+    expect(String((await upgraded.readiness()).reasons)).not.toContain(APPLY);
+    await upgraded.forgetUser('ann');
+    await upgraded.close();
+    await psql(restored, '-f', 'earlier.sql');
+    expect(await isReported(restored)).toBe(true);
+    const empty = restored.cluster.write('none.json', (await runCli(['forget', '--list', '--home', restored.home])).out);
+    const apply = ({ cluster }) => runCli(['forget', '--apply', empty, '--store', cluster.store, '--home', newHome()]);
+    expect((await apply(restored)).code).toBe(0);
+    expect(await isReported(restored)).toBe(false);
+
+    // Like a snapshot, this database has the identity that it stores, and an earlier state.
+    await psql(place, '-c', 'DROP SCHEMA skein CASCADE', '-f', 'earlier.sql');
+    expect((await apply(place)).code).toBe(0);
+    expect(await isReported(place)).toBe(true);
+    rmSync(join(place.home, 'cluster', 'shop', 'witness'), { recursive: true });
+    expect(await isReported(place)).toBe(true);
+    expect((await apply(place)).code).toBe(0);
+    expect(await isReported(place)).toBe(false);
+  });
+
   it('a new timeline is a failover for a running node, and a restore for one that starts', async () => {
     const postgres = await PostgresServer.start(['fsync = off']);
     onTestFinished(() => postgres.stop());

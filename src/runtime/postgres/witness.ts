@@ -60,6 +60,18 @@ export async function witnessLedgers(
   return problems;
 }
 
+/** Whether one of the fleet's ledgers in this database lacks entries that the witness at `path` has countersigned. */
+export async function contradictsWitness(database: Database, fleet: string, path: string): Promise<boolean> {
+  const seen = (readWitness(path)?.logs ?? []).flatMap(({ note }) => parseNote(note)?.checkpoint ?? []);
+  for (const head of seen.length === 0 ? [] : await locatedHeads([database], fleet, null)) {
+    const current = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
+    const known = seen.find(({ origin }) => origin === current.origin);
+    if (known === undefined || (await consistencyProof(database, head, known, current)) !== null) continue;
+    if (!(await isCollapsed(database, head, known.size))) return true;
+  }
+  return false;
+}
+
 /**
  * Checks one ledger, signs a new checkpoint if `maySign` and the ledger has grown, and countersigns the newest checkpoint.
  * `known` is the last checkpoint that this node countersigned. `head` has the ledger's current length and root, and in `note` its

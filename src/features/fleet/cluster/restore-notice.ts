@@ -4,10 +4,14 @@
  *
  * A restored dump has other oids or another system identifier. Recovery from an archive only starts a new timeline, and so does a
  * failover. The difference is that nodes keep running through a failover, so a node that saw the old timeline records the new one.
+ *
+ * Version 0.3.0 stored no identity, but its restored dump shows in the order of the tables' oids. A disk snapshot keeps the
+ * identity, and shows only to a node whose witness has countersigned later ledger entries.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import type { Database } from '../../../runtime/postgres/index.ts';
+import { type Database, fleetHeads, migrateHistory } from '../../../runtime/postgres/index.ts';
+import { contradictsWitness, nodeWitnessPath } from '../../../runtime/postgres/witness.ts';
 import { migrateErasures } from './erasure-table.ts';
 import type { OwnRegion } from './regions/start.ts';
 import type { ClusterNode, NodePlugin } from './types.ts';
@@ -15,6 +19,10 @@ import type { ClusterNode, NodePlugin } from './types.ts';
 const COPY = `SELECT 'skein.schema_version'::regclass::oid || '/' || oid AS value FROM pg_database WHERE datname = current_database()`;
 const SERVER = 'SELECT system_identifier::text AS value FROM pg_control_system()';
 const TIMELINE = 'SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8) AS value';
+/** Skein creates `schema_version` before any other table, and a dump creates tables in the order of their names. */
+const IS_FROM_DUMP = `SELECT 1 WHERE 'skein.cluster_fleet'::regclass::oid < 'skein.schema_version'::regclass::oid`;
+/** In the column `copy`, which then matches no database. */
+const RESTORED = 'restored';
 /** In the column `region`, for the fleet's main database. */
 const MAIN = '';
 
@@ -78,13 +86,22 @@ class RestoreCheck {
 
   async #isRestored(): Promise<boolean> {
     const { database: main, fleet } = this.#node;
-    if (!this.#hasResult) await migrateErasures(main);
     const key = [fleet.name, this.#region];
+    if (!this.#hasResult) {
+      await migrateErasures(main);
+      // It is stored, so that the other nodes report it too, also after this node's witness was moved aside.
+      if (await this.#hasGoneBack())
+        await main.query(
+          'INSERT INTO skein.erasure_origin VALUES ($1, $2, $3) ON CONFLICT (fleet, region) DO UPDATE SET copy = $3',
+          [...key, RESTORED],
+        );
+    }
     const now = await readIdentity(this.#database);
     const [stored] = await main.query<Identity>(
       'SELECT copy, server, timeline FROM skein.erasure_origin WHERE fleet = $1 AND region = $2',
       key,
     );
+    if (stored === undefined && this.#region === MAIN && (await this.#isEarlierDump())) return true;
     const differs = (part: keyof Identity): boolean => (stored?.[part] ?? now[part]) !== (now[part] ?? stored?.[part] ?? null);
     const isFailover = differs('timeline') && this.#matched?.timeline === stored?.timeline;
     if (differs('copy') || differs('server') || (differs('timeline') && !isFailover)) {
@@ -103,6 +120,18 @@ class RestoreCheck {
       );
     if (now.timeline !== null) this.#matched = identity;
     return false;
+  }
+
+  async #hasGoneBack(): Promise<boolean> {
+    const { home, fleet } = this.#node;
+    await migrateHistory(this.#database);
+    return contradictsWitness(this.#database, fleet.name, nodeWitnessPath(home, fleet.name));
+  }
+
+  /** A fleet that is new in a restored database has no history yet. */
+  async #isEarlierDump(): Promise<boolean> {
+    if ((await this.#database.query(IS_FROM_DUMP)).length === 0) return false;
+    return (await fleetHeads(this.#database, this.#node.fleet.name)).some(({ length }) => length > 0);
   }
 }
 
