@@ -30,7 +30,7 @@ import {
   withSnapshot,
 } from '../../runtime/embedded/index.ts';
 import { bundleRefs, workingTrees } from '../../features/run/workspace/io/index.ts';
-import { type Base, openBase } from './base.ts';
+import { type Base, openBase, START_CHAIN } from './base.ts';
 import {
   ArchiveError,
   type ArchiveStorage,
@@ -42,6 +42,7 @@ import {
   diffDatabase,
   FILE_STORAGE,
   LinkWriter,
+  openLink,
   type StateFile,
   listStateFiles,
 } from './io/index.ts';
@@ -107,6 +108,8 @@ export async function backUp(repository: string, options: BackupOptions): Promis
     }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
+    if (error instanceof ArchiveError && since !== undefined)
+      return refuse('missing', `the backup was not written: ${message}`, [], `fix the error above, or ${START_CHAIN}`);
     if (error instanceof ArchiveError || error instanceof ActivityError || error instanceof StoreError || code !== undefined)
       return refuse(
         'missing',
@@ -241,6 +244,8 @@ class Backup {
         return null;
       }
       await link?.end();
+      // An open file stays readable after it was deleted, as by a job that removes old backups meanwhile.
+      for (const earlier of this.#base?.names ?? []) await (await openLink(storage, file, earlier)).close();
       const manifest: BackupManifest = {
         schema: link === null ? 'skein.backup.v1' : CHAIN_SCHEMA,
         skein: version,

@@ -15,7 +15,7 @@ import {
 } from './io/index.ts';
 import { type BackupManifest, isValidManifest } from './manifest.ts';
 
-const START_CHAIN = 'start a new chain: skein backup FILE --incremental';
+export const START_CHAIN = 'start a new chain: skein backup FILE --incremental';
 
 export interface Base extends Pick<BackupManifest, 'ledgers' | 'refs'> {
   readonly chain: Chain;
@@ -40,7 +40,7 @@ export async function openBase(storage: ArchiveStorage, file: string, since: str
   try {
     const source = await storage.open(since);
     if (source === null) return refuse('missing', `the earlier backup ${since} is missing`, [], START_CHAIN);
-    archive = await Archive.open(source);
+    archive = await Archive.open(source, `the earlier backup ${since} is damaged: `);
     const manifest = archive.says as unknown as BackupManifest;
     if (manifest.schema !== CHAIN_SCHEMA)
       throw new ArchiveError('this version continues only a backup that it wrote with --incremental or --since');

@@ -64,6 +64,7 @@ import {
   listStateFiles,
 } from './io/index.ts';
 import { BUNDLE, type BackupManifest, isValidManifest, KEYS } from './manifest.ts';
+import { hostId } from '../../platform/host-address.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
 import { AUTHOR } from '../../features/memory/keys.ts';
 import { ProblemError, refuse } from '../../platform/problem.ts';
@@ -87,6 +88,8 @@ export interface RestoreOptions {
   readonly storage?: ArchiveStorage | undefined;
   /** Replaces the existing state, which is moved aside and kept. */
   readonly replace: boolean;
+  /** Only unpacks and verifies the backup and its chain, beside the state directory, and deletes the result. */
+  readonly check?: boolean;
   /** Decrypts and restores the backup's keys, so that this copy takes over the original's identity. */
   readonly passphrase: string | null;
   readonly onStep: (what: string, done: number, of: number) => void;
@@ -101,6 +104,13 @@ export interface RestoreReport extends Pick<BackupManifest, 'at' | 'repository' 
    * starts.
    */
   readonly unerased?: readonly string[];
+  /**
+   * The fleets that the replaced state did not have, so that no list of their later erasures was found. Users who were erased
+   * after the backup are back until `skein forget --apply` has run.
+   */
+  readonly erasuresUnknown?: readonly string[];
+  /** Set if the backup was only checked: the number of archives that were read. */
+  readonly checked?: number;
   /** Problems in old history that an incremental backup did not verify again, and so copied without noticing. */
   readonly damaged?: readonly string[];
 }
@@ -155,18 +165,25 @@ export async function restore(directory: string, options: RestoreOptions): Promi
     const manifest = readManifest(archive);
     chain = await Chain.open(storage, storage === FILE_STORAGE ? realpathSync(file) : file, archive);
     for (const link of chain.links.slice(0, -1)) readManifest(link);
-    const refs = await planRefs(site, manifest, options.replace);
-    checkTarget(site, options.replace);
+    if (!existsSync(top))
+      throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
+    const isCheck = options.check === true;
+    const refs = isCheck ? {} : await planRefs(site, manifest, options.replace);
+    if (!isCheck) checkTarget(site, options.replace);
     lock = lockStaging(staging, manifest.stateBytes ?? archive.parts.reduce((sum, { bytes }) => sum + bytes, 0));
-    const { id, damaged } = await new Restore(site, staging, chain, manifest, options).prepare().catch(rethrowAsArchiveError);
+    const staged = new Restore(site, staging, chain, manifest, options);
+    const damaged = await staged.unpack().catch(rethrowAsArchiveError);
+    const { at, repository, ledgers, left } = manifest;
+    const keys: RestoreReport['keys'] = options.passphrase === null ? 'new' : 'taken over';
+    const report = { at, repository, ledgers, left, keys, ...(damaged.length > 0 && { damaged }) };
+    if (isCheck) return { ok: true, value: { ...report, before: null, checked: chain.links.length } };
+    const { id, erasuresUnknown } = await staged.prepare().catch(rethrowAsArchiveError);
     checkTarget(site, options.replace); // checked again, because preparing may have taken minutes
     const before = previousStatePath(site);
     await commitPlan(site, { top, id, refs, before });
     isCommitted = true;
     await finishLocked(site);
-    const { at, repository, ledgers, left } = manifest;
-    const keys = options.passphrase === null ? 'new' : 'taken over';
-    return { ok: true, value: { at, repository, ledgers, left, keys, before, ...(damaged.length > 0 && { damaged }) } };
+    return { ok: true, value: { ...report, before, ...(erasuresUnknown.length > 0 && { erasuresUnknown }) } };
   } catch (error) {
     if (error instanceof Refused) return error.outcome;
     if (error instanceof ArchiveError)
@@ -333,8 +350,6 @@ function hasNoActiveHalts(halts: Halts): boolean {
 /** Throws if anything is running in the state directory, or if it has data and `replace` is false. */
 function checkTarget({ top, home, hasGit }: BackupSite, replace: boolean): void {
   const places = repositoryPlaces(top, process.env, home);
-  if (!existsSync(top))
-    throw new Refused('missing', `directory ${top} does not exist`, [], 'create it, or choose another --home');
   if (!existsSync(home)) return;
   if (lstatSync(home).dev !== statSync(top).dev)
     throw new Refused(
@@ -407,8 +422,8 @@ class Restore {
     this.#options = options;
   }
 
-  /** Extracts, verifies and adjusts the backup in the staging directory, and flushes it. `id` identifies the restore. */
-  async prepare(): Promise<{ readonly id: string; readonly damaged: readonly string[] }> {
+  /** Extracts, verifies and adjusts the backup. It writes only to the staging directory, and returns the result of `#verify`. */
+  async unpack(): Promise<readonly string[]> {
     const { files, links } = this.#chain;
     for (const [index, path] of [...files.keys()].entries()) {
       this.#options.onStep(path, index, files.size);
@@ -417,18 +432,23 @@ class Restore {
     }
     this.#options.onStep('ledgers', files.size, files.size);
     const damaged = this.#verify();
-    await this.#restoreGitObjects();
     for (const link of links) await link.verifyRest();
     await this.#restoreKeys();
     const restoredAtSeconds = Math.floor(Date.now() / 1000);
     for (const { path, kind } of listStateFiles(this.#stagingDirectory))
       if (kind === 'store' || kind === 'database') prepareRestoredDatabase(join(this.#stagingDirectory, path), restoredAtSeconds);
+    return damaged;
+  }
+
+  /** Adds the git objects to the repository, and makes the staging directory ready to be moved. `id` identifies the restore. */
+  async prepare(): Promise<{ readonly id: string; readonly erasuresUnknown: readonly string[] }> {
+    await this.#restoreGitObjects();
     this.#keepHalts();
-    this.#keepErasures();
-    const id = `${links.at(-1)!.sha256}/${restoredAtSeconds}/${process.pid}`;
+    const erasuresUnknown = this.#keepErasures();
+    const id = `${this.#chain.links.at(-1)!.sha256}/${Date.now()}/${process.pid}`;
     await flushTree(this.#stagingDirectory);
     writeFileSync(join(this.#stagingDirectory, RESTORE_MARKER), id, { flush: true });
-    return { id, damaged };
+    return { id, erasuresUnknown };
   }
 
   /** Checks that the ledgers, checkpoints and witness verify as they did at backup time, with the same number of entries. Returns the problems that the backup could not have seen. */
@@ -511,11 +531,17 @@ class Restore {
     }
   }
 
-  /** Carries over the local erasure logs, so that a user who was erased since the backup is erased again. */
-  #keepErasures(): void {
+  /**
+   * Carries over the local erasure logs, so that a user who was erased since the backup is erased again. Returns the fleets of the
+   * backup that the state directory does not have.
+   */
+  #keepErasures(): readonly string[] {
     for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : [])
       if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#stagingDirectory, path))))
         appendFileSync(join(this.#stagingDirectory, path), readFileSync(join(this.#targetDirectory, path)), { mode: 0o600 });
+    return this.#manifest.ledgers
+      .flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? [])
+      .filter((fleet) => !existsSync(join(this.#targetDirectory, 'hosts', hostId('flow', fleet), 'store.db')));
   }
 
   /**

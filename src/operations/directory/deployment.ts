@@ -56,6 +56,7 @@ export function directoryDeployment(
         throw new ProblemError({ ...existing.problem, next: 'name a directory that is empty or does not exist yet' });
       const { restore } = await import('../backup/restore.ts');
       const restored = unwrap(await restore(dirname(home), { ...options, home }));
+      if (restored.checked !== undefined) return restored;
       const fleets = restored.ledgers.flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? []);
       // End users whose data was erased after the backup must be erased again in the restored fleets.
       const unerased = fleets.length === 0 ? [] : await (await import('../users.ts')).repeatErasuresIn(home, fleets);

@@ -13,8 +13,7 @@ export async function runCli(args, isTTY = false) {
   return { code, ...written };
 }
 
-export function embeddedPlace() {
-  const home = newHome();
+export function embeddedPlace(home = newHome()) {
   let project = null;
   const write = (source) => {
     (project ??= scratchProject()).write({ 'fleet.ts': source });

@@ -1,13 +1,13 @@
 /** Chains of incremental backups, through the CLI. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { partitionDirectory } from '../../../src/features/fleet/names.ts';
 import { openShard } from '../../../src/features/shards/index.ts';
 import { agent, defineContract, fleet, Type } from '../../../src/fleet.ts';
-import { backUp, restore } from '../../../src/index.ts';
+import { backUp, defineFlag, restore } from '../../../src/index.ts';
 import { partBytes } from '../../../src/operations/object-storage.ts';
 import { isMoved, markMoved } from '../../../src/runtime/embedded/store/history-moved.ts';
 import { cli, expectVerified, filesWith, shop, SOURCE, Tell, visit } from '../../features/fleet/erasure.ts';
@@ -16,6 +16,7 @@ import { embeddedPlace } from '../../features/fleet/places.ts';
 import { newHome, opened, up } from '../../features/fleet/running-fleets.ts';
 import { CALCULATOR, git, repository } from '../../features/run/repositories.ts';
 import { scratchProject } from '../../manual/examples.ts';
+import { Job, scene, team } from '../coding/scene.ts';
 
 const Add = defineContract('add', Type.Object({ text: Type.String() }));
 const counter = () =>
@@ -133,12 +134,25 @@ it('refuses a missing, swapped or damaged link by name, and changes nothing', as
       code: 4,
       what: expect.stringContaining(`${middle} ${String(why)}`),
     });
+    expect(await cli(place, 'restore', last, '--check')).toMatchObject({
+      code: 4,
+      what: expect.stringContaining(`${middle} ${String(why)}`),
+    });
   }
+  writeFileSync(middle, whole);
+  expect(await cli(place, 'restore', last, '--check')).toMatchObject({ code: 0, checked: 3 });
   expect([readdirSync(join(place.home, '..')), readFileSync(storeOf(place)).equals(store)]).toEqual([['state'], true]);
 
   const refusal = async (file, since) => (await cli(place, 'backup', file, '--since', since)).what;
   const [file, plain] = [join(chain.directory, 'next'), join(chain.directory, 'plain')];
-  renameSync(middle, `${middle}.moved`);
+  for (const length of [0, 2048, whole.length - 512, whole.length - 1]) {
+    writeFileSync(middle, whole.subarray(0, length));
+    for (const since of [middle, last]) expect(await refusal(file, since)).toContain(`${middle} is damaged`);
+  }
+  writeFileSync(middle, whole);
+  const onStep = () => rmSync(middle, { force: true });
+  const during = await backUp(place.home, { file, home: place.home, since: last, passphrase: null, version: '0', onStep });
+  expect(during.problem.what).toContain(`${middle} is missing`);
   expect(await refusal(file, last)).toContain(`${middle} is missing`);
   expect(await refusal(join(newHome(), 'next'), first)).toContain('not in the same directory');
   await cli(place, 'backup', plain);
@@ -158,11 +172,22 @@ it('restores old history that was damaged between two backups, and says so', asy
   await chain.add(place);
   sql(storeOf(place), `INSERT INTO record SELECT realm, host, 'flow', 'state', 'planted', 1, '1' FROM host`);
   await chain.add(place);
-  expect(await cli(newPlace(), 'restore', chain.files[1])).toMatchObject({
-    code: 1,
-    damaged: [expect.stringContaining('planted')],
-  });
+  for (const flags of [['--check'], []])
+    expect(await cli(newPlace(), 'restore', chain.files[1], ...flags)).toMatchObject({
+      code: 1,
+      damaged: [expect.stringContaining('planted')],
+    });
 }, 300_000);
+
+it('warns that erased users are back if the state that knew the erasures is not the one replaced', async () => {
+  const [place, copy, file] = [newPlace(), newPlace(), join(newHome(), 'backup')];
+  await work(place, 1);
+  await cli(place, 'backup', file);
+  const warned = { code: 0, erasuresUnknown: ['shop'], err: expect.stringContaining('skein forget --apply') };
+  expect(await cli(copy, 'restore', file)).toMatchObject(warned);
+  const { code, err, erasuresUnknown } = await cli(place, 'restore', file, '--replace');
+  expect([code, err, erasuresUnknown]).toEqual([0, '', undefined]);
+}, 120_000);
 
 it('never brings back an erased user', async () => {
   const [place, chain] = [newPlace(), newChain()];
@@ -226,7 +251,19 @@ it('bundles only the git history that is new', async () => {
 }, 300_000);
 
 it('backs up live fleets that use every feature with exit code 0', async () => {
-  const place = embeddedPlace();
+  const { top, at, starts } = scene();
+  const place = embeddedPlace(join(top, '.skein'));
+  const Mode = defineFlag('mode', { default: 'safe', values: ['safe', 'fast'] });
+  const [Order, Packed] = ['order', 'packed'].map((type) => defineContract(type, Type.Object({})));
+  const pack = agent('pack', { offers: [Order], outputs: [Packed] }, async (_, ctx) => {
+    ctx.emit(Packed, {});
+    return ctx.flag(Mode);
+  });
+  const warehouse = await place.open(fleet({ name: 'warehouse', agents: [pack], outputs: [Packed], flags: [Mode] }));
+  const received = Promise.withResolvers();
+  const ship = agent('ship', { inputs: [Packed] }, () => received.resolve());
+  await place.open(fleet({ name: 'shipping', agents: [ship], sources: [{ contract: Packed, fleet: 'warehouse' }] }));
+  const coders = await place.open(team(top).definition);
   const Refund = defineContract('shop.intent.refund.v1', Type.Object({}));
   const desk = agent('desk', { offers: [Refund] }, () => null);
   const clock = agent('clock', { offers: [Add] }, async (_, ctx) => (await ctx.gather(Vote, {})).id);
@@ -255,13 +292,37 @@ it('backs up live fleets that use every feature with exit code 0', async () => {
     await (await place.connect({ name: 'later', queueWhenDown: true, timeoutMs: 0 })).send(Add, { text: '' });
     expect((await cli(place, 'messages', 'Quixobar', '--fleet', 'shop')).out).toContain('cannot do Quixobar');
     expect((await cli(place, 'halt', 'venue/x', '--reason', 'a test')).out).toContain('halt/1');
+    await warehouse.setFlag(Mode, 'fast');
+    expect(await warehouse.call(Order, {})).toBe('fast');
+    await received.promise;
+    // One coding task has landed, and the agent of another is at work during the first two backups.
+    const job = (task) => ({ request: { task, title: 'Add a word', text: 'USE alpha', branch: `skein/${task}` } });
+    expect(await coders.call(Job, job('t1'))).toMatchObject({ state: 'landed' });
+    writeFileSync(at('gate'), '');
+    const { id } = await coders.send(Job, job('t2'));
+    await expect.poll(() => starts().length, { timeout: 120_000 }).toBe(2);
     const chain = newChain();
-    expect(await cli(place, 'backup', join(chain.directory, 'plain'))).toMatchObject({ code: 0, left: [] });
+    const plain = await cli(place, 'backup', join(chain.directory, 'plain'));
+    expect(plain, plain.out).toMatchObject({ code: 0, left: [] });
+    expect(plain.ledgers.filter(({ sound }) => !sound)).toEqual([]);
     await chain.add(place);
     await app.call(Tell, { who: 'ann', text: 'more' });
+    rmSync(at('gate'));
+    const { commit } = await coders.result(id);
     await chain.add(place);
-    for (const file of [join(chain.directory, 'plain'), chain.files[1]]) await restored(file);
+    for (const file of [join(chain.directory, 'plain'), ...chain.files]) {
+      const clone = repository('copy', {});
+      const copy = embeddedPlace(join(clone, '.skein'));
+      const { code, out } = await cli(copy, 'restore', file);
+      expect(code, out).toBe(0);
+      await expectVerified(copy);
+      if (file !== chain.files[1]) continue;
+      expect(git(clone, 'show', `${commit}:notes`)).toContain('alpha');
+      const again = await copy.open(fleet({ name: 'warehouse', agents: [pack], outputs: [Packed], flags: [Mode] }));
+      expect(await again.call(Order, {})).toBe('fast');
+    }
   } finally {
+    rmSync(at('gate'), { force: true });
     await Promise.all([shard.close(), served.stop('SIGKILL')]);
   }
 }, 300_000);

@@ -67,15 +67,7 @@ export class Chain {
   static async open(storage: ArchiveStorage, file: string, last: Archive): Promise<Chain> {
     const chain = new Chain();
     try {
-      for (const { name, sha256 } of earlierLinks(last)) {
-        const path = splitName(file)[0] + name;
-        const source = await storage.open(path);
-        if (source === null) throw new ArchiveError(`the earlier backup ${path} is missing`);
-        const link = await Archive.open(source, `the earlier backup ${path} is damaged: `);
-        chain.links.push(link);
-        if (link.sha256 !== sha256)
-          throw new ArchiveError(`${path} is not the backup that this chain continues, whose manifest has the hash ${sha256}`);
-      }
+      for (const link of earlierLinks(last)) chain.links.push(await openLink(storage, file, link));
       chain.links.push(last);
       for (const link of chain.links) await chain.#apply(link);
       return chain;
@@ -128,6 +120,20 @@ export class Chain {
       }
     }
   }
+}
+
+/**
+ * Opens an earlier link beside `file`. Throws an `ArchiveError` if it is missing, replaced, or longer or shorter than it was
+ * written. It reads only the manifest.
+ */
+export async function openLink(storage: ArchiveStorage, file: string, { name, sha256 }: LinkName): Promise<Archive> {
+  const path = splitName(file)[0] + name;
+  const source = await storage.open(path);
+  if (source === null) throw new ArchiveError(`the earlier backup ${path} is missing`);
+  const link = await Archive.open(source, `the earlier backup ${path} is damaged: `);
+  if (link.sha256 === sha256) return link;
+  await link.close();
+  throw new ArchiveError(`${path} is not the backup that this chain continues, whose manifest has the hash ${sha256}`);
 }
 
 export function earlierLinks({ says }: Archive): readonly LinkName[] {

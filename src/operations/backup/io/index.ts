@@ -3,7 +3,17 @@
  * copies of databases.
  */
 export { Archive, ArchiveError, ArchiveWriter, flushTree } from './archive.ts';
-export { Chain, CHAIN_SCHEMA, databasePart, earlierLinks, FILE_CHANGES, type LinkName, LinkWriter, splitName } from './chain.ts';
+export {
+  Chain,
+  CHAIN_SCHEMA,
+  databasePart,
+  earlierLinks,
+  FILE_CHANGES,
+  type LinkName,
+  LinkWriter,
+  openLink,
+  splitName,
+} from './chain.ts';
 export { prepareRestoredDatabase, copyDatabase } from './database-copy.ts';
 export { type DatabaseChanges, type DiffDatabase, diffDatabase } from './database-rows.ts';
 export { type StateFile, partKind, listStateFiles } from './parts.ts';

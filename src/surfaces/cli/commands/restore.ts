@@ -20,7 +20,7 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
       'set SKEIN_BACKUP_KEY to the passphrase of the backup',
     );
   const steps = stepProgress(surface, 'restore');
-  const options = { replace: flags.on('replace'), passphrase, onStep: steps.onStep };
+  const options = { replace: flags.on('replace'), check: flags.on('check'), passphrase, onStep: steps.onStep };
   const target = { reach: 'database', subject: null, withoutRuns: true, create: true } as const;
   const read = (file: string, storage?: ArchiveStorage): Promise<RestoreReport> =>
     operate(flags, surface, target, (deployment) => deployment.restore({ ...options, file, storage })).finally(() => steps.end());
@@ -29,9 +29,28 @@ export async function restoreCommand(flags: Parsed, surface: Surface): Promise<R
     : read(resolve(surface.cwd, name)));
   // `left` lists what the backup lacks, and `before` is where the replaced state was moved. A restore erases again the end users
   // who had been erased, and `unerased` lists the erasures that it could not repeat.
-  const { at, repository, ledgers, left, keys, before, unerased = [], damaged = [] } = restored;
+  const { at, repository, ledgers, left, keys, before, unerased = [], damaged = [], erasuresUnknown = [], checked } = restored;
+  const asOf = `as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`;
+  if (checked !== undefined)
+    return {
+      document: { schema: 'skein.restored.v1', ...restored },
+      text: (style) => [
+        `${style.paint('strong', plural(checked, 'backup'))} checked: ${plural(ledgers.length, 'ledger')} can be restored ${asOf}`,
+        ...left.map(({ path, why }) => style.paint('alarm', `  not in the backup: ${clean(path)}: ${clean(why)}`)),
+        ...[...ledgers.flatMap((one) => (one.sound ? [] : [`${one.name}: ${one.finding}`])), ...damaged].map((detail) =>
+          style.paint('alarm', `  fails verification: ${clean(detail)}`),
+        ),
+        style.paint('dim', '  nothing was restored'),
+      ],
+      exit: left.length + damaged.length === 0 && ledgers.every(({ sound }) => sound) ? 0 : 1,
+    };
+  const warning =
+    `any users of ${clean(erasuresUnknown.join(', '))} who were erased after this backup are back: ` +
+    'run skein forget --apply FILE, with the output of skein forget --list from the original';
+  // A script that reads the JSON document may not know the field.
+  if (erasuresUnknown.length > 0) surface.stderr.write(`warning: ${warning}\n`);
   const text: Reply['text'] = (style) => [
-    `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored as of ${at.slice(0, 16).replace('T', ' ')}, from ${clean(repository)}`,
+    `${style.paint('strong', plural(ledgers.length, 'ledger'))} restored ${asOf}`,
     ...left.map(({ path, why }) => style.paint('alarm', `  not in the backup: ${clean(path)}: ${clean(why)}`)),
     ...damaged.map((detail) => style.paint('alarm', `  restored, but fails verification: ${clean(detail)}`)),
     ...unerased.map((detail) => style.paint('alarm', `  an erased user is not fully erased again: ${clean(detail)}`)),

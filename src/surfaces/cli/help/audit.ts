@@ -39,7 +39,7 @@ export const AUDIT: Commands = {
       },
       checkpoint: {
         type: 'boolean',
-        help: 'Print the newest signed checkpoint, and keep it verifiable under a retention; with --all, one for every ledger',
+        help: 'Print the newest signed checkpoint; with --all, one for every ledger',
       },
       to: {
         type: 'string',
@@ -281,6 +281,11 @@ export const AUDIT: Commands = {
     ],
     flags: {
       replace: { type: 'boolean', help: 'Replace existing state, which is kept in `.skein.before-TIME`' },
+      check: {
+        type: 'boolean',
+        excludes: { flags: ['replace'] },
+        help: 'Only verify the backup and every earlier one of its chain, and restore nothing',
+      },
       keys: {
         type: 'boolean',
         help: 'Restore the private keys too, with the passphrase in SKEIN_BACKUP_KEY. The original must then never run again',
@@ -288,7 +293,10 @@ export const AUDIT: Commands = {
       local: ON_CLUSTER_FLEET['local']!,
       ...HOME,
     },
-    examples: [['skein restore ../project.backup', 'Restore into a new clone']],
+    examples: [
+      ['skein restore ../project.backup', 'Restore into a new clone'],
+      ['skein restore ../tue.backup --check', 'Check a whole chain'],
+    ],
     guide: 'guides/audit.md#back-up-and-restore',
     load: async () => (await import('../commands/restore.ts')).restoreCommand,
   },
