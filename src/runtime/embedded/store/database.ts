@@ -8,6 +8,7 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
+import { prepareStamps } from './history-stamps.ts';
 import { HISTORY_TABLES } from './history-tables.ts';
 import { LETTER_INDEXES } from './letter-order.ts';
 import { SEGMENT_TABLE } from './segment.ts';
@@ -126,6 +127,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
     database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
   database.exec(LETTER_INDEXES);
+  prepareStamps(database);
 }
 
 /** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */
