@@ -46,7 +46,8 @@ export function startRace(execution: Execution, given: Readonly<Record<string, P
 export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAPPED_METHODS)[number], Function>): void {
   for (const name of WRAPPED_METHODS) {
     const method = ctx[name];
-    ctx[name] = (...args: unknown[]): unknown => {
+    // V8 allocates a function that is assigned directly to a property in the old generation, where it keeps the whole run alive.
+    const tracked = (...args: unknown[]): unknown => {
       const count = execution.created.length;
       const promise = method(...args) as Promise<unknown>;
       const operation = execution.created[count];
@@ -54,6 +55,7 @@ export function trackWrappedCalls(execution: Execution, ctx: Record<(typeof WRAP
       else operation.wrapper = promise;
       return promise;
     };
+    ctx[name] = tracked;
   }
 }
 
@@ -93,10 +95,11 @@ function runRace(execution: Execution, contestants: readonly Contestant[]): Prom
     observe(decided, finish, reject);
   });
   observe(result, ignore, ignore); // a race that the handler never awaits must not end the process
-  result.onAwait = (): void => {
+  const onAwait = (): void => {
     for (const { operation } of race.state === 'ended' ? [] : contestants)
       if (operation.promise instanceof WaitPromise) operation.promise.onAwait?.();
   };
+  result.onAwait = onAwait; // not assigned directly, as in `trackWrappedCalls`
   return result;
 }
 
