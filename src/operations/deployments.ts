@@ -124,6 +124,9 @@ export class Deployments {
    * stopped.
    */
   async running(name: string): Promise<FleetConnection> {
+    const known = this.#localConnections.get(name);
+    // A node's commands outlive its fleet, so a node is asked each time whether it still serves.
+    if (known?.isCurrent() === true && known.fleet.node === undefined) return known;
     const notFoundError = (): SkeinError => new SkeinError('not-found', `there is no fleet "${name}" in ${this.#home}`);
     if (!/^[a-z0-9-]{1,100}$/.test(name)) throw notFoundError();
     const localConnection = await this.#lookUp(name);
@@ -159,8 +162,8 @@ export class Deployments {
     const { connectInHome } = await this.#resources.get('client', () => import('../features/fleet/client/connection.ts'));
     const found = await connectInHome(this.#home, name, waitMs, RECONNECT_MS);
     const known = this.#localConnections.get(name);
-    if (known?.isDirect !== found.isDirect || JSON.stringify(known.fleet) !== JSON.stringify(found.fleet))
-      this.#localConnections.set(name, found);
+    const isStale = known?.isDirect !== found.isDirect || known.isCurrent() !== found.isCurrent();
+    if (isStale || JSON.stringify(known.fleet) !== JSON.stringify(found.fleet)) this.#localConnections.set(name, found);
     return this.#localConnections.get(name)!;
   }
 

@@ -1,6 +1,7 @@
 import { Socket } from 'node:net';
 import { CloudEvent, emitterFor, httpTransport, Mode } from 'cloudevents';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { agent, fleet } from '../../../src/index.ts';
 import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { type Api, startApi } from './fixture.ts';
 import { Note, shop, take } from './shop.ts';
@@ -191,4 +192,8 @@ test('a fleet in the same process is called without its socket, also after it ha
   // On a slow machine, the fleet may stay away for longer than a request waits for it.
   const answer = (await result).status === 503 ? await own.get(at(id, 'result?wait=300')) : await result;
   expect(answer.body).toEqual({ id, state: 'completed', result: 'one custom hat in red' });
+
+  await own.fleets[0].close();
+  own.fleets[0] = await fleet({ name: 'shop', agents: [agent('clerk', { inputs: [Note] }, () => {})] }).open({ home: own.home });
+  expect(await call('cup')).toMatchObject({ status: 422, code: 'unknown-contract' });
 });

@@ -34,12 +34,9 @@ export async function connectInHome(
 ): Promise<FleetConnection> {
   const fleet = await findFleet(home, name, waitMs);
   const store = fleet.node === undefined ? embeddedStore(home, fleet.name) : recordPath(home, fleet.name);
-  return new FleetConnection(
-    fleet,
-    (request) => askFleetSocket(store, request),
-    reconnectMs,
-    findDirectCall(store) !== undefined,
-  );
+  const call = findDirectCall(store);
+  const isCurrent = call === undefined ? undefined : (): boolean => findDirectCall(store) === call;
+  return new FleetConnection(fleet, (request) => askFleetSocket(store, request), reconnectMs, isCurrent);
 }
 
 /** Creates an `Exchange` for a fleet that may not be running yet. It locates the socket anew for each request. */
@@ -76,14 +73,18 @@ export class FleetConnection {
   readonly fleet: FleetSummary;
   /** Whether the fleet runs in this process and is called without a socket, so that any number of requests may be in flight. */
   readonly isDirect: boolean;
+  /** True while the host or node that answered directly has neither closed nor reloaded. False if the fleet is not direct. */
+  readonly isCurrent: () => boolean;
   readonly #exchange: Exchange;
   readonly #reconnectMs: number;
   /** Separate concurrency limits, so that long polls never block quick requests. */
   readonly #slots = { quick: new Slots(), waiting: new Slots(), streams: new Slots(), tokens: new Slots() };
 
-  constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number, isDirect = false) {
+  /** `isCurrent` is given for a direct fleet. */
+  constructor(fleet: FleetSummary, send: Exchange, reconnectMs: number, isCurrent?: () => boolean) {
     this.fleet = fleet;
-    this.isDirect = isDirect;
+    this.isDirect = isCurrent !== undefined;
+    this.isCurrent = isCurrent ?? (() => false);
     this.#exchange = send;
     this.#reconnectMs = reconnectMs;
   }
