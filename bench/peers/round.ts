@@ -1,5 +1,5 @@
 /** Runs one round of one system, in a fresh directory and with a fresh server. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
@@ -35,6 +35,7 @@ export async function measure(
   try {
     chmodSync(top, 0o755); // PostgreSQL may run as another user
     mkdirSync(directory);
+    execFileSync('sync', ['--file-system', top]); // or this system's syncs would also wait for the previous round's deletions
     const server = await startServer?.(directory);
     const before = diskBytes(directory, notCounted);
     const env = {
