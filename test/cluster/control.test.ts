@@ -3,8 +3,10 @@ import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { importControl } from '../../src/features/fleet/cluster/control/import.ts';
+import { CONTROL_CHANNEL } from '../../src/features/fleet/cluster/control/tables.ts';
 import { NonRetryableError } from '../../src/index.ts';
 import { openHalts } from '../../src/platform/halt/leases.ts';
+import { Database } from '../../src/runtime/postgres/index.ts';
 import { relayTo } from '../runtime/postgres/relay.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 import { desk, on, remote, sendTickets, skein, Ticket } from './control-fleet.ts';
@@ -68,6 +70,29 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the control plane', { ti
     expect(typo).toMatchObject({ code: 1, stdout: expect.stringContaining('agent/clerk') });
     const elsewhere = await skein(cluster, ['halt', '--store', await servers.postgres.createDatabase()]);
     expect(elsewhere).toMatchObject({ code: 4, json: { what: expect.stringContaining('nothing was halted: no fleet has run') } });
+  });
+
+  it('announces every change of the halts and the policy, also to a listener that has reconnected', async () => {
+    const cluster = await create();
+    await cluster.open(desk().definition, { node: 'a' });
+    const { database } = await cluster.link();
+    const listener = await Database.open({ url: cluster.store, connections: 1 });
+    const counts = { notified: 0, lost: 0 };
+    try {
+      listener.listen({ channel: CONTROL_CHANNEL, onNotified: () => counts.notified++, onLost: () => counts.lost++ });
+      for (const [index, table] of ['control_halt', 'control_policy', 'control_policy_file'].entries()) {
+        expect(listener.isListening).toBe(false);
+        const [{ pid }] = await listener.query('SELECT pg_backend_pid() AS pid');
+        expect(listener.isListening).toBe(true);
+        await database.query(`DELETE FROM skein.${table} WHERE false`);
+        await until(() => counts.notified > index);
+        await database.query('SELECT pg_terminate_backend($1)', [pid]);
+        await until(() => counts.lost > index);
+      }
+      expect(counts).toEqual({ notified: 3, lost: 3 });
+    } finally {
+      await listener.close();
+    }
   });
 
   it('lists an isolated node as silent, holds a halt there, and passes it on when the database is back', async () => {

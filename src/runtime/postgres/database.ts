@@ -12,7 +12,7 @@ import { Connector } from './connector.ts';
 import { findDropped } from './dropped-connections.ts';
 import { databaseError, isConnectionLimit } from './errors.ts';
 import { Primary, sever } from './primary.ts';
-import { type Prepared, Session } from './session.ts';
+import { type Listener, type Prepared, Session } from './session.ts';
 
 const CONNECT_MS = 5000;
 const QUERY_MS = 30_000;
@@ -63,6 +63,7 @@ export class Database implements Queryable {
   readonly #waiting = new Set<(error: Error) => void>();
   /** The timer that restores the pool's full size after `#pauseGrowth`. */
   #regrowthTimer: NodeJS.Timeout | undefined;
+  #listener: Listener | null = null;
 
   private constructor(pg: typeof Pg, { url, tls, queryMs = QUERY_MS, connections, onConnectionLimit }: DatabaseOptions) {
     this.#address = parseAddress(url, tls !== undefined);
@@ -125,6 +126,16 @@ export class Database implements Queryable {
     return this.#withConnection(true, work);
   }
 
+  /** Makes each connection `LISTEN` before its next statement. Call it once, on a pool of one connection that is used regularly. */
+  listen(listener: Listener): void {
+    this.#listener = listener;
+  }
+
+  /** False without a connection, and behind a connection pooler. */
+  get isListening(): boolean {
+    return [...this.#sessions.values()].some(({ isListening }) => isListening);
+  }
+
   /**
    * Destroys the connections of overdue requests, so that the requests fail and can be retried. After a network outage, TCP can
    * take as long as the outage lasted to retransmit them.
@@ -155,6 +166,8 @@ export class Database implements Queryable {
       // Behind some connection poolers, even a single statement needs a transaction to get the right isolation level.
       const isWrapped = isTransaction || session.needsTransaction;
       this.#busy.set(client, performance.now());
+      if (this.#listener !== null)
+        await session.listen(this.#listener).catch((error: unknown) => Promise.reject(databaseError(this.name, error)));
       if (isWrapped) await query(session.begin);
       const result = await use({ query });
       if (isWrapped) await query('COMMIT');

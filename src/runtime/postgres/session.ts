@@ -22,6 +22,14 @@ export interface Prepared {
   readonly text: string;
 }
 
+export interface Listener {
+  /** A constant SQL identifier. */
+  readonly channel: string;
+  readonly onNotified: () => void;
+  /** Called when a listening connection ends, after which notifications may be missed. */
+  readonly onLost: () => void;
+}
+
 /** A statement that is awaiting its reply. */
 export interface Request {
   /** Measured by `performance.now()`. */
@@ -44,6 +52,7 @@ export class Session {
   needsTransaction = false;
   readonly #schema: string;
   #isPooled = true;
+  #isListening = false;
 
   constructor(client: Pg.PoolClient, { schema, idleTransactionMs }: StoreAddress) {
     [this.client, this.#schema] = [client, schema];
@@ -52,6 +61,18 @@ export class Session {
 
   get socket(): Socket {
     return this.client.connection.stream as Socket;
+  }
+
+  get isListening(): boolean {
+    return this.#isListening;
+  }
+
+  /** Subscribes to a channel, unless it has already. Behind a pooler it does nothing, because notifications would not arrive. */
+  async listen({ channel, onNotified, onLost }: Listener): Promise<void> {
+    if (this.#isPooled || this.#isListening) return;
+    await this.query(`LISTEN ${channel}`);
+    this.#isListening = true;
+    this.client.on('notification', onNotified).once('end', onLost);
   }
 
   /** Detects a connection pooler, and applies the session settings if there is none. Call once, before the first statement. */

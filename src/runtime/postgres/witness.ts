@@ -47,7 +47,9 @@ export async function witnessLedgers(
   const problems = logs
     .filter(({ origin }) => !heads.some((head) => hostLedgerOrigin(head) === origin))
     .map(({ name }) => `the ledger ${name} was countersigned but is missing`);
-  const file = new WitnessFile(path);
+  // Once it has entries, the file is opened only to countersign, because that costs more than the rest of an idle pass.
+  let opened = logs.length === 0 ? new WitnessFile(path) : null;
+  const file = (): WitnessFile => (opened ??= new WitnessFile(path));
   try {
     for (const head of heads) {
       const known = parseNote(logs.find(({ origin }) => origin === hostLedgerOrigin(head))?.note ?? '')?.checkpoint ?? null;
@@ -55,7 +57,7 @@ export async function witnessLedgers(
       if (problem !== null) problems.push(`the ledger ${ledgerName(head)} ${problem}`);
     }
   } finally {
-    file.close();
+    opened?.close();
   }
   return problems;
 }
@@ -69,7 +71,7 @@ async function witnessLedger(
   database: Database,
   head: LedgerHead,
   known: Checkpoint | null,
-  { file, path, maySign }: { readonly file: WitnessFile; readonly path: string; readonly maySign: boolean },
+  { file, path, maySign }: { readonly file: () => WitnessFile; readonly path: string; readonly maySign: boolean },
 ): Promise<string | null> {
   const current = { origin: hostLedgerOrigin(head), size: head.length, root: head.root };
   const ledgerExtends = async (earlier: Checkpoint): Promise<boolean> =>
@@ -95,7 +97,7 @@ async function witnessLedger(
   await keepWitnessed(database, head, witness, known?.size ?? 0, newest.checkpoint.size);
   const proof = known === null ? [] : await consistencyProof(database, head, known, newest.checkpoint);
   // The witness file uses `prove` to check that the new checkpoint extends its previous one, which had `before` entries.
-  const seen = file.countersignOffer(
+  const seen = file().countersignOffer(
     { name: ledgerName(head), ...newest, prove: (before) => ({ before, path: proof ?? [] }) },
     Date.now(),
   );

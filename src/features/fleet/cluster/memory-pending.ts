@@ -19,6 +19,9 @@ interface Row extends StoredRequest {
   readonly request: Buffer;
 }
 
+/** Listings take turns. All partitions sweep at the same moment, and an idle node would open a connection for each. */
+const lastListings = new WeakMap<Database, Promise<unknown>>();
+
 /**
  * The pending requests of one partition, as rows of `skein.memory_pending`. Each write gives a row a new random `version`, so
  * that `discard` cannot delete a request that was stored again after it was listed.
@@ -57,7 +60,11 @@ export class PendingRows implements RequestStore {
   }
 
   list(): Promise<StoredRequest[]> {
-    return this.#query('SELECT key, version FROM skein.memory_pending WHERE fleet = $1 AND partition = $2', this.#partition);
+    const query = 'SELECT key, version FROM skein.memory_pending WHERE fleet = $1 AND partition = $2';
+    const list = (): Promise<StoredRequest[]> => this.#query(query, this.#partition);
+    const listing = (lastListings.get(this.#database) ?? Promise.resolve()).then(list, list);
+    lastListings.set(this.#database, listing);
+    return listing;
   }
 
   async discard({ key, version }: StoredRequest): Promise<void> {

@@ -13,8 +13,11 @@ export const HALT_POLL_MS = 25; // polling an unchanged record reads one counter
 export interface HaltSubscriber {
   /** The subscriber's connection to the record, if any. The poll uses that of the oldest subscriber. */
   register(): HaltRegister | null;
-  /** `hasNews` is false only if the record was readable and unchanged. `at` is the time of the poll, by `performance.now()`. */
-  polled(hasNews: boolean, at: number): void;
+  /**
+   * `hasNews` is false only if the record was readable and unchanged. `at` is the time of the poll, by `performance.now()`.
+   * `epoch` is that of the record's last order, or null if it is unreadable.
+   */
+  polled(hasNews: boolean, at: number, epoch: number | null): void;
 }
 
 /**
@@ -31,9 +34,9 @@ export function pollHaltRecord(path: string, subscriber: HaltSubscriber): () => 
       // No event announces the end of a followed machine's lease, so the polls are frequent while it is near.
       const isActive = log?.epoch !== seen || register!.heardAgo > LEASE_LIFE - 2 * QUIET_POLL_MS;
       seen = log?.epoch ?? null;
-      // If the record follows another machine, each subscriber must check that machine's lease for itself.
-      const hasNews = isActive || log?.followed !== null;
-      for (const each of subscribers) each.polled(hasNews, at);
+      // While the lease from a followed machine or cluster is ageing, each subscriber must check it for itself.
+      const hasNews = isActive || register!.heardAgo > 0;
+      for (const each of subscribers) each.polled(hasNews, at, seen);
       return isActive;
     });
   });

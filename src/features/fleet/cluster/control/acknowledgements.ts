@@ -29,7 +29,8 @@ export interface NodeAnswer extends Acknowledgement {
 }
 
 /**
- * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on this node.
+ * Returns a function that writes an acknowledgement for each cluster halt that has taken effect on this node. It resolves
+ * with false while a halt is still taking effect.
  *
  * `register` is the node's local halt log. Its `followed` is a copy of the cluster's log. A cluster halt has a different epoch in
  * the local log, which `hereOf` looks up.
@@ -39,14 +40,17 @@ export function createHaltAcknowledger(
   register: HaltRegister,
   fleet: string,
   node: string,
-): () => Promise<void> {
+): () => Promise<boolean> {
   const haltResultOf = haltAnswers(register);
   const acknowledgedEpochs = new Set<number>();
   return async () => {
     const log = register.read();
+    let isComplete = true;
     for (const { order } of log.followed!.inForce(null)) {
       const localEpoch = log.hereOf(order.epoch)!;
-      const result = acknowledgedEpochs.has(localEpoch) ? null : haltResultOf(localEpoch);
+      if (acknowledgedEpochs.has(localEpoch)) continue;
+      const result = haltResultOf(localEpoch);
+      isComplete &&= result !== null;
       if (result === null) continue;
       const answer: Acknowledgement = {
         ...result,
@@ -56,6 +60,7 @@ export function createHaltAcknowledger(
       await database.query('INSERT INTO skein.control_ack VALUES ($1, $2, $3, $4) ON CONFLICT DO NOTHING', values);
       acknowledgedEpochs.add(localEpoch);
     }
+    return isComplete;
   };
 }
 

@@ -14,6 +14,7 @@ import { policyVersion } from '../../../../platform/policy/ledger.ts';
 import { PolicyFiles } from '../../../../platform/policy/state.ts';
 import { StoreError } from '../../../../core/ports/index.ts';
 import { holdClusterLease } from '../../../../runtime/embedded/halt/cluster-lease.ts';
+import { pollHaltRecord } from '../../../../runtime/embedded/halt/poll.ts';
 import { retryDuringOutage, migrateStore } from '../../../../runtime/postgres/index.ts';
 import { type Account, type SharedBudgets, totalBudget } from '../../../flow/core/budgets.ts';
 import { WHOLE } from '../../../flow/core/plan.ts';
@@ -27,7 +28,7 @@ import { HaltMirror, localHalts } from './halt-mirror.ts';
 import { mirrorPolicy } from './policy-mirror.ts';
 import { NodeBudgets, READ_MS } from './shared-budgets.ts';
 import { readAccounts } from './stored.ts';
-import { migrateControl, readControlVersion } from './tables.ts';
+import { CONTROL_CHANNEL, migrateControl, migrateControlTriggers, readControlVersion } from './tables.ts';
 import { BLOB_CACHE } from '../../../../runtime/embedded/blobs.ts';
 
 const RENEW_MS_MAX = 200;
@@ -57,22 +58,25 @@ export interface NodeControl extends NodePlugin {
 export async function startControl(node: ClusterNode): Promise<NodeControl> {
   const { database, heartbeatDatabase, home, fleet } = node;
   await migrateControl(database);
+  await migrateControlTriggers(database);
   await migrateStore(database);
   const mirror = new HaltMirror(home, await ClusterHaltLog.open(heartbeatDatabase));
   const lease = holdClusterLease(mirror.register.path);
   const acknowledge = createHaltAcknowledger(heartbeatDatabase, mirror.register, fleet.name, node.name);
   let [mirroredHalts, mirroredRevision] = ['', ''];
+  let [localEpoch, isAcknowledged] = [-1, false];
   const renew = async (): Promise<void> => {
     const askedAt = performance.now();
     // While nothing changes in the database or in the state directory, a renewal costs this one query.
     const version = await readControlVersion(heartbeatDatabase);
-    const halts = `${mirror.register.read().epoch} ${version.halts}`;
+    localEpoch = mirror.register.read().epoch;
+    const halts = `${localEpoch} ${version.halts}`;
     if (halts !== mirroredHalts) {
       await mirror.pull();
       await mirror.publish();
       mirroredHalts = halts;
     }
-    await acknowledge();
+    isAcknowledged = await acknowledge();
     const revision = `${version.policy} ${policyVersion(home)}`;
     if (revision !== mirroredRevision) await mirrorPolicy(database, new PolicyFiles(home));
     mirroredRevision = revision;
@@ -90,7 +94,11 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
 
   const stopping = new AbortController();
   let failure: string | null = null;
-  const renewing = repeat(Math.min(RENEW_MS_MAX, fleet.leaseMs / 10), stopping.signal, async () => {
+  // A quiet node does not poll: it is notified of changes, and renews the halt lease right after the node lease. The
+  // notifications use the connection of those renewals, so a lost connection is noticed.
+  const isQuiet = (): boolean => failure === null && isAcknowledged && heartbeatDatabase.isListening;
+  const pauseMs = (): number => (isQuiet() ? fleet.leaseMs / 4 : Math.min(RENEW_MS_MAX, fleet.leaseMs / 10));
+  const renewing = repeat(pauseMs, stopping.signal, async () => {
     try {
       await renew();
       failure = null;
@@ -101,9 +109,16 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       failure = errorMessage(error);
     }
   });
+  // A failed query ends its connection, so waking after each loss would retry without a pause.
+  const onLost = (): void => void (failure === null && renewing.wake());
+  heartbeatDatabase.listen({ channel: CONTROL_CHANNEL, onNotified: renewing.wake, onLost });
+  // A halt that is written to the state directory is published at once.
+  const stopWatching = pollHaltRecord(mirror.register.path, {
+    register: () => mirror.register,
+    polled: (_hasNews, _at, epoch) => void (epoch !== localEpoch && isQuiet() && renewing.wake()),
+  });
   const hasFreshHaltLease = (): boolean => lease.until - performance.now() > fleet.leaseMs / 4;
-  // When the node lease is renewed, as after an outage, renew a nearly expired halt lease at once.
-  const stopListening = node.onRenewed(() => void (hasFreshHaltLease() || renewing.wake()));
+  const stopListening = node.onRenewed(renewing.wake);
   const budgets = shareBudgets(node, stopping.signal);
   node.monitor({
     notReady: () =>
@@ -149,6 +164,7 @@ export async function startControl(node: ClusterNode): Promise<NodeControl> {
       stopping.abort();
       stopServing();
       stopListening();
+      stopWatching();
       await Promise.all([renewing.ended, budgets.ended()]);
       lease.release();
       mirror.close();
@@ -179,7 +195,7 @@ function shareBudgets(
     });
   };
   const startReading = (): Promise<void> => {
-    const loop = repeat(READ_MS, stopping, read);
+    const loop = repeat(() => READ_MS, stopping, read);
     loop.wake();
     return loop.ended;
   };
@@ -203,20 +219,23 @@ function shareBudgets(
   };
 }
 
-/** Runs `step` in a loop until `stopping` is aborted, with a pause before each run. `wake` ends the current pause early. */
+/**
+ * Runs `step` in a loop until `stopping` is aborted, with a pause before each run. `wake` ends the current pause early or, during
+ * a run, skips the next one.
+ */
 function repeat(
-  pauseMs: number,
+  pauseMs: () => number,
   stopping: AbortSignal,
   step: () => Promise<void>,
-): { readonly ended: Promise<void>; wake(): void } {
+): { readonly ended: Promise<void>; readonly wake: () => void } {
   let pause = Promise.withResolvers<void>();
   stopping.addEventListener('abort', () => pause.resolve(), { once: true });
   const run = async (): Promise<void> => {
     while (!stopping.aborted) {
-      pause = Promise.withResolvers();
-      const timer = setTimeout(pause.resolve, pauseMs);
+      const timer = setTimeout(pause.resolve, pauseMs());
       await pause.promise;
       clearTimeout(timer);
+      pause = Promise.withResolvers();
       if (!stopping.aborted) await step();
     }
   };

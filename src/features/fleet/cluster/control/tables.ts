@@ -17,6 +17,17 @@ const MIGRATIONS = [
   CREATE TABLE skein.control_policy_file (name text PRIMARY KEY, content text NOT NULL, revision integer NOT NULL DEFAULT 1)`,
 ];
 
+export const CONTROL_CHANNEL = 'skein_control';
+
+// Triggers also announce what an earlier release writes. They have their own version, so that such a release can still halt.
+const TRIGGERS = [
+  `CREATE FUNCTION skein.control_notify() RETURNS trigger LANGUAGE plpgsql AS $$
+    BEGIN NOTIFY ${CONTROL_CHANNEL}; RETURN NULL; END $$;
+  CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON skein.control_halt EXECUTE FUNCTION skein.control_notify();
+  CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON skein.control_policy_file EXECUTE FUNCTION skein.control_notify();
+  CREATE TRIGGER changed AFTER INSERT OR UPDATE OR DELETE ON skein.control_policy EXECUTE FUNCTION skein.control_notify()`,
+];
+
 const READ_VERSION = {
   name: 'skein_control_version',
   text: `SELECT coalesce((SELECT epoch || ' ' || signed FROM skein.control_halt ORDER BY epoch DESC LIMIT 1), '') AS halts,
@@ -31,4 +42,9 @@ export async function readControlVersion(database: Queryable): Promise<Readonly<
 
 export function migrateControl(database: Database): Promise<void> {
   return migrate(database, 'control', MIGRATIONS);
+}
+
+/** Makes every change of the halt log or the policy send a notification on `CONTROL_CHANNEL`. Call it after `migrateControl`. */
+export function migrateControlTriggers(database: Database): Promise<void> {
+  return migrate(database, 'control-triggers', TRIGGERS);
 }

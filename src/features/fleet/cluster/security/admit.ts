@@ -70,7 +70,7 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
       `the fleet ${fleet} is encrypted from now on; its nodes encrypt what it has stored so far, and skein doctor shows what is left`,
     );
   const cipher = existingKeyring ?? (await openKeyring());
-  const seal = await openSeal(database, fleet, cipher);
+  const seal = await openSeal(database, fleet, cipher, [name, session]);
 
   let problems: string[] = [];
   let isClosed = false;
@@ -79,8 +79,8 @@ export async function admitNode(options: AdmitOptions): Promise<Admission> {
     const results = await Promise.allSettled([
       (async () => void readCredentials(security))(),
       (async () => {
-        await checkNotRevoked(database, fleet, name, session);
-        await cipher?.refresh();
+        // The seal's query checks for a revocation too, but a revoked node must not read the data keys first.
+        if (cipher !== null) await checkNotRevoked(database, fleet, name, session).then(() => cipher.refresh());
         await seal.refresh();
       })(),
     ]);

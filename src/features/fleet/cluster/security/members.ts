@@ -149,7 +149,7 @@ async function spendToken(transaction: Queryable, fleet: string, { name, token }
   await transaction.query('UPDATE skein.security_token SET used_by = $3 WHERE fleet = $1 AND secret = $2', [...key, name]);
 }
 
-function revokedError(fleet: string, name: string): SkeinError {
+export function revokedError(fleet: string, name: string): SkeinError {
   return new SkeinError(
     'revoked',
     `the node ${name} was revoked from the fleet ${fleet}: a replacement needs an empty home and a join token`,

@@ -7,6 +7,7 @@ import { randomBytes } from 'node:crypto';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import type { Database } from '../../../../runtime/postgres/index.ts';
 import type { Keyring } from './keyring.ts';
+import { revokedError } from './members.ts';
 import { ClusterSeal, type MessageKey } from './message-seal.ts';
 
 const KEY_BYTES = 32;
@@ -15,24 +16,35 @@ interface KeyRow {
   readonly generation: number;
   readonly stored: string | null;
   readonly isEncrypted: boolean;
+  readonly isRevoked: boolean;
   readonly now: number;
 }
 
-export async function openSeal(database: Database, fleet: string, keyring: Keyring | null): Promise<ClusterSeal> {
-  const read = (): Promise<MessageKey> => readMessageKey(database, fleet, keyring);
+type NodeId = readonly [name: string, session: string];
+
+/** With `node`, each read of the key also checks that node, and rejects with the code `revoked` if it was revoked. */
+export async function openSeal(database: Database, fleet: string, keyring: Keyring | null, node?: NodeId): Promise<ClusterSeal> {
+  const read = (): Promise<MessageKey> => readMessageKey(database, fleet, keyring, node);
   return new ClusterSeal(await read(), read);
 }
 
-export async function readMessageKey(database: Database, fleet: string, keyring: Keyring | null): Promise<MessageKey> {
+export async function readMessageKey(
+  database: Database,
+  fleet: string,
+  keyring: Keyring | null,
+  node?: NodeId,
+): Promise<MessageKey> {
   for (;;) {
     const before = Date.now();
     const [row] = await database.query<KeyRow>(
       `SELECT generation, message_key AS stored, (extract(epoch FROM clock_timestamp()) * 1000)::float8 AS now,
-         EXISTS (SELECT 1 FROM skein.security_key WHERE fleet = $1) AS "isEncrypted"
+         EXISTS (SELECT 1 FROM skein.security_key WHERE fleet = $1) AS "isEncrypted",
+         ${node === undefined ? 'false' : 'skein.security_is_revoked($1, $2, $3)'} AS "isRevoked"
        FROM skein.security_fleet WHERE fleet = $1`,
-      [fleet],
+      [fleet, ...(node ?? [])],
     );
     if (row === undefined) throw new SkeinError('not-running', `no node has joined the fleet ${fleet}`, { retryable: true });
+    if (node !== undefined && row.isRevoked) throw revokedError(fleet, node[0]);
     const { generation, stored, now } = row;
     if (row.isEncrypted && keyring === null)
       throw new SkeinError('key-required', `the fleet ${fleet} is now encrypted: start this process again with its master key`);
