@@ -128,19 +128,8 @@ export const Breach: Contract<Breach> = builtInContract('host.event.breach.v1', 
 export const HOST_ACTOR = 'host';
 /** The host's table of dead letters, by their keys. */
 export const DEAD_TABLE = 'dead';
-/** The most dead letters in a page. */
+/** The number of dead letters in a full page. */
 export const LETTERS_PAGE = 100;
-const LETTERS_PAGE_CHARS = 2 ** 20;
-
-/** The first page of these letters. It ends with the letter that brings its JSON to 1 MiB, so a larger letter has a page too. */
-export function firstLetterPage(letters: readonly DeadLetter[]): { readonly page: DeadLetter[]; readonly isFull: boolean } {
-  let chars = 0;
-  const last = letters.findIndex(
-    (one, i) => (chars += JSON.stringify(one).length) >= LETTERS_PAGE_CHARS || i + 1 === LETTERS_PAGE,
-  );
-  return { page: letters.slice(0, last < 0 ? undefined : last + 1), isFull: last >= 0 };
-}
-
 /** The host's index of dead letters, by their keys. The key `DEAD_INDEX_STATE` has a `DeadIndexState`. */
 export const DEAD_INDEX_TABLE = 'dead-index';
 export const DEAD_INDEX_STATE = 'state';

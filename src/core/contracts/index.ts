@@ -21,7 +21,6 @@ export {
   DEAD_INDEX_TABLE,
   type DeadIndexState,
   LETTERS_PAGE,
-  firstLetterPage,
   type MessageRoute,
   type DeadLetter,
   findFutileRetry,

@@ -70,7 +70,6 @@ import { decodeValue, encodeValue } from './values.ts';
 import { type Charge, ChargeIntent } from './core/budgets.ts';
 
 const OUTPUTS_LIMIT = 100;
-const LETTERS_PER_READ = 20; // fewer than a page, because letters may be large
 const OUTPUT_NUMBER_MAX = 999_999_999_999;
 const CONTROL = { priority: 0 } as const;
 
@@ -351,20 +350,8 @@ export class FlowClient {
   deadLetters(after?: string): Promise<readonly own.DeadLetter[]> {
     return this.guard(async () => {
       checkArgument('deadLetters', 'after', after, is.optional(is.text));
-      const letters: own.DeadLetter[] = [];
-      for (;;) {
-        const last = letters.at(-1)?.key ?? after;
-        const query = {
-          table: own.DEAD_TABLE,
-          prefix: '',
-          limit: LETTERS_PER_READ,
-          ...(last === undefined ? {} : { after: last }),
-        };
-        const records = await this.#port.read(own.HOST_ACTOR, query); // oxlint-disable-line no-await-in-loop -- until the page is full
-        for (const { value } of records) letters.push(value as unknown as own.DeadLetter);
-        const { page, isFull } = own.firstLetterPage(letters);
-        if (isFull || records.length < LETTERS_PER_READ) return page;
-      }
+      const page = { table: own.DEAD_TABLE, prefix: '', limit: own.LETTERS_PAGE, ...(after === undefined ? {} : { after }) };
+      return (await this.#port.read(own.HOST_ACTOR, page)).map(({ value }) => value as unknown as own.DeadLetter);
     });
   }
 

@@ -181,8 +181,8 @@ export interface Flow<O extends Contract = Contract, Types extends string = stri
   /** The messages that wait for approval. */
   approvals(): Promise<readonly ApprovalRequest[]>;
   /**
-   * One page of dead letters, in the order of their keys: at most 100, and about 1 MiB. For the next page, pass the last `key` as
-   * `after`, until a page is empty.
+   * One page of 100 dead letters, in the order of their keys. For the next page, pass the last `key` as `after`. A shorter page is
+   * the last one.
    */
   deadLetters(after?: string): Promise<readonly own.DeadLetter[]>;
   /**

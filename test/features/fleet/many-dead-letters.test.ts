@@ -137,14 +137,12 @@ describe('dead letters whose progress has left memory', { timeout: 600_000 }, ()
 });
 
 describe('a page of dead letters', () => {
-  it.each([1, 2])('ends at 1 MiB, and skips no letter of %i partitions', async (count) => {
+  it.each([1, 2])('has 100 large letters, and skips none of %i partitions', async (count) => {
     const { definition } = shop();
     const app = count === 1 ? await opened(definition, { home: newHome() }) : await openPartitions(definition, { count });
-    await sendMany(app, 99, (i) => app.send(Job, { key: `filler ${i}`, part: '"'.repeat(3500) }));
-    const page = await app.deadLetters();
-    expect(page.length).toBeLessThan(99);
-    expect(JSON.stringify(page.slice(0, -1)).length).toBeLessThan(2 ** 20 + 100);
-    expect(new Set((await allLetters(app)).map(({ key }) => key)).size).toBe(99);
+    await sendMany(app, 120, (i) => app.send(Job, { key: `filler ${i}`, part: '"'.repeat(3500) }));
+    expect(await app.deadLetters()).toHaveLength(100);
+    expect(new Set((await allLetters(app)).map(({ key }) => key)).size).toBe(120);
   });
 });
 

@@ -4,7 +4,7 @@
  * A message's *home partition* is the one at which it entered the fleet, and is encoded in the message's id. A *transfer* is a
  * message, signal or result that one partition forwards to another. The fleet's outputs are all stored in `OUTPUT_PARTITION`.
  */
-import { firstLetterPage } from '../../../core/contracts/host.ts';
+import { LETTERS_PAGE } from '../../../core/contracts/host.ts';
 import { compareKeys } from '../../../core/ports/cold-records.ts';
 import { randomUUID } from 'node:crypto';
 import type { host as own } from '../../../core/contracts/index.ts';
@@ -266,7 +266,7 @@ export class FleetRouter {
     // A node of an earlier release ignores `after`.
     if (after !== undefined && letters.some(({ key }) => compareKeys(key, after) <= 0))
       throw notUpgraded('dead letters cannot be read in pages yet');
-    return firstLetterPage(letters.toSorted((a, b) => compareKeys(a.key, b.key))).page;
+    return letters.toSorted((a, b) => compareKeys(a.key, b.key)).slice(0, LETTERS_PAGE);
   }
 
   async #retry(letter: string, options?: RetryOptions): Promise<void> {
