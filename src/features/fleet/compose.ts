@@ -19,7 +19,10 @@ import { RefusedOutput } from './topics/refused-output.ts';
 import type { ComposedFleet, FleetDefinition, FleetServices, ShardProbe, ShardSupport, SharedFlowOptions } from './types.ts';
 import { meshAgent, meshMethods } from './mesh/handler-methods.ts';
 
-interface FleetParts extends Omit<FleetDefinition, 'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget'> {
+interface FleetParts extends Omit<
+  FleetDefinition,
+  'compose' | 'open' | 'replay' | 'memoryOptions' | 'hasBudget' | 'expiresOutputs'
+> {
   readonly shared: SharedFlowOptions;
 }
 
