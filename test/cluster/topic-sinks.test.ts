@@ -1,4 +1,9 @@
+import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { userHash } from '../../src/core/protocol/user-key.ts';
+import { recordPath } from '../../src/features/fleet/cluster/node-record.ts';
+import { partitionDirectory } from '../../src/features/fleet/names.ts';
+import { copyUnlessErasing } from '../../src/features/fleet/users/erasure-fence.ts';
 import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { NatsClient } from '../../src/runtime/nats/index.ts';
 import { hasKafka, startKafka } from '../fixtures/kafka.ts';
@@ -12,6 +17,7 @@ const Out = defineContract('out', Row, { orderingKey: 'key' });
 const write = agent('write', { inputs: [Go], outputs: [Out] }, (rows, ctx) => {
   for (const one of rows) ctx.emit(Out, one);
 });
+const Ask = defineContract('ask', Type.Object({ user: Type.String() }), { user: 'user' });
 const row = (key, size = 1) => ({ key, text: 'x'.repeat(size) });
 const shop = (sinks, more = {}) =>
   fleet({ name: 'shop', agents: [write], outputs: [Out], sinks: sinks.map((one) => ({ contract: Out, ...one })), ...more });
@@ -72,6 +78,72 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     expect(await details(running)).toEqual([expect.stringContaining('output 4')]);
   });
 
+  it.each(['embedded', 'clustered'])('(%s) keeps the largest and the deepest output as dead letters', async (mode) => {
+    const size = 16 * 2 ** 20;
+    const server = await NatsServer.configured('max_payload: 20MB');
+    onTestFinished(() => server.stop());
+    const nats = `nats://127.0.0.1:${server.port}`;
+    const client = await NatsClient.open(nats);
+    onTestFinished(() => client.close());
+    const { streams } = client.streams;
+    await streams.add({ name: 'out', subjects: ['out'], max_msg_size: 400 });
+    const Any = defineContract('any', Type.Unknown());
+    const deep = `${'['.repeat(256)}${']'.repeat(256)}`;
+    const emit = agent('emit', { inputs: [Go], outputs: [Any] }, (_, ctx) => {
+      for (const data of ['x'.repeat(size - 2), JSON.parse(deep), 'last']) ctx.emit(Any, data);
+    });
+    const { running } = await deploy(mode, shop([{ nats, subject: 'out', contract: Any }], { agents: [emit], outputs: [Any] }));
+    await running.send(Go, []);
+    await until(async () => (await details(running)).length === 2 && (await streams.info('out')).state.messages === 1);
+    await streams.update('out', { max_msg_size: -1 });
+    for (const { key } of await running.deadLetters()) await running.retry(key);
+    await running.settled();
+    const [reader, lengths] = [await client.records.consumers.get('out'), []];
+    while (lengths.length < 3) lengths.push((await until(() => reader.next())).data.length);
+    expect([lengths.toSorted((a, b) => a - b), await details(running)]).toEqual([[6, deep.length, size], []]);
+  });
+
+  it.each(['embedded', 'clustered'])('(%s) passes a refused output beside a full queue, and erases its letter', async (mode) => {
+    const [{ nats, add, keys }, gate] = [await newServer(), Promise.withResolvers()];
+    const answer = agent('answer', { inputs: [Ask], outputs: [Out] }, ({ user }, ctx) =>
+      ctx.emit(Out, row(user, user === 'u3' ? 1 : 9000)),
+    );
+    const slow = agent('slow', { inputs: [Go], waitingMax: 64 }, () => gate.promise);
+    const { running } = await deploy(mode, shop([{ nats, subject: 'out' }], { agents: [answer, slow] }));
+    for (const user of ['u1', 'u2', 'u3']) await running.call(Ask, { user });
+    const sends = Promise.all(Array.from({ length: 200 }, () => running.send(Go, [])));
+    await until(async () => (await running.status()).open >= (mode === 'embedded' ? 48 : 96));
+    await add('out', { max_msg_size: 5000 });
+    await until(async () => (await details(running)).length === 2 && (await keys('out')).includes('u3'));
+    expect((await running.forgetUser('u1')).unreached).toEqual([]);
+    gate.resolve();
+    await sends;
+    await running.settled();
+    expect(await details(running)).toEqual([expect.stringContaining('could not publish')]);
+    expect([(await running.exportUser('u1')).messages, (await running.exportUser('u2')).messages.length > 0]).toEqual([[], true]);
+  });
+
+  it.each(['embedded', 'clustered'])(
+    '(%s) stores no letter of a user during their erasure, which waits for one',
+    async (mode) => {
+      const { running } = await deploy(mode, shop([], { agents: [agent('answer', { inputs: [Ask] }, () => {})] }));
+      const directory =
+        mode === 'embedded' ? partitionDirectory(running.home, 'shop', 0) : dirname(recordPath(running.home, 'shop'));
+      const copy = (user, work = async () => {}) =>
+        copyUnlessErasing(directory, userHash(user), work).then(
+          () => true,
+          () => false,
+        );
+      const gate = Promise.withResolvers();
+      const late = copy('u1', () => gate.promise.then(() => running.call(Ask, { user: 'u1' })));
+      const erasure = running.forgetUser('u1');
+      await until(async () => !(await copy('u1')));
+      expect(await copy('u2')).toBe(true);
+      gate.resolve();
+      expect([await late, (await erasure).messages, await copy('u1')]).toEqual([true, 1, true]);
+    },
+  );
+
   it.each(['embedded', 'clustered'])('(%s) shows its outage, and keeps more than keepOutputs', async (mode) => {
     const { nats, add, keys } = await newServer();
     await add('fast');
@@ -130,32 +202,22 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
     expect([await keys('out'), await details(next)]).toEqual([['c'], [expect.stringContaining('gap: outputs 1 to 2')]]);
   });
 
-  it("erases a refused output with its end user's data", async () => {
-    const { nats, add } = await newServer();
-    await add('out', { max_msg_size: 5000 });
-    const Ask = defineContract('ask', Type.Object({ user: Type.String() }), { user: 'user' });
-    const answer = agent('answer', { inputs: [Ask], outputs: [Out] }, ({ user }, ctx) => ctx.emit(Out, row(user, 9000)));
-    const running = await embed(shop([{ nats, subject: 'out' }], { agents: [answer] }), newProject().homeOf('a'));
-    for (const user of ['u1', 'u2']) await running.call(Ask, { user });
-    await until(async () => (await details(running)).length === 2);
-    await running.forgetUser('u1');
-    expect(await details(running)).toEqual([expect.stringContaining('output 2')]);
-  });
-
-  it('neither publishes nor counts an output that is erased during a halt', async () => {
-    const [{ nats, add, keys }, project] = [await newServer(), newProject()];
-    await add('out');
-    const home = project.homeOf('a');
-    const Ask = defineContract('ask', Type.Object({ user: Type.String() }), { user: 'user' });
+  it.each(['embedded', 'clustered'])('(%s) neither publishes nor counts an output that is erased during a halt', async (mode) => {
+    const { nats, add, keys } = await newServer();
     const agents = [agent('answer', { inputs: [Ask], outputs: [Out] }, ({ user }, ctx) => ctx.emit(Out, row(user)))];
-    const first = await embed(shop([], { agents }), home);
-    for (const user of ['u1', 'u2']) await first.call(Ask, { user });
-    await project.skein(['halt', 'fleet/shop', '--reason', 'test', '--home', home]);
-    await first.close();
-    const running = await embed(shop([{ nats, subject: 'out' }], { agents }), home);
-    await project.skein(['status', '--home', home]); // time in which the sink reads both outputs
+    const { cluster, running } = await deploy(mode, shop([{ nats, subject: 'out', name: 'out' }], { agents }));
+    const skein = (...args) => cluster.skein([...args, '--home', running.home]);
+    for (const user of ['u1', 'u2']) await running.call(Ask, { user });
+    const [halt] = /halt\/[\w-]+/.exec((await skein('halt', 'fleet/shop', '--reason', 'test')).stdout);
+    await until(async () => (await running.readiness()).status === 'not-ready');
+    await add('out');
+    await until(
+      async () => (await running.status()).outputs.last === 2 && (await running.host.ask('subscriptions', 'out')) === 0,
+    );
+    await skein('status'); // time in which the sink reads both outputs
     await running.forgetUser('u2');
-    await project.skein(['resume', 'halt/1', '--reason', 'test', '--yes', '--home', home]);
+    expect(await keys('out')).toEqual([]);
+    expect(await skein('resume', halt, '--reason', 'test', '--yes')).toMatchObject({ code: 0 });
     await caughtUp(running);
     expect(await keys('out')).toEqual(['u1']);
   });

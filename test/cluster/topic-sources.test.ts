@@ -28,16 +28,14 @@ function newProject() {
 }
 
 /** Opens a fleet whose `seen` lists what its handler has received. `where` is a state directory or a cluster. */
-async function read(source, where = newProject().homeOf('a'), { handle, ...options } = {}) {
+async function read(source, where = newProject().homeOf('a'), { handle, onEvent = () => {}, ...options } = {}) {
   const seen = [];
-  const see = agent('see', { inputs: [Item], ...options }, async ({ n }) => {
-    await handle?.(n);
+  const see = agent('see', { inputs: [Item], ...options }, async ({ n }, ctx) => {
+    await handle?.(n, ctx);
     seen.push(n);
   });
   const definition = fleet({ name: 'audit', agents: [see], sources: [{ contract: Item, ...source }] });
-  const running = await (typeof where === 'string'
-    ? definition.open({ home: where, onEvent: () => {} })
-    : where.open(definition));
+  const running = await (typeof where === 'string' ? definition.open({ home: where, onEvent }) : where.open(definition));
   onTestFinished(() => running.close());
   /** Waits for these numbers, and returns all that were received. */
   const receives = async (...numbers) => {
@@ -115,11 +113,15 @@ function sharedCases(newTopic, servers) {
     LONG,
   );
 
-  it.each(['earliest', 'latest'])(
-    'replays from its first start, the %s record, after a restore from before its first connection',
-    async (from) => {
+  it.each([
+    ['earliest', 'its own'],
+    ['latest', 'its own'],
+    ['latest', 'the default'],
+  ])(
+    'replays from its first start, the %s record, after a restore from before its first connection, with %s name',
+    async (from, name) => {
       const topic = await newTopic();
-      const source = { ...topic.source, name: undefined, from };
+      const source = { ...topic.source, ...(name === 'the default' && { name: undefined }), from };
       await topic.publish(json([1]));
       const first = await read(source);
       await until(async () => /^skein_connector_lag\{.*\} 0$/m.test(await first.running.metrics()));
@@ -129,8 +131,27 @@ function sharedCases(newTopic, servers) {
       await first.receives(3);
       await first.running.drain();
       await topic.publish(json([4]));
-      expect(await (await read(source)).receives(4)).toEqual([...seen, 3, 4]);
+      const restored = await read(source);
+      expect([await restored.receives(4), await letters(restored.running)]).toEqual([[...seen, 3, 4], []]);
       expect(seen).toEqual(from === 'latest' ? [2] : [1, 2]);
+    },
+    LONG,
+  );
+
+  it(
+    'reports a gap after a restore from before it took over from another reader',
+    async () => {
+      const topic = await newTopic();
+      await topic.publish(json([1, 2]));
+      await topic.readAsOlderRelease(1);
+      const first = await read(topic.source);
+      await first.receives(2);
+      await until(async () => (await topic.acknowledged()) === 2);
+      await first.running.drain();
+      await topic.publish(json([3]));
+      const { running, receives } = await read(topic.source);
+      await receives(3);
+      expect(await letters(running)).toEqual([expect.stringMatching(/has a gap: .*restored.* are missing/)]);
     },
     LONG,
   );
@@ -329,6 +350,65 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await client.streams.consumers.delete(topic.source.subject, 'reader');
         await topic.publish(json([3]));
         expect([await receives(3), await letters(running)]).toEqual([[1, 2, 3], []]);
+        if (retention === 'workqueue') return;
+        await running.drain();
+        expect(await (await read(topic.source)).receives(3)).toEqual([1, 2, 3]); // as after a restore
+      },
+      LONG,
+    );
+
+    it.each([
+      ['is exhausted', 'embedded'],
+      ['is exhausted', 'in a cluster'],
+      ['cannot cover a step', 'embedded'],
+      ['cannot cover a step', 'in a cluster'],
+    ])(
+      'leaves its records at the broker while a budget %s, %s, and then loses none',
+      async (how, mode) => {
+        const topic = await newStream();
+        const where = mode === 'embedded' ? newProject().homeOf('a') : await servers.create({ partitions: 2, leaseMs: 30_000 });
+        await topic.publish(json(range(600)));
+        const handle = (_, ctx) =>
+          how === 'is exhausted' ? ctx.spend({ usd: 1 }) : ctx.step('pay', () => ctx.spend({ usd: 1 }), { reserve: { usd: 1 } });
+        const first = await read(topic.source, where, { waitingMax: 64, budget: { usd: 1.5 }, handle });
+        await until(
+          async () => Number(/^skein_connector_stalled_seconds\{.*\} (\d+)$/m.exec(await first.running.metrics())?.[1]) >= 3,
+        );
+        expect((await first.running.status()).open).toBeLessThan(300);
+        await first.running.drain();
+        const second = await read(topic.source, where, { budget: { usd: 1000 }, handle });
+        await until(() => first.seen.length + second.seen.length >= 600);
+        await second.running.settled();
+        expect([sorted([...first.seen, ...second.seen]), await letters(second.running)]).toEqual([range(600), []]);
+      },
+      LONG,
+    );
+
+    it.each(['embedded', 'in a cluster'])(
+      "skips the records from before their user's erasure, %s",
+      async (mode) => {
+        const [topic, seen] = [await newStream(), []];
+        const where = mode === 'embedded' ? newProject() : await servers.create({ partitions: 2, leaseMs: 30_000 });
+        const contract = defineContract('note', Item.schema, { user: 'id' });
+        const agents = [agent('see', { inputs: [contract] }, ({ n }) => void seen.push(n))];
+        const open = async (sources) => {
+          const definition = fleet({ name: 'audit', agents, sources });
+          const running = await (mode === 'embedded'
+            ? definition.open({ home: where.homeOf('a'), onEvent: () => {} })
+            : where.open(definition, { node: 'a' }));
+          onTestFinished(() => running.close());
+          return running;
+        };
+        await topic.publish(['{"n":1,"id":"u1"}', '{"n":2,"id":"u2"}']);
+        const first = await open([]);
+        await first.forgetUser('u1');
+        await first.drain();
+        await topic.publish(['{"n":3,"id":"u1"}']);
+        const running = await open([{ ...topic.source, contract }]);
+        await until(async () => /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()));
+        await until(() => seen.includes(3));
+        await running.settled();
+        expect(sorted(seen)).toEqual([2, 3]);
       },
       LONG,
     );
@@ -441,6 +521,44 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
       },
       LONG,
     );
+
+    // The last test, because it leaves a dead broker.
+    it(
+      'reads the other partitions while one has no leader or a dead one, and stays flagged',
+      async () => {
+        const second = await broker.addBroker('spread');
+        const source = { kafka: { brokers: broker.brokers }, topic: 'spread' };
+        const publish = (n, partition) => broker.produceTo('spread', partition, [{ value: Buffer.from(json([n])[0]) }]);
+        await publish(1, 0);
+        const events = [];
+        const { running, receives } = await read(source, undefined, { onEvent: ({ detail }) => events.push(detail) });
+        await receives(1);
+        const goesOn = async (cause, numbers) => {
+          await until(async () => cause.test(await problems(running)));
+          events.length = 0;
+          for (const n of numbers) {
+            await publish(n, 1);
+            await receives(n);
+          }
+          expect(await problems(running)).toContain('partition 0 cannot be read');
+          expect(events.join()).not.toContain('has recovered');
+        };
+
+        await second.kill('SIGTERM');
+        await goesOn(/no broker is the leader/, [2, 3]);
+        const late = await read({ ...source, name: 'late' });
+        expect(await late.receives(3)).toEqual([2, 3]);
+        await second.start();
+        expect([await late.receives(1), await letters(late.running)]).toEqual([[1, 2, 3], []]);
+        await late.running.drain();
+        await until(async () => (await problems(running)) === '');
+
+        await second.kill('SIGKILL'); // it stays the leader until its session expires
+        await goesOn(/partition 0 cannot be read/, [4, 5]);
+        expect([await receives(), await letters(running)]).toEqual([[1, 2, 3, 4, 5], []]);
+      },
+      2 * LONG,
+    );
   });
 });
 
@@ -467,6 +585,8 @@ it(
     rmSync(directory, { recursive: true });
     cpSync(backup, directory, { recursive: true });
     expect(await handle(3)).toEqual([2, 3]);
+    rmSync(directory, { recursive: true }); // as a backup from before the source's first connection
+    expect(await handle(4)).toEqual([1, 2, 3, 4]);
   },
   LONG,
 );

@@ -109,7 +109,8 @@ export const METRIC_HELP: Readonly<Record<string, string>> = {
   run_tasks: 'Tasks by state',
   run_tokens_total: 'Tokens used, by agent',
   run_unknown_costs_total: 'Attempts whose cost is unknown',
-  source_skipped_records_total: 'Records that a source skipped: tombstones, and those for which decode returned undefined',
+  source_skipped_records_total:
+    'Records that a source skipped: tombstones, records of erased users, and those for which decode returned undefined',
   store_bytes: "The size of a fleet's files, or of Skein's tables in PostgreSQL",
   store_free_bytes: 'The free space on the disk of an embedded fleet',
   warden_restarts_total: 'Restarts of the process supervisor',

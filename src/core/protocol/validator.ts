@@ -30,6 +30,11 @@ export interface Validator<T = unknown, I = never> {
    * @throws PayloadTooLargeError if it is larger than 16 MiB.
    */
   parse(this: void, value: unknown, what?: string): T;
+  /**
+   * @internal The value wraps an output that the flow has already accepted. So `parse` alone limits its size, and it does not
+   * wait for room in the queues.
+   */
+  readonly wrapsOutput?: true;
   /** Carries the type `I`. It does not exist at run time. */
   readonly '~input'?: (value: I) => void;
 }

@@ -40,6 +40,8 @@ export interface StartedFleet {
     Pick<RunningFleet, 'memory' | 'metrics' | 'readiness' | 'createUserToken' | keyof UserMethods>;
   readonly log: OutputLog;
   readonly flags: FlagStore;
+  /** This process's directory for the fleet, which has the list of erasures. */
+  readonly directory: string;
   /** Resolves once the positions of a source are durable. */
   readonly savePositions: (change: PositionChange) => Promise<unknown>;
   /** In a cluster: whether a node runs a release whose sources keep their positions at the broker. */

@@ -553,15 +553,15 @@ export class FlowClient {
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closingError();
-    const answer = await this.#admission.admit(() =>
+    const say = (): Promise<unknown> =>
       // A message whose own contract is not durable is wrapped in `TakeAnyIntent`, which is.
       this.#noteUse(
         options?.name,
         contract.durability === 'durable'
           ? this.#port.say(contract, stored, sendOptions)
           : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
-      ),
-    );
+      );
+    const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(say));
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };

@@ -53,10 +53,14 @@ interface Payload {
  *
  * @throws InvalidDataError or PayloadTooLargeError.
  */
-export function acceptPayload(value: unknown, description: string, validator?: Pick<Validator, 'parse'> | null): Json {
+export function acceptPayload(
+  value: unknown,
+  description: string,
+  validator?: Pick<Validator, 'parse' | 'wrapsOutput'> | null,
+): Json {
   const copy = validator == null ? copyJson(value, description) : (validator.parse(value, description) as Json);
   const isSmall = charsAtLeast(copy, INLINE_CHARS_MAX, 0) <= INLINE_CHARS_MAX; // then it is below the limit however it is escaped
-  if (!isSmall && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
+  if (!isSmall && validator?.wrapsOutput !== true && Buffer.byteLength(JSON.stringify(copy)) > PAYLOAD_BYTES_MAX)
     throw new PayloadTooLargeError(description, PAYLOAD_BYTES_MAX);
   return copy;
 }

@@ -157,6 +157,7 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
         },
         log,
         flags,
+        directory,
         savePositions: partitions.savePositions,
         hasOlderSources: () => !everyNodeSupports(node.view, 'source-positions'),
         hasOlderSinks: () => !everyNodeSupports(node.view, 'refused-outputs'),

@@ -1,4 +1,11 @@
 /** The deterministic part of a fleet: the cursors of its subscriptions, the positions of its sources, and its feature flags. */
 export { CURSOR_ACTOR, type CursorMove, CursorActor, MoveCursor } from './cursors.ts';
 export { ChangeFlag, FLAG_ACTOR, FLAG_TABLE, type FlagChange, FlagActor, type FlagSetting } from './flags.ts';
-export { POSITION_ACTOR, PositionActor, type PositionChange, SavePositions, type SourcePosition } from './positions.ts';
+export {
+  POSITION_ACTOR,
+  PositionActor,
+  type PositionChange,
+  SavePositions,
+  type SourcePosition,
+  type SourceStart,
+} from './positions.ts';

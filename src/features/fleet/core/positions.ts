@@ -18,7 +18,14 @@ export type SourcePosition = {
   readonly time: number;
   /** Whether a node of Skein 0.3.0 may have read on from here. Such a node does not update this position. */
   readonly isShared: boolean;
+  /** The offset from which the fleet has kept this position. Absent while it is shared or pending. */
+  readonly start?: SourceStart;
+  /** The source starts at `time`, and has yet to ask the broker for that offset. */
+  readonly isPending?: true;
 };
+
+/** `isInherited` means that the source took the offset over from another reader, such as Skein 0.3.0. */
+export type SourceStart = { readonly offset: number; readonly isInherited: boolean };
 
 export interface PositionChange {
   readonly source: string;
@@ -31,7 +38,16 @@ export const SavePositions: Contract<PositionChange> = defineContract(
   Type.Object({
     source: Type.String(),
     positions: Type.Array(
-      Type.Object({ partition: Count, log: Type.String(), epoch: Count, next: Count, time: Count, isShared: Type.Boolean() }),
+      Type.Object({
+        partition: Count,
+        log: Type.String(),
+        epoch: Count,
+        next: Count,
+        time: Count,
+        isShared: Type.Boolean(),
+        start: Type.Optional(Type.Object({ offset: Count, isInherited: Type.Boolean() })),
+        isPending: Type.Optional(Type.Literal(true)),
+      }),
     ),
   }),
 );

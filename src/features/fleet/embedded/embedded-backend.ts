@@ -178,6 +178,7 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         },
         log: host.log,
         flags,
+        directory,
         savePositions: (change) => flow.host.say(SavePositions, change),
         monitorConnectors(given) {
           monitor = given;

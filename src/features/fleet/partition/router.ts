@@ -87,6 +87,8 @@ export class FleetRouter {
   readonly #stopping: AbortSignal;
   readonly #inputs: ReadonlyMap<string, Contract>;
   readonly #sender: Sender;
+  /** For the messages that must not wait behind inputs at a full queue. */
+  readonly #bypass: Sender;
   readonly #layout: Layout;
   readonly #hasUserAddresses: () => boolean;
   readonly #pollers: ResultPoller[] = [];
@@ -100,6 +102,7 @@ export class FleetRouter {
     this.#stopping = stopping;
     this.#inputs = inputContracts(plan);
     this.#sender = new Sender(link, layout, plan.agents, claim);
+    this.#bypass = new Sender(link, layout, plan.agents, claim);
     this.#layout = layout;
     this.log = this.#outputLog(plan.says.map(({ type }) => type));
     const methods: Record<keyof RoutedMethods, unknown> = {
@@ -157,10 +160,9 @@ export class FleetRouter {
     const [, input] = acceptInput(this.#inputs, given, data, how, newId());
     if (typeof how === 'object' && how.isUserFixed === true && !this.#hasUserAddresses())
       throw notUpgraded('forUser cannot send yet');
-    const receipt = await this.#sender.send(
-      requireInputContract(this.#inputs, input.type),
-      isCall ? { ...input, isCall } : input,
-    );
+    const contract = requireInputContract(this.#inputs, input.type);
+    const sender = contract.wrapsOutput === true ? this.#bypass : this.#sender;
+    const receipt = await sender.send(contract, isCall ? { ...input, isCall } : input);
     if (receipt.conflict === true) warnOfConflict(input.type, receipt.id);
     return receipt;
   }

@@ -1,12 +1,17 @@
 /** Reads the outputs of another fleet. That fleet's subscription cursor follows the position that this fleet stores. */
-import { InvalidOptionError } from '../../../core/kernel/index.ts';
+import { InvalidOptionError, sha256Hex } from '../../../core/kernel/index.ts';
 import type { FlowStatus } from '../../flow/core/index.ts';
 import type { FlowOutput } from '../../flow/index.ts';
 import { connectInHome } from '../client/connection.ts';
+import type { SourceStart } from '../core/index.ts';
+import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
+import { describeInheritedGap } from './start-mark.ts';
 import type { FleetTopic, TopicRecord } from './types.ts';
 
 const CONNECT_MS = 2_000;
+/** The mark (see `start-mark.ts`) is a second cursor, which every release can store. It lies above every output's number. */
+const MARK_BASE = 10 ** 12;
 
 export async function readFleet({ fleet, contract, from }: FleetTopic, session: SourceSession): Promise<void> {
   const { name, signal, positions } = session;
@@ -23,17 +28,27 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
   const stored = positions.get(0);
   const range = async (): Promise<FlowStatus['outputs']> => (await connection.request<FlowStatus>({ op: 'status' })).outputs;
   let cursor = await log.start(name, undefined);
+  const markName = `skein-start-${sha256Hex(name).slice(0, 24)}`;
+  let mark = decodeMark(await log.start(markName, undefined));
   // A subscription that has already read an output continues there.
-  if (stored === undefined && from === 'latest' && cursor === Math.max(0, (await range()).first - 1))
-    cursor = await log.start(name, from);
+  const isNew = stored === undefined && mark === undefined && cursor === Math.max(0, (await range()).first - 1);
+  if (isNew && from === 'latest') cursor = await log.start(name, from);
   // The cursor moves before the position does, so it is behind only if the other fleet has lost its recent data.
   const wasReset = stored !== undefined && cursor + 1 < stored.next;
   if (wasReset) await session.reportGap(`the fleet was restored or recreated, and is read again from output ${cursor + 1}`);
-  const next = stored === undefined || stored.isShared || wasReset ? cursor + 1 : stored.next;
-  let position = { partition: 0, log: fleet, epoch: (stored?.epoch ?? 0) + Number(wasReset), next, time: 0 };
+  let next = stored === undefined || stored.isShared || wasReset ? cursor + 1 : stored.next;
+  if (mark !== undefined && (stored === undefined || stored.isShared) && !wasReset) {
+    const known = stored?.next ?? 1;
+    next = Math.min(next, Math.max(known, mark.offset));
+    if (mark.isInherited && next > known) await session.reportGap(describeInheritedGap(`output ${next}`));
+  }
+  const [epoch, start] = [(stored?.epoch ?? 0) + Number(wasReset), mark ?? { offset: next, isInherited: !isNew }];
+  let position: Position = { partition: 0, log: fleet, epoch, next, time: 0, start };
   session.measureLag(async () => Math.max(0, (await range()).last + 1 - position.next));
   while (!signal.aborted) {
     await positions.save([position]);
+    const savedStart = positions.get(0)?.start;
+    if (mark === undefined && savedStart !== undefined) await log.acknowledge(markName, encodeMark((mark = savedStart)));
     const page = await log.read(position.next - 1, true, signal);
     // Read again after a halt, during which outputs may have been erased.
     if (page.length > 0 && (await session.unhalted())) continue;
@@ -52,7 +67,16 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
     await session.deliver(page.filter(({ message }) => message.type === contract.type).map(toRecord), []);
     await log.acknowledge(name, after.next - 1);
     position = after;
+    session.onHealthy();
   }
+}
+
+function encodeMark({ offset, isInherited }: SourceStart): number {
+  return MARK_BASE + 2 * offset + Number(isInherited);
+}
+
+function decodeMark(cursor: number): SourceStart | undefined {
+  return cursor < MARK_BASE ? undefined : { offset: Math.floor((cursor - MARK_BASE) / 2), isInherited: cursor % 2 === 1 };
 }
 
 function toRecord({ number, message: { id, type, time, data, traceparent } }: FlowOutput): TopicRecord {

@@ -38,6 +38,7 @@ export async function readJetStream(source: JetStreamSource, session: SourceSess
     const after = { ...position, next: until + 1, time: Math.max(position.time, unread.at(-1)?.raw.timestamp ?? 0) };
     await session.deliver(unread, [after]);
     position = after;
+    session.onHealthy();
     if (positions.isShared) await session.fleet.log.acknowledge(legacyCursor(name, position.log), until);
   };
   const find = async (seq: number): Promise<TopicRecord | null> => {

@@ -4,6 +4,7 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import { CURSOR_ACTOR, type SourcePosition } from '../core/index.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
+import { describeInheritedGap, formatMark, parseMark } from './start-mark.ts';
 import type { JetStreamSource } from './types.ts';
 
 const CONSUMER_NOT_FOUND = 10_014;
@@ -38,20 +39,34 @@ export async function prepareSource(
   const legacy = isLegacy
     ? ((await session.fleet.methods.host.ask(CURSOR_ACTOR, legacyCursor(name, log))) as number | null)
     : null;
+  const mark = parseMark(existing?.config.description);
+  const startAt = (offset: number, isInherited = false): Position => ({
+    ...position,
+    next: offset,
+    start: { offset, isInherited },
+  });
   if (legacy !== null) {
     if (legacy <= last && legacy >= position.next) position = { ...position, next: legacy + 1 };
+  } else if (stored === undefined && mark !== undefined) {
+    if (mark.isInherited && mark.offset > 1) await reportGap(describeInheritedGap(`sequence ${mark.offset}`));
+    position = startAt(mark.offset, mark.isInherited);
   } else if (stored === undefined && existing !== null && source.name === undefined) {
     // The consumer is this source's own, so the fleet was restored from before its first connection, and has read nothing.
-    position = { ...position, next: existing.config.opt_start_seq ?? Math.max(1, first) };
+    position = startAt(existing.config.opt_start_seq ?? Math.max(1, first));
   } else if (stored === undefined && existing !== null) {
     const done = existing.num_ack_pending > 0 ? existing.ack_floor : existing.delivered;
-    position = { ...position, next: done.stream_seq > 0 ? done.stream_seq + 1 : Math.max(1, first) };
+    position = startAt(done.stream_seq > 0 ? done.stream_seq + 1 : Math.max(1, first), done.consumer_seq > 0);
+    // Skein does not mark a consumer that it has not created, so it cannot tell who has acknowledged those messages.
+    if (done.consumer_seq > 0)
+      await reportGap(
+        `the fleet has no position, and continues at sequence ${position.next}, where the consumer ${name} is. If it was restored from a backup, the messages that it had read before that sequence are missing`,
+      );
   } else if (stored === undefined) {
     if (from !== 'earliest' && info.config.retention === 'workqueue')
       throw new Error(`the stream ${stream} is a work queue, which can only be read from its start: remove "from"`);
     const start =
       from === 'earliest' ? first : from === 'latest' ? last + 1 : await firstSequenceFrom(streams, info, subject, +from);
-    position = { ...position, next: Math.max(1, start) };
+    position = startAt(Math.max(1, start));
   }
   // Saved before the consumer exists, so that a crash in between does not turn a new source into one that binds to a consumer.
   await positions.save([position]);
@@ -60,11 +75,13 @@ export async function prepareSource(
   if (existing !== null) return position;
   // Skein 0.3.0 and work queues refuse a consumer that does not start at the beginning. The source then skips what it has read.
   const seeks = position.next > Math.max(1, first) && !positions.isShared && info.config.retention !== 'workqueue';
+  const savedStart = positions.get(0)?.start;
   await consumers.add(stream, {
     durable_name: name,
     filter_subject: subject,
     ack_policy: 'explicit',
     max_ack_pending: -1,
+    ...(savedStart && { description: formatMark(savedStart) }),
     ...(seeks && { deliver_policy: 'by_start_sequence', opt_start_seq: position.next }),
   });
   return position;

@@ -5,7 +5,7 @@
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { Origin } from '../../flow/core/index.ts';
 import type { StartedFleet } from '../backend.ts';
-import { POSITION_ACTOR, type SourcePosition } from '../core/index.ts';
+import { POSITION_ACTOR, type SourcePosition, type SourceStart } from '../core/index.ts';
 
 const SAVE_MAX = 500; // keeps a message small, however many partitions a topic has
 
@@ -44,16 +44,23 @@ export class Positions {
   /** Stores those of the positions that have changed, and returns them. */
   async save(positions: readonly Position[]): Promise<readonly Position[]> {
     const { isShared } = this;
-    const changed = positions
-      .map((one) => ({ ...one, isShared }))
-      .filter(({ partition, log, epoch, next }) => {
-        const old = this.#stored.get(partition);
-        return old?.log !== log || old.epoch !== epoch || old.next !== next || old.isShared !== isShared;
-      });
+    const changed = positions.flatMap((position): SourcePosition[] => {
+      const { start: _, ...one } = position;
+      const old = this.#stored.get(one.partition);
+      const isSame = old?.log === one.log && old.epoch === one.epoch && old.next === one.next && old.isPending === one.isPending;
+      if (isSame && old.isShared === isShared) return [];
+      return [isShared || one.isPending === true ? { ...one, isShared } : { ...one, isShared, start: startOf(position, old) }];
+    });
     // From the end, because a source recognises its topic by the partition 0, which must therefore be saved last.
     for (let end = changed.length; end > 0; end -= SAVE_MAX)
       await this.#fleet.savePositions({ source: this.#source, positions: changed.slice(Math.max(0, end - SAVE_MAX), end) });
     for (const one of changed) this.#stored.set(one.partition, one);
     return changed;
   }
+}
+
+/** A start is set once, and moves back only if the offsets start over. */
+function startOf({ epoch, next, start }: Position, old: SourcePosition | undefined): SourceStart {
+  if (old?.start === undefined) return (old?.isShared === true ? undefined : start) ?? { offset: next, isInherited: true };
+  return epoch > old.epoch && next <= old.start.offset ? { offset: next, isInherited: false } : old.start;
 }

@@ -3,6 +3,7 @@
  * good and the fleet has taken it as a `RefusedOutput`. Any other failure ends the connection, and the output waits.
  */
 import { getField, sha256Hex } from '../../../core/kernel/index.ts';
+import { userHash } from '../../../core/protocol/user-key.ts';
 import { FLOW_ACTOR, type FlowStatus } from '../../flow/core/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { StartedFleet } from '../backend.ts';
@@ -10,6 +11,7 @@ import { CURSOR_ACTOR } from '../core/index.ts';
 import { connectorName } from '../names.ts';
 import type { LoggedOutput } from '../subscriptions.ts';
 import type { FleetDefinition } from '../types.ts';
+import { copyUnlessErasing } from '../users/erasure-fence.ts';
 import { jetStreamPublisher } from './jetstream-sink.ts';
 import { kafkaPublisher } from './kafka-sink.ts';
 import { choosePartitioner } from './partitioner.ts';
@@ -81,8 +83,13 @@ export class SinkRunner {
             const problem = `${label} could not publish output ${number}: ${reason}`;
             const letter = { sink: name, problem, output, ...(this.#partitioner && { partitioner: this.#partitioner }) };
             // The broker's answer may take long, and the letter must not bring back an output that was erased meanwhile.
-            const [stored] = await this.#fleet.methods.outputs(number - 1, 1);
-            if (stored?.number === number) await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
+            const store = async (): Promise<void> => {
+              const [stored] = await this.#fleet.methods.outputs(number - 1, 1);
+              if (stored?.number === number) await this.#storeLetter(`refused/${name}/${id}`, letter, transfer, message);
+            };
+            await (message.user === undefined
+              ? store()
+              : copyUnlessErasing(this.#fleet.directory, userHash(message.user), store));
             this.#finished.add(number);
           },
         },

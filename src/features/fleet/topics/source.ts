@@ -3,7 +3,9 @@
  * the stored position. This file turns each into a message or an invalid record. A gap is a range of records that were deleted
  * before they were read.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { InvalidDataError, errorMessage, getField, sha256Hex } from '../../../core/kernel/index.ts';
+import type { AgentStatus } from '../../flow/core/index.ts';
 import type { SendOptions } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { unlessAborted } from '../client/abort.ts';
@@ -12,6 +14,7 @@ import { InvalidRecord } from '../compose.ts';
 import { placeOf } from '../names.ts';
 import { userFields } from '../users/methods.ts';
 import { decodeRecord, hasDecoder, packRecord, recordText } from './decode.ts';
+import { ErasedUsers } from './erased-users.ts';
 import { readFleet } from './fleet-source.ts';
 import { readJetStream } from './jetstream-source.ts';
 import { readKafka } from './kafka-source.ts';
@@ -23,6 +26,7 @@ import type { RawRecord, ReportGap, Source, TopicRecord } from './types.ts';
 /** A larger invalid record is not kept in its dead letter. */
 const KEPT_BYTES_MAX = 1_048_576;
 const LAG_TIMEOUT_MS = 2_000;
+const BUDGET_POLL_MS = 1_000;
 
 /** A source, across its connections. */
 export class SourceRunner {
@@ -45,14 +49,17 @@ export class SourceRunner {
     const source = this.#source;
     // A stream has one sequence for all its subjects, so its position still holds if the source's subject changes.
     const positions = await Positions.load(transfer.fleet, `${transfer.name} ${'nats' in source ? 'nats' : placeOf(source)}`);
-    const prepare = createSender(source, transfer, positions);
+    const erased = new ErasedUsers(source.contract, transfer.fleet.directory);
+    const prepare = createSender(source, transfer, positions, erased);
     const session: SourceSession = {
       ...transfer,
       positions,
       reportGap: gapReporter(source, transfer),
       measureLag: (measure) => void (transfer.signal.aborted || (this.#lag = { measure, signal: transfer.signal })),
       deliver: async (records, after) => {
+        if (records.length > 0) await waitForBudget(transfer);
         await transfer.unhalted();
+        erased.refresh();
         const sends: (Send | null)[] = [];
         for (const record of records) sends.push(await prepare(record));
         // Decoding may have taken a while. The sends then start in one turn of the event loop, which keeps their order.
@@ -60,12 +67,22 @@ export class SourceRunner {
         await Promise.all(sends.flatMap((send) => (send === null ? [] : [send()])));
         await positions.save(after);
         for (const send of sends) if (send === null) this.#onSkipped();
-        transfer.onHealthy();
       },
     };
     if ('kafka' in source) return readKafka(source, session);
     return 'nats' in source ? readJetStream(source, session) : readFleet(source, session);
   }
+}
+
+/**
+ * A handler that waits for a budget is suspended, and so does not fill its queue. A source would go on until it had moved its
+ * whole topic into the fleet, so it waits while an agent has a queue's length of such handlers.
+ */
+async function waitForBudget({ definition: { agents, hasBudget }, fleet, signal }: Transfer): Promise<void> {
+  if (!hasBudget && agents.every(({ plan }) => (plan.budget ?? plan.perKey?.budget) === undefined)) return;
+  const limits = new Map(agents.map(({ plan }) => [plan.name, plan.waitingMax]));
+  const isFull = ({ name, awaitingBudget = 0 }: AgentStatus): boolean => awaitingBudget >= (limits.get(name) ?? Infinity);
+  while ((await fleet.methods.status()).agents.some(isFull)) await sleep(BUDGET_POLL_MS, undefined, { signal });
 }
 
 type Send = () => Promise<unknown>;
@@ -75,6 +92,7 @@ function createSender(
   source: Source,
   { name, label, definition, fleet }: Transfer,
   positions: Positions,
+  erased: ErasedUsers,
 ): (record: TopicRecord) => Promise<Send | null> {
   const { contract } = source;
   const field = source.idempotencyField ?? (contract.idempotency === 'id' ? null : contract.idempotency);
@@ -97,6 +115,7 @@ function createSender(
       data = await decodeRecord(source, raw);
       if (data === undefined) return null;
       const accepted = acceptPayload(data, contract.type, contract);
+      if (erased.covers(accepted, raw.timestamp)) return null;
       // Records whose field is null are no repeats of each other.
       identity = field === null ? undefined : (getField(accepted, field) ?? undefined);
     } catch (error) {

@@ -60,16 +60,20 @@ async function keepConnected(connector: Connector, context: BackendContext, flee
     [connector.cause, retryMs] = [null, POLL_MS];
     connector.markProgress();
   };
+  const onFailing = (error: unknown): void => {
+    const before = connector.cause;
+    connector.cause = describeError(error);
+    if (connector.cause !== before) report(context, 'warn', connector.problem!);
+  };
   while (!signal.aborted) {
     try {
       if (fleet.isLeader?.() === false) {
         connector.cause = null;
         connector.markProgress();
-      } else await runSession(connector, context, fleet, onHealthy);
+      } else await runSession(connector, context, fleet, { onHealthy, onFailing });
     } catch (error) {
-      const before = connector.cause;
-      [connector.cause, retryMs] = [describeError(error), Math.min(2 * retryMs, RETRY_MS_MAX)];
-      if (connector.cause !== before) report(context, 'warn', connector.problem!);
+      retryMs = Math.min(2 * retryMs, RETRY_MS_MAX);
+      onFailing(error);
     }
     await sleep(retryMs, undefined, { signal }).catch(() => {});
   }
@@ -83,7 +87,7 @@ async function runSession(
   connector: Connector,
   context: BackendContext,
   fleet: StartedFleet,
-  onHealthy: () => void,
+  health: Pick<Transfer, 'onHealthy' | 'onFailing'>,
 ): Promise<void> {
   const { definition, how, stopping } = context;
   const [{ name }, { label, runner }] = [connector.identity, connector];
@@ -110,7 +114,11 @@ async function runSession(
   try {
     const { promise: failed, reject: fail } = Promise.withResolvers<never>();
     const warn = (detail: string): void => report(context, 'warn', detail);
-    const transfer = { name, label, definition, how, fleet, signal, onHealthy, fail, unhalted: waitWhileHalted, defer, warn };
+    // Work that outlasts this connection says nothing about the next.
+    const onHealthy = (): void => (signal.aborted ? undefined : health.onHealthy());
+    const onFailing = (error: Error): void => (signal.aborted ? undefined : health.onFailing(error));
+    const unhalted = waitWhileHalted;
+    const transfer = { name, label, definition, how, fleet, signal, onHealthy, onFailing, fail, unhalted, defer, warn };
     await unlessAborted(Promise.race([runner.run(transfer), failed]), signal);
   } catch (error) {
     if (!signal.aborted) throw error;

@@ -116,6 +116,8 @@ export interface Session {
   readonly name: string;
   readonly signal: AbortSignal;
   readonly onHealthy: () => void;
+  /** Flags it as failing until `onHealthy`, while the connection goes on with what still works. */
+  readonly onFailing: (error: Error) => void;
   readonly fail: (error: Error) => void;
   /** Registers what to close when the session ends. */
   readonly defer: (close: () => Promise<unknown>) => void;

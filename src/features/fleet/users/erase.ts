@@ -65,10 +65,18 @@ export interface EraseOptions {
  * 4. Records the outcome: `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
  */
 export async function eraseUser(holders: Holders, erasure: ErasureNote, options: EraseOptions): Promise<UserErasure> {
+  try {
+    return await runPhases(holders, erasure, options);
+  } finally {
+    await new HolderRequests().all(holders.nodes, { do: 'note', erasure, phase: 'end' });
+  }
+}
+
+async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseOptions): Promise<UserErasure> {
   const { by, isRunning, via } = options;
   const requests = new HolderRequests();
   const { partitions, nodes } = holders;
-  await requests.all(nodes, { do: 'note', erasure });
+  await requests.all(nodes, { do: 'note', erasure, phase: 'begin' });
   const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);

@@ -11,6 +11,7 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Memory } from '../../memory/client.ts';
+import { beginErasure, endErasure } from './erasure-fence.ts';
 import { mentionTest } from './ownership.ts';
 import type { ShardPlace } from './shard-copies.ts';
 import type { ErasureNote, NodeTask, Subject } from './types.ts';
@@ -47,7 +48,9 @@ export async function performNodeTask(node: NodeData, task: NodeTask): Promise<u
   if (task.do === 'erase') return erase(node, task.subject);
   const { learned = [] } = task;
   if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));
+  if (task.phase === 'end') return endErasure(node.directory, task.erasure);
   noteErasures(node.directory, [task.erasure]);
+  if (task.phase === 'begin') await beginErasure(node.directory, task.erasure);
   if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(task.erasure.user, learned)]);
   return undefined;
 }

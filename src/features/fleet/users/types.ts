@@ -158,7 +158,7 @@ export interface OtherFleets {
 
 /** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
 export type NodeTask =
-  | { readonly do: 'note'; readonly erasure: ErasureNote; readonly learned?: readonly string[] }
+  | { readonly do: 'note'; readonly erasure: ErasureNote; readonly learned?: readonly string[]; readonly phase?: 'begin' | 'end' }
   | { readonly do: 'erase'; readonly subject: Subject }
   | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
