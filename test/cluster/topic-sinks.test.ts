@@ -126,7 +126,10 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
   it.each(['embedded', 'clustered'])(
     '(%s) stores no letter of a user during their erasure, which waits for one',
     async (mode) => {
-      const { running } = await deploy(mode, shop([], { agents: [agent('answer', { inputs: [Ask] }, () => {})] }));
+      const { running } = await deploy(
+        mode,
+        shop([], { agents: [agent('answer', { inputs: [Ask], outputs: [Out] }, () => {})] }),
+      );
       const directory =
         mode === 'embedded' ? partitionDirectory(running.home, 'shop', 0) : dirname(recordPath(running.home, 'shop'));
       const copy = (user, work = async () => {}) =>

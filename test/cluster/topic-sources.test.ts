@@ -524,7 +524,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
 
     // The last test, because it leaves a dead broker.
     it(
-      'reads the other partitions while one has no leader or a dead one, and stays flagged',
+      'reads the other partitions while one has no leader or a frozen one, and stays flagged',
       async () => {
         const second = await broker.addBroker('spread');
         const source = { kafka: { brokers: broker.brokers }, topic: 'spread' };
@@ -544,17 +544,18 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
           expect(events.join()).not.toContain('has recovered');
         };
 
-        await second.kill('SIGTERM');
-        await goesOn(/no broker is the leader/, [2, 3]);
+        second.kill('SIGSTOP'); // it stays the leader until its session expires
         const late = await read({ ...source, name: 'late' });
+        await goesOn(/partition 0 cannot be read/, [2, 3]);
         expect(await late.receives(3)).toEqual([2, 3]);
-        await second.start();
+        second.kill('SIGCONT');
         expect([await late.receives(1), await letters(late.running)]).toEqual([[1, 2, 3], []]);
         await late.running.drain();
         await until(async () => (await problems(running)) === '');
 
-        await second.kill('SIGKILL'); // it stays the leader until its session expires
-        await goesOn(/partition 0 cannot be read/, [4, 5]);
+        second.kill('SIGTERM');
+        await goesOn(/no broker is the leader/, [4, 5]);
+        expect(await (await read({ ...source, name: 'later' })).receives(5)).toEqual([2, 3, 4, 5]);
         expect([await receives(), await letters(running)]).toEqual([[1, 2, 3, 4, 5], []]);
       },
       2 * LONG,
