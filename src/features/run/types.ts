@@ -611,12 +611,16 @@ export interface LedgerReport {
   readonly journal?: JournalVerdict;
   /** For a memory: how many of its memories match their signed logs, and what could not be checked. */
   readonly memory?: { readonly memories: number; readonly unchecked: string | null };
+  /** Set if encrypted data was not checked for lack of its key. `sound` then covers only the rest. */
+  readonly keyMissing?: true;
   /** Merkle root of all entries, 64 hexadecimal digits. */
   readonly root: string;
   /** The number of entries that the host's signature covers. */
   readonly signed: number;
   /** The newest checkpoint that verifies, as a signed note. */
   readonly checkpoint: string | null;
+  /** Set if the store could not record that `checkpoint` must stay verifiable under a retention. */
+  readonly checkpointWarning?: string;
   /** The witness's latest countersignature; null if there is none. */
   readonly witnessed: { readonly by: string; readonly size: number; readonly at: number } | null;
   /** The signing keys recorded in the ledger, with their members and periods of validity. */

@@ -8,7 +8,9 @@ import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
+import { prepareStamps } from './history-stamps.ts';
 import { HISTORY_TABLES } from './history-tables.ts';
+import { LETTER_INDEXES } from './letter-order.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
 /**
@@ -16,8 +18,8 @@ import { SEGMENT_TABLE } from './segment.ts';
  * - 2 made the ledger a Merkle log.
  * - 3 added a table for activity results.
  * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
- * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, and the positions of
- * sources.
+ * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, the positions of
+ * sources, and references to large values in step logs and journal rows.
  */
 export const LAYOUT: number = 5;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
@@ -124,6 +126,8 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
     if (layout < 4) database.exec(HISTORY_TABLES);
     database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
+  database.exec(LETTER_INDEXES);
+  prepareStamps(database);
 }
 
 /** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */
