@@ -201,8 +201,8 @@ function nodeName({ fleet, node }: Pick<NodeAnswer, 'fleet' | 'node'>, all: read
   return `node ${all.every((one) => one.fleet === fleet) ? node : `${fleet}/${node}`}`;
 }
 
-function toHaltAnswer({ state, stopped, left, leaseExpired, leaseMs }: NodeAnswer, who: string): HaltAnswer {
-  if (state === 'acknowledged') return { who, acknowledged: true, stopped, left, detail: '' };
+function toHaltAnswer({ state, stopped, left, leaseExpired, leaseMs, caveat = '' }: NodeAnswer, who: string): HaltAnswer {
+  if (state === 'acknowledged') return { who, acknowledged: true, stopped, left, detail: caveat };
   const lease = leaseExpired
     ? 'its lease has expired, so it starts nothing'
     : `it starts nothing after its lease of ${formatDuration(leaseMs)}`;

@@ -441,8 +441,8 @@ function activeHaltRows(register: HaltRegister): readonly HaltRow[] {
 function findAnswer(who: string, acks: readonly HaltAck[]): HaltAnswer {
   const ack = acks.find((one) => one.who === who);
   if (ack === undefined) return { who, acknowledged: false, stopped: [], left: [who], detail: 'no answer' };
-  const { stopped, left, detail } = ack;
-  return { who, acknowledged: true, stopped, left, detail };
+  const { stopped, left, detail, caveat } = ack;
+  return { who, acknowledged: true, stopped, left, detail: caveat === undefined ? detail : `${detail} (${caveat})` };
 }
 
 function pause(ms: number): Promise<void> {

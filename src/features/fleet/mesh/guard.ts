@@ -5,7 +5,7 @@
 import { join } from 'node:path';
 import type { PolicyAction, SelectiveGate } from '../../../core/governance/index.ts';
 import { ruleGate } from '../../../core/host/index.ts';
-import { type Json, errorMessage } from '../../../core/kernel/index.ts';
+import { type Json, errorMessage, formatDuration } from '../../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../../platform/host-address.ts';
 import { CannotStart } from '../../../platform/open-host.ts';
 import { openActiveGate } from '../../../platform/policy/policy.ts';
@@ -112,15 +112,22 @@ export class MemberGuard {
 
   /**
    * Starts acknowledging the halts that target a joined member, that is, a member in another process. `skein halt` waits until a
-   * halt is acknowledged. A host normally does that, but no host knows of these members.
+   * halt is acknowledged. A host normally does that, but no host knows of these members. `remoteLeaseMs` gives the
+   * longest lease that a remote member holds, or 0.
    */
-  acknowledgeFor(isJoined: (name: string) => boolean): void {
+  acknowledgeFor(isJoined: (name: string) => boolean, remoteLeaseMs: () => number): void {
+    const joinedIn = (scope: string): string[] =>
+      [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name));
+    const scopes = this.#fleetScopes.filter((scope) => scope.startsWith('host/'));
     this.#watch ??= watchHalts(
-      { path: this.#halts.path, who: `members ${this.#fleet}` },
+      { path: this.#halts.path, who: `members ${this.#fleet}`, scopes },
       {
-        halt: ({ scope }) =>
-          [scope.replace(`agent/${this.#fleet}:`, '').replace(/^agent\//, '')].filter((name) => isJoined(name)),
+        halt: ({ scope }) => joinedIn(scope),
         left: () => [],
+        caveat: (scope) => {
+          const leaseMs = this.#fleetScopes.includes(scope) || joinedIn(scope).length > 0 ? remoteLeaseMs() : 0;
+          return leaseMs === 0 ? null : `a remote member that is cut off may work for another ${formatDuration(leaseMs)}`;
+        },
         blind() {}, // called if the halt log is unreadable, which `createVeto` detects itself
       },
     );

@@ -154,8 +154,9 @@ export class MeshNode implements Sector {
   accept(socket: Socket): void {
     if (socket.destroyed) return;
     // A member without `AGENT_LABEL` is no instance of a fleet agent, so it has joined from another process.
-    this.guard.acknowledgeFor((name) =>
-      this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
+    this.guard.acknowledgeFor(
+      (name) => this.#coordinator.members({ members: [name] }, this.clock()).some(({ labels }) => !(AGENT_LABEL in labels)),
+      () => this.#remoteMembers.longestLeaseMs(),
     );
     const connection = new MemberConnection(socket, this, this.#remoteMembers);
     this.#connections.add(connection);

@@ -19,6 +19,8 @@ export class RemoteMembers {
   /** The claims that wait for the running one, and then share one request to the other nodes. */
   #next: { readonly names: Set<string>; readonly done: Promise<unknown> } | null = null;
   #running: Promise<unknown> = Promise.resolve();
+  /** When the last lease of each length ends, on the monotonic clock. A lease may outlast its connection. */
+  readonly #leaseEnds = new Map<number, number>();
 
   constructor(checkToken: CheckMemberToken, disconnectElsewhere: (names: readonly string[]) => Promise<unknown>) {
     this.checkToken = checkToken;
@@ -27,6 +29,15 @@ export class RemoteMembers {
 
   get size(): number {
     return this.#holders.size;
+  }
+
+  noteLease(leaseMs: number): void {
+    this.#leaseEnds.set(leaseMs, performance.now() + leaseMs);
+  }
+
+  /** The length of the longest lease that has not ended, or 0. */
+  longestLeaseMs(): number {
+    return [...this.#leaseEnds].reduce((longest, [ms, end]) => (end > performance.now() ? Math.max(longest, ms) : longest), 0);
   }
 
   /** Gives `holder` names that it does not have yet. Resolves once no other connection has any of them. */

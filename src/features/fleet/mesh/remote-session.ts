@@ -151,7 +151,10 @@ export class RemoteSession implements NameHolder {
     if (performance.now() > this.#hadMembersAt + IDLE_LEASES_MAX * grant.leaseMs)
       return this.#connection.end('lease-ended', `the connection has had no members for ${IDLE_LEASES_MAX} leases`);
     const leaseMs = this.#sector.guard.isInformed() ? Math.min(grant.leaseMs, remainingMs) : 0;
-    if (leaseMs > 0) this.#leaseEnd.set(performance.now() + leaseMs);
+    if (leaseMs > 0) {
+      this.#leaseEnd.set(performance.now() + leaseMs);
+      this.#members.noteLease(grant.leaseMs);
+    }
     this.#connection.send({ type: 'pong', sent: line.sent, at: this.#sector.clock(), leaseMs });
     this.#measure(line, grant.leaseMs);
     if (performance.now() >= this.#recheckAt) this.#checkToken();

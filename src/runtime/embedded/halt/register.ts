@@ -103,6 +103,8 @@ export interface HaltAck {
   readonly peers?: readonly string[];
   /** Set by a machine that follows this record and has applied the halt: the scopes of the work that runs there. */
   readonly scopes?: readonly string[];
+  /** Says what may still be working although it cannot be named, and for how long. */
+  readonly caveat?: string;
   readonly detail: string;
 }
 

@@ -52,6 +52,8 @@ export interface HaltWatchCallbacks {
   left(names: readonly string[]): readonly string[];
   /** The hosts that this one works with over the network. */
   peers?(): readonly string[];
+  /** The `caveat` of the acknowledgement of a halt of `scope`, or null. */
+  caveat?(scope: string): string | null;
   /** Called when a halt is lifted. */
   over?(notice: HaltNotice): void;
   /** Called when the halt state becomes unknown, because the record is unreadable or its lease has expired. */
@@ -104,6 +106,7 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
       const stillRunning = new Set(left);
       const stopped = names.filter((name) => !stillRunning.has(name));
       const peers = callbacks.peers?.() ?? [];
+      const caveat = callbacks.caveat?.(activeHalts.get(epoch)?.scope ?? '') ?? null;
       haltRegister.acknowledge({
         epoch,
         who,
@@ -111,6 +114,7 @@ export function watchHalts(settings: HaltWatchSettings, callbacks: HaltWatchCall
         stopped,
         left,
         ...(peers.length === 0 ? {} : { peers }),
+        ...(caveat === null ? {} : { caveat }),
         detail: `process ${process.pid}`,
       });
       return false;

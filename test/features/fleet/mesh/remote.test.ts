@@ -201,11 +201,14 @@ test('a halt stops a member that has the decision, and an answer that is running
   const acting = app.mesh.act(Switch, { version: 1 }, { marginMs: 30_000 });
   const gathering = app.mesh.gather(Vote, {}).then((result) => result);
   await soon(() => expect(contexts.filter(({ at }) => at !== null)).toHaveLength(2));
-  expect((await command(app.home, 'halt', 'agent:edge/a')).code).toBe(0);
+  const uncertain = { code: 0, out: expect.stringContaining('a remote member that is cut off may work for another 1') };
+  expect(await command(app.home, 'halt', 'agent:edge/a')).toMatchObject(uncertain);
   expect(outcomes(await acting)).toEqual({ a: 'aborted' });
   expect((await gathering).failures).toMatchObject([{ member: 'a', error: expect.stringContaining('HALTED') }]);
   await soon(() => expect(contexts.map(({ signal }) => signal.aborted)).toEqual([true, true]));
   expect(calls).toEqual(['abort a undefined']);
+  for (const target of ['fleet/edge', 'all']) expect(await command(app.home, 'halt', target)).toMatchObject(uncertain);
+  expect((await command(app.home, 'halt', 'agent:edge/idle')).out).not.toContain('cut off');
 });
 
 test('when its lease ends, a member that is cut off aborts its decided action and its answer, is dropped, and returns', async () => {
