@@ -7,7 +7,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { canonicalJson, errorMessage, type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import { CancelledError, canonicalJson, errorMessage, type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { GatherChoice, GatherOptions, GatherTarget } from '../../../platform/gather-types.ts';
 import { Delegate } from '../../flow/member-rules.ts';
@@ -66,28 +66,48 @@ export interface DelegationOptions {
 export class Delegations {
   readonly #options: DelegationOptions;
   readonly #jobs = new Jobs();
-  /** The `run` of each task that this process has begun, or is about to, and whose result it has not stored yet. */
-  readonly #running = new Set<string>();
+  /** By `run`: each task that this process has begun, or is about to, and whose result it has not stored yet. */
+  readonly #running = new Map<string, { readonly id: string; readonly cancelled: AbortController }>();
+  /** The runs that are waiting for a member. */
+  readonly #calling = new Set<string>();
+  /** The last request for each task. A repeat waits for it, so that it does not reserve a member that it will never call. */
+  readonly #requests = new Map<string, Promise<unknown>>();
 
   constructor(options: DelegationOptions) {
     this.#options = options;
   }
 
   answer({ job, from, task }: DelegateRequest): Promise<unknown> {
-    return this.#jobs.answer({ job, from }, async () => {
-      const run = randomUUID();
-      this.#running.add(run);
-      try {
-        const isNew = (await this.#store(task, {})).begin === undefined;
-        return (isNew ? await this.#run(task, run) : null) ?? (await this.#follow(task));
-      } finally {
-        this.#running.delete(run);
-      }
+    return this.#jobs.answer({ job, from }, () => {
+      const same = `${digestOf(task)} ${task.key}`;
+      const request = this.#runOrFollow(task, this.#requests.get(same));
+      this.#requests.set(same, request);
+      return request.finally(() => this.#requests.get(same) === request && this.#requests.delete(same));
     });
   }
 
+  /** Aborts the call of the task with this operation id. Returns false if this process is not calling a member for it. */
+  cancel(id: string): boolean {
+    const runs = [...this.#running].filter(([, one]) => one.id === id);
+    const isCalling = runs.some(([run]) => this.#calling.has(run));
+    for (const [, { cancelled }] of runs) cancelled.abort(new CancelledError('it was cancelled, and may be partly done'));
+    return isCalling;
+  }
+
+  async #runOrFollow(task: Task, earlier: Promise<unknown> | undefined): Promise<MeshDelegateResult> {
+    const [run, cancelled] = [randomUUID(), new AbortController()];
+    this.#running.set(run, { id: operationId(task.key), cancelled });
+    try {
+      await earlier?.catch(() => {});
+      const isNew = (await this.#store(task, {})).begin === undefined;
+      return (isNew ? await this.#run(task, run, cancelled.signal) : null) ?? (await this.#follow(task));
+    } finally {
+      this.#running.delete(run);
+    }
+  }
+
   /** Returns null if another request has begun the task first. */
-  async #run(task: Task, run: string): Promise<MeshDelegateResult | null> {
+  async #run(task: Task, run: string, signal: AbortSignal): Promise<MeshDelegateResult | null> {
     const { key, text, from, choice, admission, timeoutMs, trace } = task;
     const startedAt = performance.now();
     const failures: MemberFailure[] = [];
@@ -102,6 +122,7 @@ export class Delegations {
           throw new SkeinError('conflict', 'another request has begun the task');
         }
         state.target = target;
+        if (this.#running.has(run)) this.#calling.add(run);
       };
       const earlier: MemberFailure[] =
         last === null ? [] : [...failures, { member: last.member, node: last.node, error: last.error! }];
@@ -117,7 +138,7 @@ export class Delegations {
       const leftMs = Math.max(1, timeoutMs - (performance.now() - startedAt));
       let ending: Pick<MeshDelegateResult, 'outcome' | 'value' | 'error'>;
       try {
-        const result = await this.#options.gathers.runOne(request, { ...admission, timeoutMs: leftMs }, assign);
+        const result = await this.#options.gathers.runOne(request, { ...admission, timeoutMs: leftMs, signal }, assign);
         const [answer, failure] = [result.answers[0], result.failures[0]];
         if (answer !== undefined) ending = { outcome: 'done', value: answer.value };
         else if (failure !== undefined) ending = { outcome: 'failed', error: failure.error };
@@ -127,6 +148,8 @@ export class Delegations {
         if (state.target === undefined && last === null) throw error;
         if (state.target === undefined) break; // no other member can take it, so the last failure stands
         ending = { outcome: 'unknown', error: errorMessage(error) };
+      } finally {
+        this.#calling.delete(run);
       }
       const { name: member, node = null, idempotent } = state.target!;
       failures.splice(0, Infinity, ...earlier);

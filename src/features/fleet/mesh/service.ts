@@ -106,6 +106,8 @@ export class MeshService implements HandlerMesh {
   async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
     if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
+    if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX))
+      return (await this.#openDelegations()).cancel(incoming.id);
     if (incoming.do === 'revoke') {
       const revoked = await (await this.#openRegistry()).revoke(incoming.targets);
       await (await this.#openAccounts()).written();

@@ -134,6 +134,24 @@ it('only an idempotent member hands a failed task on, and only to another such m
   expect(calls).toHaveLength(2);
 }, 60_000);
 
+it('interrupting skein delegate cancels the task, and its key runs nothing again', async () => {
+  const { place, app, mesh } = await shop();
+  const signals = [];
+  const answer = (_, { signal }) => (signals.push(signal), once(signal, 'abort'));
+  await joined(app, { members: ['one', 'two'], idempotent: true, offers: [Delegate], answer });
+  const listeners = new Set();
+  const onSignal = (listener) => (listeners.add(listener), () => listeners.delete(listener));
+  const running = runCli(['delegate', 'pay', '--key', 'k', ...place.flags], false, { onSignal });
+  await expect.poll(() => signals.length, PATIENT).toBe(1);
+  for (const listener of listeners) listener('SIGINT');
+  const { code, out, err } = await running;
+  expect([code, out + err]).toEqual([1, expect.stringContaining('the task was cancelled')]);
+  await expect.poll(() => signals[0].aborted, PATIENT).toBe(true);
+  const repeated = await mesh.delegate('pay', { idempotencyKey: 'k' });
+  expect(repeated).toMatchObject({ outcome: 'unknown', error: expect.stringContaining('cancelled') });
+  expect(signals).toHaveLength(1);
+}, 60_000);
+
 it('a task whose fleet is killed is not run again', async () => {
   const place = embeddedPlace();
   const kill = await place.up(`import { agent, Ask, fleet } from 'skein/fleet';
