@@ -137,9 +137,18 @@ function findChange(input: unknown, output: unknown): string[] | null {
   return null;
 }
 
+const violations = new WeakSet<object>();
+
+/** Whether `parse` threw this error because of the value, and not because of the schema, as for an unsupported transform. */
+export function isViolation(error: unknown): boolean {
+  return violations.has(error as object);
+}
+
 function violation(what: string, findings: readonly Finding[]): InvalidDataError {
   const message = `${what} violates its contract: ${findings.map(formatFinding).join('; ')}`;
-  return new InvalidDataError(message, { path: findings[0]?.path ?? '/' });
+  const error = new InvalidDataError(message, { path: findings[0]?.path ?? '/' });
+  violations.add(error);
+  return error;
 }
 
 function formatFinding({ path, message }: Finding): string {

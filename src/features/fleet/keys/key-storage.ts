@@ -2,6 +2,9 @@
 import { InvalidOptionError } from '../../../core/kernel/errors.ts';
 
 const ITEM_NAME = 'skein-member-key';
+/** A lock of this age is taken to be left by a crash. */
+const LOCK_STALE_MS = 30_000;
+const LOCK_POLL_MS = 20;
 
 /** The path of a file, or an object like a browser's `localStorage`, whose methods may be asynchronous. */
 export type KeyStorage =
@@ -18,6 +21,8 @@ export interface StoredText {
   /** Stores the first text. A file that another process has created meanwhile is kept. */
   create(text: string): Promise<void>;
   replace(text: string): Promise<void>;
+  /** Runs `change` while no other process runs one. Only a file has this. */
+  withLock?<T>(change: () => Promise<T>): Promise<T>;
 }
 
 export function openKeyStorage(storage: KeyStorage): StoredText {
@@ -55,8 +60,23 @@ function keyFile(given: string): StoredText {
     await directory?.sync().catch(() => {});
     await directory?.close();
   };
+  const lock = `${path}.lock`;
+  const tryLock = async (): Promise<boolean> => {
+    if ((await fs.mkdir(lock).catch((error: unknown) => ignoreCode(error, 'EEXIST'))) !== null) return true;
+    const held = await fs.stat(lock).catch((error: unknown) => ignoreCode(error, 'ENOENT'));
+    if (held !== null && Math.abs(Date.now() - held.mtimeMs) > LOCK_STALE_MS) await unlock();
+    else await new Promise((resolve) => setTimeout(resolve, LOCK_POLL_MS));
+    return false;
+  };
+  const unlock = (): Promise<unknown> => fs.rmdir(lock).catch((error: unknown) => ignoreCode(error, 'ENOENT'));
   return {
     name: path,
+    async withLock(change) {
+      await fs.mkdir(paths.dirname(path), { recursive: true, mode: 0o700 });
+      // oxlint-disable-next-line no-await-in-loop -- until the lock is free
+      for (let isLocked = false; !isLocked;) isLocked = await tryLock();
+      return change().finally(unlock);
+    },
     read: () => fs.readFile(path, 'utf8').catch((error: unknown) => ignoreCode(error, 'ENOENT')),
     create: (text) => write(text, (from, to) => fs.link(from, to).catch((error: unknown) => void ignoreCode(error, 'EEXIST'))),
     replace: (text) => write(text, fs.rename),

@@ -21,6 +21,8 @@ import {
 
 /** How many finished `ask` lines are remembered, so that a second answer to one of their calls is noticed. */
 const ASKS_KEPT = 32;
+/** The room in a statement's text: for its context, and for each answer or commit that it adds. */
+const [CONTEXT_CHARS, ENTRY_CHARS] = [4_096, 512];
 
 export interface SigningConnection {
   send(line: NodeLine): void;
@@ -208,6 +210,12 @@ export class SignedConnection implements KeyHolder {
         throw new SignatureError(`the value for call ${call} is not the one that was signed`);
       return parseExactJson(text) as Json;
     });
+    const added = answers.filter(([number, , sha256]) => {
+      const { first, isContradicted } = ask.calls.get(number)!;
+      return first?.sha256 !== sha256 && isContradicted === undefined;
+    });
+    if (added.length === 0) return;
+    requireCompact(signed, new Set(added.map(([number]) => number)).size);
     const [contradicted, evidence] = [new Set<string>(), new Set([signed])];
     for (const [index, [number, member, sha256]] of answers.entries()) {
       const call = ask.calls.get(number)!;
@@ -241,6 +249,7 @@ export class SignedConnection implements KeyHolder {
     this.#requireRequest(statement, signed, request);
     const stray = commits.find(([member, at]) => !request.members.has(member) || !(at >= 0 && at <= 1e15));
     if (stray !== undefined) throw new SignatureError(`no commit of ${stray[0]} at ${stray[1]} is expected`);
+    requireCompact(signed, new Set(commits.map(([member]) => member)).size);
     this.#keys.addCommits(request.context.id, run, signed);
     for (const [member, at] of commits) if (request.members.delete(member)) this.#connection.commit(run, member, at);
   }
@@ -250,6 +259,12 @@ export class SignedConnection implements KeyHolder {
       throw new SignatureError(`${key} is not the key of this connection`);
     requireContext(statement, request.context);
   }
+}
+
+/** Statements are stored whole in the node's report, so padding would let one member fill the memory and the disk. */
+function requireCompact({ text }: SignedStatement, entries: number): void {
+  const limit = CONTEXT_CHARS + entries * ENTRY_CHARS;
+  if (text.length > limit) throw new SignatureError(`the statement has ${text.length} characters, and its limit is ${limit}`);
 }
 
 function requestFields({ fleet, salt, digest }: SigningContext): RequestFields {

@@ -75,11 +75,12 @@ export class SigningKey {
 
   /** Generates the next key, signs its public key with this one, and stores both. The fleet learns of it at its first use. */
   rotate(): Promise<SigningKey> {
-    return exclusively(async () => {
-      // A key must not get two successors, because the fleet would accept only one of them.
+    // A key must not get two successors, because the fleet would accept only one of them.
+    const change = async (): Promise<SigningKey> => {
       const stored = await this.reload();
       return stored.publicKey === this.publicKey ? this.#rotate() : stored;
-    });
+    };
+    return exclusively(() => this.#stored?.withLock?.(change) ?? change());
   }
 
   async #rotate(): Promise<SigningKey> {

@@ -2,8 +2,8 @@
  * Makes the members that have joined this node from other processes targets of a gather (a scatter-gather request), subject to
  * their circuit breakers and the fleet's budgets.
  */
-import { InvalidDataError, type Json, SkeinError } from '../../../core/kernel/index.ts';
-import type { Contract } from '../../../core/protocol/index.ts';
+import { type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { type Contract, isViolation } from '../../../core/protocol/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
 import { invite } from '../../mesh/gather/options.ts';
 import type { SignedStatement } from '../keys/statement.ts';
@@ -42,7 +42,8 @@ export async function joinedTargets(
     node: member.node,
     labels: member.labels,
     idempotent: member.idempotent,
-    onInvalid: () => void isValid.set(member.name, false),
+    // A caller may have another version of the contract, so its opinion counts only if the fleet has no schema.
+    onInvalid: () => void (contract?.result == null && isValid.set(member.name, false)),
     async call(signal) {
       const reason = (refusal ??= accounts.watch(id, ended))();
       if (reason !== null) throw new Error(reason);
@@ -54,7 +55,7 @@ export async function joinedTargets(
           replies.push([member.name, answer as Json]);
           return answer;
         } catch (error) {
-          if (error instanceof InvalidDataError) isValid.set(member.name, false);
+          if (isViolation(error)) isValid.set(member.name, false);
           throw error;
         }
       } finally {

@@ -2,15 +2,8 @@
  * Runs one scatter-gather: it finds the members that offer a contract, calls them all, counts their answers until a quorum is
  * reached, and aborts the calls that are still open. A "hedge" is a second call to a slow member.
  */
-import {
-  CancelledError,
-  canonicalJson,
-  copyJson,
-  errorMessage,
-  InvalidDataError,
-  TimeoutError,
-  TIMER_MS_MAX,
-} from '../../../core/kernel/index.ts';
+import { CancelledError, canonicalJson, copyJson, errorMessage, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { isViolation } from '../../../core/protocol/validator.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {
@@ -140,7 +133,7 @@ class GatherRun<R> {
       try {
         return this.#plan.accept(value, target.name);
       } catch (error) {
-        if (error instanceof InvalidDataError) target.onInvalid?.();
+        if (isViolation(error)) target.onInvalid?.();
         throw error;
       }
     };

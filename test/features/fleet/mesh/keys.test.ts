@@ -1,14 +1,17 @@
 // Members and external agents with keys of their own, on a real embedded fleet.
 import { hash } from 'node:crypto';
 import { once } from 'node:events';
-import { appendFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test } from 'vitest';
+import { z } from 'zod';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { findContradictions, memberSignatures } from '../../../../src/features/fleet/inspect/proof-statements.ts';
+import { openKeyStorage } from '../../../../src/features/fleet/keys/key-storage.ts';
 import { KeyRegistry } from '../../../../src/features/fleet/keys/registry.ts';
+import { SigningKey } from '../../../../src/features/fleet/keys/signing-key.ts';
 import { agent, connectFleet, defineContract, fleet, http, Type, worker } from '../../../../src/fleet.ts';
 import { openResponseSigner } from '../../../../src/member.ts';
 import { backUp, restore } from '../../../../src/operations/backup/index.ts';
@@ -238,6 +241,48 @@ test('three invalid answers in a row quarantine a member, also when only a clien
     for (const member of Object.keys(answers).slice(round < 3 ? 0 : 1))
       await (round === 1 ? client : app).mesh.gather(Vote, {}, { members: [member] });
   expect(await quarantined()).toEqual(['broken']);
+});
+
+test("no member is blamed for a caller's other version of the fleet's contract, or for an unsupported transform", async () => {
+  const app = await open([agent('own', { offers: [Vote] }, () => 'yes')]);
+  const outdated = defineContract('vote', Type.Object({}), { result: Type.Number() });
+  const transforming = defineContract('count', Type.Object({}), { result: z.string().overwrite((one) => `${one}!`) });
+  await joined(app, { members: ['honest'], offers: [Vote, transforming], answer: () => 'yes' });
+  for (const contract of [outdated, transforming])
+    for (let round = 0; round < 4; round++)
+      expect((await app.mesh.gather(contract, {}, { members: ['honest'] })).failures).toHaveLength(1);
+  expect(await memberNamed(app, 'honest')).toMatchObject({ state: 'up' });
+});
+
+test('a statement that is padded with repeated answers is refused', async () => {
+  const [app, key] = [await open(), newKey()];
+  const client = await keyHolder(app, key, 'gate');
+  const gathering = app.mesh.gather(Vote, {});
+  const ask = await client.next('ask');
+  const [answer] = JSON.parse(signedAnswer(key, ask, 'yes').text).answers;
+  const answers = Array.from({ length: 100 }, () => answer);
+  client.send({ ...signedAnswer(key, ask, 'yes', { answers }), values: answers.map(() => '"yes"') });
+  expect(await client.next('error')).toMatchObject({ code: 'bad-signature', message: expect.stringContaining('its limit is') });
+  expect((await gathering).answers).toEqual([]);
+});
+
+test('a rotation waits for that of another process and takes its key, and breaks the lock of a crashed one', async () => {
+  const [path, copy] = [join(newHome(), 'member.key'), join(newHome(), 'member.key')];
+  const key = await SigningKey.open(path);
+  writeFileSync(copy, readFileSync(path));
+  const other = await (await SigningKey.open(copy)).rotate();
+  const { rotating } = await openKeyStorage(path).withLock(async () => {
+    const waiting = key.rotate();
+    await Promise.race([waiting, new Promise((resolve) => setTimeout(resolve, 200))]);
+    writeFileSync(path, readFileSync(copy));
+    return { rotating: waiting };
+  });
+  const rotated = await rotating;
+  expect(rotated.publicKey).toBe(other.publicKey);
+  mkdirSync(`${path}.lock`);
+  utimesSync(`${path}.lock`, 1, 1);
+  expect((await rotated.rotate()).publicKey).not.toBe(other.publicKey);
+  expect(existsSync(`${path}.lock`)).toBe(false);
 });
 
 test('a conflict of a member with a key is stored for all nodes, without its text', async () => {
