@@ -18,7 +18,7 @@ export interface GatherOptions<R = unknown> {
    * which it returns undefined agrees with no other.
    */
   readonly agreeOn?: (answer: R) => unknown;
-  /** How long to wait for the quorum, in milliseconds. Default: 60,000. */
+  /** How long to wait for the quorum, in milliseconds. Default: 60,000, or an hour if a person is invited. */
   readonly timeoutMs?: number;
   /** Calls slow members a second time and takes the first answer. Every invited member must be idempotent. Default: false. */
   readonly hedge?: boolean | HedgeOptions;
@@ -125,6 +125,8 @@ export interface GatherRequest {
   readonly trace?: TraceContext;
   /** The options by which the mesh decides whether to admit the gather. Present only if the gather has a priority. */
   readonly admission?: Pick<GatherOptions, 'priority' | 'approvedBy' | 'members' | 'labels'>;
+  /** The time limit that applies if a person is invited, in milliseconds. */
+  readonly personTimeoutMs?: number;
   /** Who asked, for the ledger. */
   readonly from?: string;
   /** If present, the nodes choose the members, and list only those. */
@@ -151,6 +153,8 @@ export interface GatherTarget {
   readonly labels?: Readonly<Record<string, string>> | undefined;
   /** Whether the member has declared that it may be called twice with one request. */
   readonly idempotent: boolean;
+  /** Set for a person, whom a gather gives more time by default. */
+  readonly isPerson?: boolean | undefined;
   /** With a `choice`, the members with the lowest ranks are chosen. Absent if the member's node cannot choose. */
   readonly rank?: number | undefined;
   /** With a `choice`, why the member may not be called. `code` is that of the error if no other member may be called either. */

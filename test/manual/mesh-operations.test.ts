@@ -75,6 +75,32 @@ test("a fleet's members take a broadcast, a question and a task", async () => {
   await fleet.stop();
 }, 300_000);
 
+test('a person answers a vote over the HTTP API', async () => {
+  const blocks = blocksOf('docs/guides/mesh.md#a-person-as-a-member');
+  const project = scratchProject({ files: blocks, env: { SKEIN_API_TOKEN: 'p'.repeat(40) } });
+  const fleet = project.start('skein up refunds.ts --listen 127.0.0.1:0');
+  const [origin] = await fleet.waitFor(/http:\/\/127\.0\.0\.1:\d+/);
+  await fleet.waitFor(/"started"/);
+  const voting = project.run(blockOf(blocks, { containing: 'mesh gather' }));
+  const headers = { authorization: `Bearer ${'p'.repeat(40)}`, 'content-type': 'application/json' };
+  const questions = async () => (await (await fetch(`${origin}/api/v1/questions`, { headers })).json()).items;
+  await expect.poll(questions, { timeout: 120_000, interval: 500 }).toMatchObject([{ title: 'Refund this order?' }]);
+  const [{ id }] = await questions();
+  await fetch(`${origin}/api/v1/fleets/refunds/questions/reviewer/${id}/answer`, {
+    method: 'POST',
+    headers,
+    body: '{"value":true}',
+  });
+  const { code, stdout } = await voting;
+  expect([
+    code,
+    JSON.parse(stdout)
+      .agreed.map(({ member }) => member)
+      .toSorted(),
+  ]).toEqual([0, ['reviewer', 'rules']]);
+  await fleet.stop();
+}, 300_000);
+
 test('sentences freeze and thaw a sector, the second through a model, and the output says that the agents are synthetic', async () => {
   const model = await endpoint(calls(['thaw', { targets: ['sector/0'] }]));
   onTestFinished(() => model.close());

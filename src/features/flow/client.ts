@@ -160,7 +160,8 @@ export class FlowClient {
     byName: (name, scope, owner) => this.guard(() => this.ids.byName(name, scope, owner)),
     search: (query) => this.guard(() => searchAttribute(this.#port, query)),
     read: (cursor, stop) => this.guard(() => this.#tails.read(cursor, stop)),
-    deliver: ({ id }, name, data, key) => this.signal(id, name, decodeValue(data), key),
+    deliver: ({ id }, name, data, key, person) =>
+      this.signal(id, name, decodeValue(data), key, person === undefined ? {} : { person }),
     decide: (decision, correlation) => this.guard(() => this.#decide(decision, correlation as Id)),
   };
   readonly #tails: StreamTails;

@@ -73,9 +73,9 @@ export interface MessageAccess {
   read(cursor: StreamCursor, stop: StopToken): Promise<StreamPage | null>;
   /**
    * Delivers a signal, but only if a handler already waits for it. `data` is the result of `encodeValue`, and `key` is an
-   * idempotency key.
+   * idempotency key. The ledger names `person` as its sender.
    */
-  deliver(to: PartAddress, name: string, data: Json, key: string): Promise<boolean>;
+  deliver(to: PartAddress, name: string, data: Json, key: string, person?: string): Promise<boolean>;
   /** The waiting approval request with this id, or all of them if `id` is null. */
   approvals(id: string | null): Promise<readonly ApprovalRequest[]>;
   decide(decision: ApprovalDecision, correlation: string): Promise<unknown>;

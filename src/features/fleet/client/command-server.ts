@@ -5,7 +5,7 @@
 import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import { ANSWER_PREFIX, FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import { decodeValue } from '../../flow/values.ts';
@@ -115,7 +115,11 @@ export class CommandServer {
         return this.#send(flow, request);
       case 'result':
         return flow.result(request.id, { signal: untilAnswered() });
+      case 'answer':
+        return (await import('../mesh/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, request);
       case 'signal':
+        if (request.name.startsWith(ANSWER_PREFIX))
+          throw new SkeinError('denied', "a person's answer cannot be sent as a signal: answer in the console's inbox");
         return withSignalContract(
           flow,
           request.name,

@@ -21,6 +21,7 @@ import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/api.ts';
 import type { DelegateRequest } from '../mesh/delegations.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
+import type { AnswerRequest } from '../mesh/person-answers.ts';
 import type { UserRequest } from '../users/jobs.ts';
 import type { TokenRequest } from '../users/token-types.ts';
 
@@ -42,6 +43,7 @@ export type FleetRequest =
   | TokenRequest
   | MeshRequest
   | DelegateRequest
+  | AnswerRequest
   | FlagRequest
   | GatherWireRequest
   | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }

@@ -18,7 +18,7 @@ import { searchFile } from '../../../runtime/embedded/store/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
 import * as postgres from '../../../runtime/postgres/index.ts';
 import { proveEntry as proveStoredEntry, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
-import { FLOW_ACTOR, type FlowAgent } from '../../flow/core/index.ts';
+import { type PersonAccess, FLOW_ACTOR, type FlowAgent } from '../../flow/core/index.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { partitionDirectory } from '../names.ts';
 
@@ -61,12 +61,15 @@ export interface StoredOutline {
   readonly agents: readonly ({
     readonly name: string;
     readonly shard?: FlowAgent['profile'] & Pick<FlowAgent, 'placement'>;
+    readonly person?: PersonAccess;
   } & Partial<Record<'inputs' | 'offers' | 'outputs' | 'scopes', readonly string[]>>)[];
   readonly inputs?: readonly string[];
   readonly outputs?: readonly string[];
   readonly encrypted?: readonly string[];
   /** By contract type: the field of the data that holds the end user's id. */
   readonly users?: Readonly<Record<string, string>>;
+  /** By the type of each contract that a person offers: its title and the schema of its result, as JSON text. */
+  readonly forms?: Readonly<Record<string, string>>;
   readonly isFleet?: boolean;
 }
 

@@ -121,6 +121,8 @@ class WaitReader {
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
       if (kind === 'call') return { kind, name, reason: `Waits for another message: ${name}` };
+      if (name.startsWith(flow.ANSWER_PREFIX))
+        return { kind: 'signal', name, until, reason: "Waits for a person's answer in the console's inbox" };
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
       return { kind: 'signal', name, until, reason: `Waits for ${what}${until === null ? ', without a deadline' : ''}` };
     });

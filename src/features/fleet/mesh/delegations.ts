@@ -121,7 +121,11 @@ export class Delegations {
         const [answer, failure] = [result.answers[0], result.failures[0]];
         if (answer !== undefined) ending = { outcome: 'done', value: answer.value };
         else if (failure !== undefined) ending = { outcome: 'failed', error: failure.error };
-        else ending = { outcome: 'timeout', error: `it did not answer within ${timeoutMs} ms` };
+        else
+          ending = {
+            outcome: 'timeout',
+            error: `it did not answer within ${timeoutMs} ms; timeoutMs or --timeout raises the limit`,
+          };
       } catch (error) {
         if (state.isTaken === true) return null;
         if (state.target === undefined && last === null) throw error;

@@ -13,7 +13,12 @@ import type { Cleanups } from './gather-client.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import type { Charge } from '../../flow/core/budgets.ts';
 import { deriveMessageId } from '../../flow/send-options.ts';
+import { Broadcast } from '../../flow/member-rules.ts';
 import type { HandlerOperation } from './handler-methods.ts';
+import { DEADLINE_ATTRIBUTE } from './person.ts';
+
+/** How long a broadcast stays in a person's inbox. */
+const NOTICE_MS = 7 * 86_400_000;
 
 /** Submits messages to the agents. It is the flow of an embedded fleet, or the router of a cluster. */
 export interface AgentCalls extends Pick<FlowClient, 'submit' | 'result' | 'cancel' | 'status'> {
@@ -37,16 +42,23 @@ export function callName(gather: string, agent: string, call: number): string {
 export function agentTarget(
   agent: Agent,
   flow: AgentCalls,
-  { type, data }: GatherRequest,
+  { type, data, choice, personTimeoutMs }: GatherRequest,
   cleanups: Cleanups,
   durable?: DurableGather,
 ): GatherTarget {
   const to = agent.plan.name;
+  const isPerson = agent.plan.person !== undefined;
+  // A broadcast does not wait for a person. They have received it once it is stored for their inbox.
+  const isNotice = isPerson && choice !== undefined && type === Broadcast.type;
+  // If this process is killed, nobody cancels the question, so it has to expire by itself.
+  const lifetimeMs = isNotice ? NOTICE_MS : isPerson ? personTimeoutMs : undefined;
+  const expiry = (): Pick<Input, 'options'> =>
+    lifetimeMs === undefined ? {} : { options: { to, attributes: { [DEADLINE_ATTRIBUTE]: Math.ceil(Date.now() + lifetimeMs) } } };
   let calls = 0;
   // Creates the id and the idempotency key of one call's message. Each call needs its own key. Otherwise a contract that takes
   // its idempotency key from a field of the data would merge all calls into one message.
   const identity = (): Omit<Input, 'type' | 'value'> => {
-    if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}` };
+    if (durable === undefined) return { id: newId(), idempotencyKey: `gather/${randomUUID()}`, ...expiry() };
     const { agent: from, user, correlation } = durable;
     const name = callName(durable.id, to, calls++);
     return {
@@ -59,8 +71,10 @@ export function agentTarget(
   return {
     name: to,
     idempotent: agent.isIdempotent,
+    ...(isPerson && { isPerson }),
     async call(signal) {
       const sent = flow.submit({ type, value: data as Json, to, ...identity(), ...activeTrace() });
+      if (isNotice) return sent.then(() => null);
       signal.addEventListener('abort', () => {
         if (durable?.isInterrupted() !== true) cleanups.add(sent.then(({ id }) => flow.cancel(id)));
       });

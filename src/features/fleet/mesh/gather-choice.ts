@@ -14,7 +14,7 @@ import { handlingMember } from './member-info.ts';
 import type { MeshMember } from './types.ts';
 
 // The terms of a rank for a task, from the weakest to the strongest. The latency class adds 0 to 5, and chance less than 1.
-const [CANDIDATE, BUSY, TRIPPED, UNRANKED] = [10, 10_000, 1e10, 1e11];
+const [CANDIDATE, BUSY, TRIPPED, UNRANKED, PERSON] = [10, 10_000, 1e10, 1e11, 1e12];
 
 type Refusal = NonNullable<GatherTarget['refusal']>;
 type Selectable = Pick<MeshMember, 'name' | 'node' | 'kind' | 'labels' | 'actions' | 'offers' | 'idempotent' | 'class'> &
@@ -155,7 +155,7 @@ export async function chooseTargets(
 /** `busy` is the number of open messages of an agent. */
 function rankOf({ choice, loads }: ChoiceSource, member: MeshMember, busy: number): number {
   if (choice.isTask !== true) return Math.random();
-  const latency = Math.max(0, 'ABCDEF'.indexOf(member.class ?? 'A'));
+  const latency = Math.max(0, 'ABCDEF'.indexOf(member.class ?? 'A')) + (member.kind === 'person' ? PERSON : 0);
   return Math.random() + latency + (loads.get(member.name) ?? 0) + busy * BUSY + (member.breaker === 'closed' ? 0 : TRIPPED);
 }
 

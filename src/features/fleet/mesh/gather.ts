@@ -145,11 +145,12 @@ export class FleetGathers {
     if (targets.length === 0) return null;
     this.#sessions.set(session, new GatherSession(targets, ended));
     ended.signal.addEventListener('abort', () => this.#sessions.delete(session));
-    const members = targets.map(({ name, node, labels, idempotent, rank, refusal }) => ({
+    const members = targets.map(({ name, node, labels, idempotent, isPerson, rank, refusal }) => ({
       name,
       node,
       labels,
       idempotent,
+      isPerson,
       rank,
       refusal,
     }));

@@ -47,7 +47,8 @@ export function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
 export function handlingMember({ plan, offers, isIdempotent }: Agent): MeshMember {
   const declared = { labels: {}, actions: [], offers: offers.map(({ type }) => type), idempotent: isIdempotent };
   const measured = { impedanceMs: null, class: null, clockOffsetMs: null, clockBoundMs: null };
-  return { name: plan.name, kind: 'agent', node: null, state: 'up', ...declared, ...measured };
+  const member = { name: plan.name, kind: 'agent', node: null, state: 'up', ...declared, ...measured } as const;
+  return plan.person === undefined ? member : { ...member, kind: 'person', class: 'F' };
 }
 
 export function byName(a: { readonly name: string }, b: { readonly name: string }): number {

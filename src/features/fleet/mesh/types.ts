@@ -80,8 +80,8 @@ export interface MeshMember {
    * actions is a member on each node, such as `gateway@node1`.
    */
   readonly name: string;
-  /** `agent` for an agent of the fleet, and `joined` for a member in another process. */
-  readonly kind: 'agent' | 'joined';
+  /** `agent` for an agent of the fleet, `joined` for a member in another process, and `person` for one from `person()`. */
+  readonly kind: 'agent' | 'joined' | 'person';
   /** The node that it runs on or has joined through. Null in an embedded fleet, and for an agent that may run on any node. */
   readonly node: string | null;
   /** A quarantined member takes part in no new action or gather until `heal` releases it. */
@@ -114,7 +114,7 @@ export interface MeshMember {
   readonly idempotent: boolean;
   /** The predicted time for an action to reach it and be prepared, in milliseconds. */
   readonly impedanceMs: number | null;
-  /** The latency class that `impedanceMs` falls into. `A` is the fastest. */
+  /** The latency class that `impedanceMs` falls into. `A` is the fastest, and a person is in `F`. */
   readonly class: string | null;
   /** How far its clock is ahead of the clock of the mesh's root, in milliseconds. */
   readonly clockOffsetMs: number | null;

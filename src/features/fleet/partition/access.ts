@@ -90,7 +90,7 @@ export function clusterAccess(
     byName,
     search,
     read: (cursor, stop) => partitionAccess(cursor.partition!).read(cursor, stop),
-    deliver: (to, name, data, key) => partitionAccess(to.partition!).deliver(to, name, data, key),
+    deliver: (to, ...signal) => partitionAccess(to.partition!).deliver(to, ...signal),
     approvals: (id) => askAll((one) => one.approvals(id)),
     async decide(decision, correlation) {
       const requests = await Promise.all(link.all.map((one) => partitionAccess(one).approvals(approvalId(decision.hash))));

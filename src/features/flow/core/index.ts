@@ -173,7 +173,8 @@ export {
   type StreamWrite,
 } from './steps.ts';
 export type { FlowActorOptions } from './workload.ts';
-export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
+export type { PersonAccess } from './plan.ts';
+export { ANSWER_PREFIX, CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
 export { namesUsers } from './plan.ts';
 export { NAME_ATTRIBUTE } from './views.ts';
 export { namedUser } from './users.ts';

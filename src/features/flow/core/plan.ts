@@ -40,6 +40,8 @@ export interface FlowAgent {
   readonly isMetered?: true;
   /** The agent is a shard: the contracts that it offers reach it only through `BROKER_AGENT`, or when it is addressed by name. */
   readonly isShard?: true;
+  /** Set for a person. `forms` describes the question and the answer of each offered contract type, as JSON text. */
+  readonly person?: PersonAccess & { readonly forms: Readonly<Record<string, string>> };
   /** How `skein shards` describes this shard. */
   readonly profile?: { readonly kind: string; readonly scope: Readonly<Record<string, string>> };
   /**
@@ -72,6 +74,12 @@ export interface FlowAgent {
   readonly slo?: number;
   /** Its canary: a new version of the handler that runs beside the stable one. */
   readonly next?: CanaryPlan;
+}
+
+/** Who may answer for a member that is a person: the holders of the role, or only those of them in `people`. */
+export interface PersonAccess {
+  readonly role: 'operator' | 'approver';
+  readonly people?: readonly string[];
 }
 
 /** Limits that apply to each value of one field of the messages, such as a customer. */

@@ -57,6 +57,11 @@ import { covers } from './key-budget.ts';
 
 /** The failure reasons that count against a canary. A halt or a policy denial does not. */
 const CANARY_FAULT_REASONS: ReadonlySet<string> = new Set(['unavailable', 'timed-out', 'invalid']);
+/** Why a person's question has ended without an answer, by the name of the error that its handler throws. */
+const UNANSWERED: ReadonlyMap<string | undefined, string> = new Map([
+  ['DeclinedError', 'declined'],
+  ['ExpiredError', 'expired'],
+]);
 const TRIES_DETAILED = 16; // an item's record lists its failed attempts, and has to stay small
 const TRIES_LISTED = 1_000;
 const AUDITED_TYPES_MAX = 256;
@@ -734,6 +739,13 @@ export class Runs {
     const { record } = item;
     const { agent } = work.queueFor(item);
     const { error, step, retryAfterMs = null } = record.failure ?? {};
+    // A question that a person has declined, or that has expired, is no fault, and needs no dead letter.
+    const unanswered = agent.person === undefined ? undefined : UNANSWERED.get(error?.name);
+    if (unanswered !== undefined) {
+      out.audit({ kind: 'decision', body: { message: item.id, cancelled: 1, unanswered } });
+      work.event(item, 'cancelled', { detail: unanswered }, out);
+      return work.finish(item, { error: { kind: 'failed', reason: unanswered, message: refusal.detail } }, context, out);
+    }
     const failure = { failures: item.recentFailures + 1, now, deadline: Infinity, retryAfterMs };
     const retry = isFinal ? null : nextRetry(agent.retry, failure, random);
     const isLast = retry?.ok !== true;

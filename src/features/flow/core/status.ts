@@ -94,6 +94,7 @@ export function buildOutline(title: string, { agents, takes, says }: FlowPlan, s
   const consumers = consumersByAgent(agents);
   const limits = ({ name, order, rateLimit, perKey, scopes, atOnce: concurrency }: FlowAgent): object =>
     JSON.parse(JSON.stringify({ order, rateLimit, perKey, scopes, concurrency, downstream: consumers.get(name)!.downstream }));
+  const forms = agents.flatMap(({ person }) => Object.entries(person?.forms ?? {}));
   const outline = {
     name: title,
     agents: userAgents.map((agent) => ({
@@ -105,7 +106,9 @@ export function buildOutline(title: string, { agents, takes, says }: FlowPlan, s
       outputs: types(agent.says),
       ...limits(agent),
       ...(agent.profile && { shard: { ...agent.profile, placement: agent.placement ?? {} } }),
+      ...(agent.person && { person: { role: agent.person.role, ...(agent.person.people && { people: agent.person.people }) } }),
     })),
+    ...(forms.length > 0 && { forms: Object.fromEntries(forms) }),
     slo,
     inputs: types(takes),
     outputs: types(says),

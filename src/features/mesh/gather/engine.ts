@@ -25,6 +25,7 @@ import type {
 } from '../../../platform/gather-types.ts';
 
 const TIMEOUT_MS = 60_000;
+const PERSON_TIMEOUT_MS = 3_600_000;
 
 export interface GatherPlan<R> {
   /** Builds the request. If it throws, the gather rejects. */
@@ -98,7 +99,8 @@ class GatherRun<R> {
 
   async #start(): Promise<void> {
     checkGatherOptions(this.#options);
-    const request = this.#plan.request();
+    const personTimeoutMs = this.#options.timeoutMs ?? PERSON_TIMEOUT_MS;
+    const request = { ...this.#plan.request(), personTimeoutMs };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -122,6 +124,11 @@ class GatherRun<R> {
     );
     if (ended.aborted) return;
     this.#targets = invite(request.type, availableMembers, this.#options);
+    if (personTimeoutMs > timeoutMs && this.#targets.some(({ isPerson }) => isPerson)) {
+      clearTimeout(this.#deadlineTimer);
+      this.#deadline += personTimeoutMs - timeoutMs;
+      this.#deadlineTimer = setTimeout(() => this.#finish('timeout'), this.#deadline - performance.now());
+    }
     const rule = ruleFor(this.#targets, this.#options);
     this.#needed = rule.needed;
     this.#tally = new Tally(rule);

@@ -53,8 +53,9 @@ export function post<P extends keyof Routes<'post'>>(
   values: Arguments<Routes<'post'>[P]>,
   body?: Json<Field<Routes<'post'>[P], 'requestBody'>>,
   headers: ApiRequest['headers'] = {},
+  signal?: AbortSignal,
 ): Promise<Result<Routes<'post'>[P]>> {
-  return call(`/api/v1${fillPath(route, values)}`, { method: 'POST', body: body ?? {}, headers });
+  return call(`/api/v1${fillPath(route, values)}`, { method: 'POST', body: body ?? {}, headers, ...(signal && { signal }) });
 }
 
 function fillPath(route: string, values: object): string {

@@ -5,24 +5,16 @@
  */
 import type { Static } from 'typebox';
 import { storeVersion } from '../../../features/run/history/reputation/archive.ts';
-import { FLOW_HOST, type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
-import { listHosts } from '../../../platform/index.ts';
+import { type FleetTask, FleetTaskReader } from '../../../operations/index.ts';
 import type { ApiContext } from '../context.ts';
 import { CachedSource } from './inbox-sources.ts';
 import { allDigests, type RunDigest, runReader } from './runs-data.ts';
 import type { FleetTaskName } from './runs-schemas.ts';
 
 /** The cached list of the coding tasks of all fleets, embedded or in the cluster. In each, `work` is the task's summary. */
-export const FLEET_TASKS = new CachedSource<FleetTask>('the tasks of coding agents', 1000, async (context, reading) => {
-  const { deployments, home } = context;
-  const embedded = listHosts(home).hosts.flatMap(({ realm, label }) => (realm === 'flow' ? label.slice(FLOW_HOST.length) : []));
-  const clustered = await deployments.clusterFleets().catch((error: unknown) => (reading.fail('the cluster', error), []));
-  for (const name of new Set([...embedded, ...clustered]))
-    await reading.add(clustered.some((one) => one === name) ? 'the cluster' : `the fleet ${name}`, async () => {
-      const stored = await (await deployments.forFleet(name)).fleet(name);
-      return stored === null ? [] : (await fleetTaskReader(context, name)).list(name, stored);
-    });
-});
+export const FLEET_TASKS = new CachedSource<FleetTask>('the tasks of coding agents', 1000, (context, reading) =>
+  reading.addFleets(context, async (name, stored) => (await fleetTaskReader(context, name)).list(name, stored)),
+);
 
 export function fleetTaskReader(context: ApiContext, fleet: string): Promise<FleetTaskReader> {
   return context.shared(`tasks of ${fleet}`, () => new FleetTaskReader());

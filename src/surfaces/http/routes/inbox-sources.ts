@@ -5,7 +5,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import type { Deployment } from '../../../operations/index.ts';
+import { type Deployment, FLOW_HOST, type StoredFleet } from '../../../operations/index.ts';
+import { listHosts } from '../../../platform/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import type { ApiContext } from '../context.ts';
 import { ApiError } from '../errors.ts';
@@ -47,6 +48,20 @@ export class ReadResult<T> {
       for (const item of await read(deployment)) this.items.push(item);
     };
     return deployments.visit(visit, this.fail);
+  }
+
+  /** Calls `read` for each fleet and flow, embedded or in the cluster, and adds the items. Failures are reported as unreadable. */
+  async addFleets(
+    { deployments, home }: ApiContext,
+    read: (name: string, stored: StoredFleet) => Promise<readonly T[]>,
+  ): Promise<void> {
+    const embedded = listHosts(home).hosts.flatMap(({ realm, label }) => (realm === 'flow' ? label.slice(FLOW_HOST.length) : []));
+    const clustered = await deployments.clusterFleets().catch((error: unknown) => (this.fail('the cluster', error), []));
+    for (const name of new Set([...embedded, ...clustered]))
+      await this.add(clustered.some((one) => one === name) ? 'the cluster' : `the fleet ${name}`, async () => {
+        const stored = await (await deployments.forFleet(name)).fleet(name);
+        return stored === null ? [] : read(name, stored);
+      });
   }
 
   readonly fail = (place: string, error: unknown): void => {

@@ -20,18 +20,20 @@ import { HALT_ROUTES } from './halts.ts';
 import { Alert, ALERTS } from './inbox-alerts.ts';
 import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { CachedSource } from './inbox-sources.ts';
+import { MemberQuestion, QUESTION_ROUTES, QUESTIONS } from './questions.ts';
 import { HeldChange, Question } from './runs-schemas.ts';
 
 /**
  * The kinds of item, in order of urgency.
  * - `unreadable` reports a source that could not be read.
+ * - `request` is a question, task or broadcast for a member that is a person.
  * - `question` comes from a coding agent.
  * - `change` is a code change that awaits review.
  * - `conflict` is a contradiction in a memory.
  *
  * As an exception, alerts of the low severity `ticket` are sorted last.
  */
-const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
+const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'request', 'question', 'change', 'dead-letter', 'conflict'] as const;
 
 function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
   const since = Type.Union([Type.String(), Type.Null()]);
@@ -44,6 +46,7 @@ const InboxItem = Type.Union(
     itemSchema('alert', Alert),
     itemSchema('halt', Halt),
     itemSchema('approval', Approval),
+    itemSchema('request', MemberQuestion),
     itemSchema('question', Question),
     itemSchema('change', HeldChange),
     itemSchema('dead-letter', LetterSummary),
@@ -109,6 +112,7 @@ export const INBOX_ROUTES: readonly Route[] = [
     },
   }),
   ...APPROVAL_ROUTES,
+  ...QUESTION_ROUTES,
   ...DEAD_LETTER_ROUTES,
   ...CONFLICT_ROUTES,
   ...HALT_ROUTES,
@@ -133,11 +137,12 @@ async function readInbox(context: ApiContext): Promise<ListedItem[]> {
     ALERTS.read(context),
     HALTS.read(context),
     APPROVALS.read(context),
+    QUESTIONS.read(context),
     TASKS.read(context),
     DEAD_LETTERS.read(context),
     CONFLICTS.read(context),
   ]);
-  const [alerts, halts, approvals, tasks, letters, conflicts] = readings;
+  const [alerts, halts, approvals, requests, tasks, letters, conflicts] = readings;
   const unreadable = new Set(readings.flatMap((one) => one.unreadable));
   return [
     ...[...unreadable].map((detail): InboxItem => ({ kind: 'unreadable', id: detail, since: null, item: { detail } })),
@@ -149,6 +154,12 @@ async function readInbox(context: ApiContext): Promise<ListedItem[]> {
       item,
     })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
+    ...requests.items.map((item): InboxItem => ({
+      kind: 'request',
+      id: `${item.fleet} ${item.member} ${item.id}`,
+      since: item.askedAt,
+      item,
+    })),
     ...tasks.items,
     ...letters.items.map((item): ListedItem => ({ kind: 'dead-letter', id: `${item.host} ${item.key}`, since: item.at, item })),
     ...conflicts.items.map((item): InboxItem => ({

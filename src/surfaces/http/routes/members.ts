@@ -7,7 +7,7 @@
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
-import type { MemberToken } from '../../../features/fleet/index.ts';
+import type { MemberToken, MeshMember } from '../../../features/fleet/index.ts';
 import {
   askFleet,
   ContractName,
@@ -73,13 +73,20 @@ export const MEMBER_ROUTES: readonly Route[] = [
     summary: "List the members of a fleet's mesh",
     role: 'viewer',
     params: FleetParams,
-    query: Type.Object(PAGE),
+    query: Type.Object({
+      ...PAGE,
+      order: Type.Optional(
+        Type.Enum(['name', 'slowest'], { description: 'By name (default), or people and then by falling impedance' }),
+      ),
+      state: Type.Optional(Type.Enum(['up', 'quarantined'])),
+      q: Type.Optional(Type.String({ description: 'Only members whose name, node or NAME=VALUE label contains this text' })),
+    }),
     live: 2000,
     response: Page(
       Type.Object(
         {
           name: Type.String(),
-          kind: Type.Enum(['agent', 'joined']),
+          kind: Type.Enum(['agent', 'joined', 'person']),
           node: Node,
           state: Type.Enum(['up', 'quarantined']),
           key: Type.Optional(Type.String()),
@@ -103,8 +110,16 @@ export const MEMBER_ROUTES: readonly Route[] = [
         { title: 'Member' },
       ),
     ),
-    handle: async ({ context, params, query }) =>
-      paginate(await createMeshClient(await context.fleet(params.fleet)).members(), query, ({ name }) => [name]),
+    async handle({ context, params, query }) {
+      const { order, state, q = '' } = query;
+      const all = await createMeshClient(await context.fleet(params.fleet)).members();
+      const chosen = all.filter((member) => member.state === (state ?? member.state) && (q === '' || mentions(member, q)));
+      return paginate(chosen, query, ({ name, node, kind, impedanceMs }) => [
+        ...(order === 'slowest' ? [Number(kind !== 'person'), -(impedanceMs ?? -1)] : []),
+        name,
+        node ?? '',
+      ]);
+    },
   }),
   route({
     id: 'getMeshHealth',
@@ -269,6 +284,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
       {
         contract: ContractName,
         ...REQUEST,
+        timeoutMs: Type.Optional(Type.Integer({ minimum: 1, maximum: 86_400_000 })),
         quorum: Type.Optional(Type.Union([Share, Type.Object({ count: Type.Integer() }, closed)])),
       },
       closed,
@@ -294,3 +310,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
     },
   }),
 ];
+
+function mentions({ name, node, labels }: MeshMember, text: string): boolean {
+  return [name, node ?? '', ...Object.entries(labels).map((label) => label.join('='))].some((one) => one.includes(text));
+}

@@ -9,6 +9,7 @@ import {
   Code,
   type Content,
   endpoint,
+  Facts,
   Json,
   link,
   Load,
@@ -25,7 +26,8 @@ import {
   escapeInvisible,
 } from '../ui.ts';
 import { type Halt, haltTitle, Resume } from './halt.tsx';
-import { ExactJson } from '../components/exact.tsx';
+import { Exact, ExactJson } from '../components/exact.tsx';
+import { AnswerForm, BROADCAST } from './inbox-answer.tsx';
 import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.tsx';
 import { ReplyForm, SentNotice } from './review-reply.tsx';
 import { ReviewReasons, taskHref, type TaskName } from './runs-labels.tsx';
@@ -47,6 +49,8 @@ export function InboxCard({ entry }: { readonly entry: Schema<'InboxItem'> }): V
       return <HaltCard {...entry} />;
     case 'approval':
       return <ApprovalCard {...entry} />;
+    case 'request':
+      return <RequestCard {...entry} />;
     case 'question':
       return <QuestionCard {...entry} />;
     case 'change':
@@ -188,6 +192,79 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
           </div>
         ))}
     </Card>
+  );
+}
+
+/** What the sender of an operator's text does, by the type of the built-in contract. */
+const TEXT_VERBS: ReadonlyMap<string, string> = new Map([
+  ['operator.intent.ask.v1', 'asks'],
+  ['operator.intent.delegate.v1', 'has a task for'],
+  [BROADCAST, 'tells'],
+]);
+
+/** A request to a member that is a person. A large one comes without its `data`, and can be answered once that is shown. */
+function RequestCard({ item, since }: Props<Schema<'MemberQuestion'>>): View {
+  const { fleet, member, id, type, user, until } = item;
+  const [isDataRequested, setDataRequested] = useState(false);
+  const details = useData(isDataRequested ? endpoint('/fleets/{fleet}/questions/{member}/{id}', { fleet, member, id }) : null);
+  const { data } = details.data ?? item;
+  const verb = TEXT_VERBS.get(type);
+  const operatorText = verb === undefined ? undefined : (data as { readonly text: string; readonly from: string } | undefined);
+  const title =
+    operatorText === undefined
+      ? (item.title ?? `${member} is asked: ${type.split('.')[2]!.replaceAll(/[-_]/g, ' ')}`)
+      : `${operatorText.from} ${verb} ${member}`;
+  const about = (
+    <>
+      <span>
+        for {fleet}/{member}
+      </span>
+      {user !== undefined && (
+        <span>
+          user <code>{escapeInvisible(user)}</code>
+        </span>
+      )}
+      {until !== null && (
+        <span>
+          expires <Time at={until} />
+        </span>
+      )}
+      {timelineLink(fleet, item.correlation)}
+    </>
+  );
+  return (
+    <Card label="Request" tone="review" title={escapeInvisible(title)} about={about} since={since}>
+      {data !== undefined ? (
+        <>
+          {requestData(operatorText?.text ?? data)}
+          <AnswerForm question={item} />
+        </>
+      ) : isDataRequested ? (
+        <Load of={details}>{() => null}</Load>
+      ) : (
+        <div>
+          <button type="button" class="button" onClick={() => setDataRequested(true)}>
+            Show the large message
+          </button>
+        </div>
+      )}
+    </Card>
+  );
+}
+
+/** Shows a text as it is, an object of simple values as a list, and anything else as JSON. */
+function requestData(data: unknown): View {
+  const exact = (value: unknown): View => (
+    <span class="inbox-text">
+      <Exact text={String(value)} />
+    </span>
+  );
+  if (typeof data === 'string') return <p>{exact(data)}</p>;
+  const entries = typeof data === 'object' && data !== null && !Array.isArray(data) ? Object.entries(data) : null;
+  return entries?.every(([name, value]) => typeof value !== 'object' && /^\w+$/.test(name)) === true ? (
+    <Facts of={Object.fromEntries(entries.map(([name, value]) => [name, exact(value)]))} />
+  ) : (
+    <ExactJson value={data} label="Request" />
   );
 }
 

@@ -26,6 +26,7 @@ type Inbox = Schema<'Inbox'>;
 const COUNT_MS = 5000;
 const KINDS = new Map<keyof Inbox['counts'], string>([
   ['approval', 'Approvals'],
+  ['request', 'Requests'],
   ['question', 'Questions'],
   ['change', 'Held changes'],
   ['dead-letter', 'Dead letters'],
@@ -64,7 +65,7 @@ function InboxView({ query }: ViewProps): View {
       <Empty title="Nothing is left on this page" />
     ) : kind === '' ? (
       <Empty title="Nothing needs you">
-        Approvals, questions, held changes, dead letters, memory conflicts, alerts and halts appear here.
+        Approvals, requests, questions, held changes, dead letters, memory conflicts, alerts and halts appear here.
       </Empty>
     ) : (
       <Empty title={`No ${KINDS.get(kind)!.toLowerCase()}`} />

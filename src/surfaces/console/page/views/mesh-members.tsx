@@ -1,18 +1,25 @@
-/** The table of the members of a running fleet's mesh: the agents and joined processes that take part in coordinated actions. */
+/** The mesh of a running fleet: its totals, the forms that send its members a text, and a live table of the slowest members. */
 import {
   Badge,
   type Column,
   endpoint,
+  escapeInvisible,
+  formatInteger,
   link,
   Panel,
   path,
   type Schema,
+  Search,
   Select,
+  type Stat,
+  Stats,
   Table,
+  useLive,
   usePaged,
   useQuery,
   type View,
 } from '../ui.ts';
+import { SendText } from './mesh-send.tsx';
 
 type Member = Schema<'Member'>;
 
@@ -20,28 +27,82 @@ const names = (list: readonly string[]): View => (
   <>{list.length === 0 ? '–' : list.map((name) => <div class="mono">{name}</div>)}</>
 );
 
+const formatMs = (ms: number): string => `${ms < 10 ? ms.toFixed(1) : formatInteger(ms)} ms`;
+
+function describeKind({ kind, roundTripMs }: Member): string {
+  if (kind !== 'joined') return kind;
+  return roundTripMs === undefined ? 'local process' : `remote, ${formatMs(roundTripMs)} round trip`;
+}
+
+function renderState({ state, reason, breaker = 'closed' }: Member): View {
+  return (
+    <>
+      <Badge tone={state === 'up' ? 'ok' : 'bad'}>{state}</Badge>
+      {breaker !== 'closed' && <Badge tone="busy">breaker {breaker}</Badge>}
+      {reason !== undefined && <div class="dim">{escapeInvisible(reason)}</div>}
+    </>
+  );
+}
+
 const COLUMNS: readonly Column<Member>[] = [
   { title: 'Member', cell: ({ name }) => name },
-  { title: 'State', cell: ({ state }) => <Badge tone={state === 'up' ? 'ok' : 'bad'}>{state}</Badge> },
-  { title: 'Kind', kind: 'optional', cell: ({ kind }) => (kind === 'agent' ? 'agent' : 'joined process') },
+  { title: 'State', cell: renderState },
+  { title: 'Impedance', kind: 'number', cell: ({ impedanceMs }) => (impedanceMs === null ? '–' : formatMs(impedanceMs)) },
+  { title: 'Class', cell: (member) => member.class ?? '–' },
+  { title: 'Kind', cell: describeKind },
   { title: 'Node', kind: 'optional', cell: ({ node }) => node ?? '–' },
-  { title: 'Actions', cell: ({ actions }) => names(actions) },
-  { title: 'Offers', cell: ({ offers }) => names(offers) },
+  { title: 'Actions', kind: 'optional', cell: ({ actions }) => names(actions) },
+  { title: 'Offers', kind: 'optional', cell: ({ offers }) => names(offers) },
   { title: 'Labels', kind: 'optional', cell: ({ labels }) => names(Object.entries(labels).map((pair) => pair.join('='))) },
 ];
 
 export function Members({ fleets }: { readonly fleets: readonly string[] }): View {
-  const fleet = useQuery()['fleet'] ?? fleets[0]!;
-  const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet }), { pace: 'live' });
+  const { fleet = fleets[0]!, order = 'slowest', state, q } = useQuery();
+  const members = usePaged(endpoint('/fleets/{fleet}/members', { fleet, order, state, q }), { pace: 'live' });
   const title = (
     <>
       Members of <a href={link(path`/fleets/${fleet}`)}>{fleet}</a>
     </>
   );
-  const choice = fleets.some((other) => other !== fleet) && <Select label="Fleet" param="fleet" options={fleets} />;
+  const states = [['', 'any'], 'up', 'quarantined'] as const;
+  const orders = [['slowest', 'slowest first'], 'name'] as const;
   return (
-    <Panel title={title} actions={choice}>
-      <Table label="Members" paged={members} columns={COLUMNS} empty={<p class="dim">This fleet has no members.</p>} />
-    </Panel>
+    <div class="stack">
+      {fleets.some((other) => other !== fleet) && <Select label="Fleet" param="fleet" options={fleets} />}
+      <Totals fleet={fleet} />
+      <SendText fleet={fleet} />
+      <Panel title={title}>
+        <div class="row">
+          <Search label="Find members" placeholder="Name, node or label" />
+          <Select label="State" param="state" options={states} />
+          <Select label="Order" param="order" options={orders} />
+        </div>
+        <Table label="Members" paged={members} columns={COLUMNS} empty={<p class="dim">No member matches.</p>} />
+      </Panel>
+    </div>
+  );
+}
+
+/** The sectors count only the acting and joined members. A failure to load them shows in the table, which asks the same fleet. */
+function Totals({ fleet }: { readonly fleet: string }): View | null {
+  const health = useLive(endpoint('/fleets/{fleet}/mesh', { fleet })).data;
+  if (health === undefined || health.sectors.every(({ members, lost }) => members + lost === 0)) return null;
+  const { mode, members, active, sectors } = health;
+  const alarm = (label: string, count: number): Stat => ({
+    label,
+    value: formatInteger(count),
+    ...(count > 0 && { tone: 'bad' }),
+  });
+  const sum = (field: 'quarantined' | 'lost'): number => sectors.reduce((total, sector) => total + sector[field], 0);
+  return (
+    <Stats
+      items={[
+        { label: 'Mode', value: mode },
+        { label: 'Active', value: formatInteger(active), note: `of ${formatInteger(members)} acting or joined` },
+        alarm('Quarantined', sum('quarantined')),
+        alarm('Lost in 10 min', sum('lost')),
+        alarm('Unreachable sectors', sectors.filter(({ reachable }) => !reachable).length),
+      ]}
+    />
   );
 }

@@ -1,0 +1,117 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { Ask, person } from '../../../../src/index.ts';
+import { startApi } from '../../../surfaces/http/fixture.ts';
+import { ledgerOf } from '../../../surfaces/http/inbox-fixture.ts';
+import { filesWith } from '../erasure.ts';
+import { command } from './meshes.ts';
+import { Decide, office, Price, questions, Quote, reply, Vote } from './people.ts';
+
+const REFUND = { who: 'ann', note: 'a kettle' };
+
+async function start(options = {}) {
+  const api = await startApi({ fleets: [office(options)] });
+  onTestFinished(() => api.close());
+  return { api, app: api.fleets[0] };
+}
+
+it('only a named holder of the role answers, once, and an invalid answer can be corrected', async () => {
+  const { api, app } = await start();
+  const quoted = app.call(Quote, { item: 'tea' });
+  const [question] = await questions(api);
+  expect(question).toMatchObject({ member: 'buyer', data: { item: 'tea' }, schema: { type: 'object' }, until: null });
+  const value = { cents: 5, currency: 'EUR' };
+  const path = `/fleets/office/questions/buyer/${question.id}`;
+  const refused = [
+    await reply(api, question, { value }, 'operator'),
+    await api.post(`${path}/answer`, { value }, { as: 'operator' }),
+    await api.post(`${path}/decide`, { value }), // the server's token has every role, but another name
+    await api.post(`/fleets/office/messages/${question.id}/signals/skein.callback.answer.${question.id}`, { data: { value } }),
+  ];
+  expect(refused.map(({ status }) => status)).toEqual([403, 403, 403, 403]);
+  expect((await reply(api, question, {})).status).toBe(422);
+  const invalid = await reply(api, question, { value: { ...value, cents: 0 } });
+  expect(invalid).toMatchObject({ status: 422, body: { detail: expect.stringContaining('cents') } });
+
+  const both = await Promise.all([5, 6].map((cents) => reply(api, question, { value: { ...value, cents } })));
+  expect(both.map(({ status }) => status).toSorted((a, b) => a - b)).toEqual([200, 409]);
+  expect(await quoted).toEqual({ ...value, cents: both[0].status === 200 ? 5 : 6 });
+  expect(ledgerOf(api.home, 'host/flow/office').match(/"by":"ada"/g)).toHaveLength(1);
+  await questions(api, 0);
+});
+
+it('declining fails the request with its reason, which neither a dead letter nor the ledger keeps', async () => {
+  const { api, app } = await start();
+  const asked = app.call(Price, { item: 'tea' }).catch((error) => error);
+  await reply(api, (await questions(api))[0], { decline: 'on leave' });
+  expect(await asked).toMatchObject({ reason: 'declined', message: expect.stringContaining('ada declined: on leave') });
+  expect((await api.get('/inbox')).body.counts['dead-letter']).toBe(0);
+  expect(ledgerOf(api.home, 'host/flow/office')).not.toContain('on leave');
+
+  // A handler that does not catch the refusal fails, instead of asking again.
+  const quoted = app.call(Quote, { item: 'tea' }).catch((error) => error);
+  await reply(api, (await questions(api))[0], { decline: '' });
+  expect((await quoted).message).toContain('ada declined');
+});
+
+it('a person holds up nothing that does not need them, and gets an hour otherwise', async () => {
+  const { api, app } = await start();
+  expect((await app.mesh.members()).find(({ name }) => name === 'desk')).toMatchObject({ kind: 'person', class: 'F' });
+  expect(await app.mesh.gather(Vote, REFUND, { quorum: { count: 1 } })).toMatchObject({ unanswered: ['reviewer'] });
+  const tasks = await Promise.all(['a', 'b', 'c'].map((text) => app.mesh.delegate(text)));
+  expect(tasks.map(({ member }) => member)).toEqual(['bot', 'bot', 'bot']);
+  const late = await app.mesh.delegate('d', { members: ['class/F'], timeoutMs: 1500 });
+  expect(late).toMatchObject({ member: 'desk', outcome: 'timeout', error: expect.stringContaining('--timeout') });
+
+  expect(await app.mesh.broadcast('closed', { from: 'bob' })).toMatchObject({ reached: true, received: 1, acknowledged: 0 });
+  await expect.poll(async () => (await questions(api))[0].data).toEqual({ text: 'closed', from: 'bob' });
+  await reply(api, (await questions(api))[0], { value: true });
+
+  const abort = new AbortController();
+  const asking = app.mesh.ask('why?', { signal: abort.signal }).catch(() => 'aborted');
+  const [{ askedAt, until }] = await questions(api);
+  expect((Date.parse(until) - Date.parse(askedAt)) / 60_000).toBeCloseTo(60, -1);
+  abort.abort();
+  expect(await asking).toBe('aborted');
+  await questions(api, 0);
+});
+
+it('a question whose gather was lost expires by itself', async () => {
+  const { app } = await start();
+  const asked = app.call(Price, { item: 'tea' }, { attributes: { deadline: Date.now() } });
+  await expect(asked).rejects.toMatchObject({ reason: 'expired' });
+});
+
+it("a handler's question survives a restart, and goes when its message is cancelled or its user erased", async () => {
+  const { api, app } = await start();
+  const { id } = await app.send(Decide, REFUND);
+  const [question] = await questions(api);
+  await app.close();
+  expect((await reply(api, question, { value: false })).status).toBe(503);
+  const again = (api.fleets[0] = await office().open({ home: api.home }));
+  expect((await reply(api, question, { value: false })).status).toBe(200);
+  expect(new Set(await again.result(id))).toEqual(new Set([true, false]));
+
+  const cancelled = await again.send(Decide, REFUND);
+  await questions(api);
+  await again.cancel(cancelled.id);
+  await questions(api, 0);
+
+  await again.send(Decide, { who: 'cy', note: 'Zanzubar' });
+  expect(await questions(api)).toMatchObject([{ user: 'cy', title: 'Refund it?' }]);
+  await again.forgetUser('cy');
+  await questions(api, 0);
+  expect(filesWith(api.home, 'Zanzubar')).toEqual([]);
+});
+
+it('policies and halts keep questions from a person', async () => {
+  const { api, app } = await start({ policy: `forbid (principal, action == Action::"${Ask.type}", resource);` });
+  await expect(app.mesh.ask('why?', { members: ['desk'] })).rejects.toMatchObject({ code: 'denied' });
+  await command(api.home, 'halt', 'agent:office/desk');
+  await expect(app.mesh.delegate('do', { members: ['desk'] })).rejects.toThrow(/HALTED/);
+  await questions(api, 0);
+});
+
+it('invalid options are refused', () => {
+  for (const options of [{ offers: [] }, { role: 'viewer' }, { people: [] }, { people: ['Ada Lovelace'] }, { offer: [Vote] }])
+    expect(() => person('desk', options)).toThrow(/person desk/);
+});
