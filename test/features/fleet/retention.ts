@@ -32,7 +32,7 @@ const visit = (app, who, how = 'count') => app.call(Visit, { who, how });
 export function retentionTests(newPlace) {
   it('no table grows with the messages and users, and a saved checkpoint still verifies', async () => {
     const place = await newPlace();
-    const app = await place.open(shop({ maxAgeMs: 1000, idleStateMs: 1000 }, { keepResultsMs: 1000, keepOutputs: 1 }));
+    const app = await place.open(shop({ maxAgeMs: 1000, idleStateMs: 1000 }, { keepResultsMs: 1000 }));
     const saved = join(newHome(), 'checkpoint');
     const round = async (name, count) => {
       await Promise.all(
@@ -53,13 +53,45 @@ export function retentionTests(newPlace) {
       const rows = await place.rows();
       expect(rows['record flow/outline']).toBeGreaterThan(0);
       expect(Object.entries(rows).filter(([, count]) => count > 100)).toEqual([]);
-      for (const table of ['state', 'state-use', 'result', 'view', 'key-budget'])
+      for (const table of ['output', 'state', 'state-use', 'result', 'view', 'key-budget'])
         expect(rows[`record flow/${table}`], table).toBeUndefined();
       expect(rows['record flow/user']).toBeLessThan(10);
     });
     await app.close();
     const { code, out } = await cli(place, 'verify', '--all', '--against', saved);
     expect(code, out).toBe(0);
+  });
+
+  it('the checkpoints in reports and proofs still verify', async () => {
+    const place = await newPlace(1);
+    const [ledger, table] = place.flags.includes('--store') ? ['shop', 'ledger_checkpoint'] : ['host/flow/shop', 'checkpoint'];
+    const files = [];
+    const work = async (retention) => {
+      const app = await place.open(shop(retention));
+      await Promise.all(['ann', 'bob', 'eve'].map((who) => visit(app, who)));
+      return app;
+    };
+    const proof = async () => (await cli(place, 'verify', ledger, '--proof', '1')).checkpoint;
+    for (const [flags, read] of [
+      [['--all'], async () => (await cli(place, 'verify', '--all')).checkpoint],
+      [[ledger], async () => (await cli(place, 'verify', ledger)).checkpoint],
+      [[ledger], proof],
+    ]) {
+      await (await work()).close();
+      const file = join(newHome(), 'checkpoint');
+      writeFileSync(file, await read());
+      files.push([...flags, '--against', file]);
+    }
+    // Nobody sees these checkpoints, so their deletion shows that the hashes were collapsed.
+    for (const _ of [1, 2, 3, 4]) await (await work()).close();
+    const before = (await place.rows())[table];
+    const app = await work({ maxAgeMs: 1000 });
+    await eventually(async () => expect((await place.rows())[table]).toBeLessThan(before));
+    await app.close();
+    for (const flags of files) {
+      const { code, out } = await cli(place, 'verify', ...flags);
+      expect(code, out).toBe(0);
+    }
   });
 
   it('idle state expires, but not while its key has work or a dead letter', async () => {
@@ -82,6 +114,18 @@ export function retentionTests(newPlace) {
     );
     expect(await app.forgetUser('idle')).toMatchObject({ unreached: [] });
     expect(await place.journal()).not.toContain('idle\\"');
+    await expectVerified(place);
+  });
+
+  it.each([[{ keepHashes: true }], [{}]])('the entry that ends an erasure is never pruned, with %j', async (more) => {
+    const place = await newPlace();
+    const app = await place.open(shop({ maxAgeMs: 1000, ...more }));
+    await visit(app, 'ann');
+    await app.forgetUser('ann');
+    await visit(app, 'bob');
+    const count = async (text) => (await place.ledger()).filter((body) => body.includes(text)).length;
+    await eventually(async () => expect(await count('"agent":"desk"')).toBe(0));
+    expect(await count('"complete":true,"forgot"')).toBe(1);
     await expectVerified(place);
   });
 

@@ -22,6 +22,8 @@ export {
 export {
   KEEP_OUTPUTS,
   OUTPUT_TABLE,
+  type OutputRange,
+  RANGE_TABLE,
   type OutputRelease,
   outputKey,
   RESULT_TABLE,
@@ -49,6 +51,7 @@ export {
 export type { BreakerStatus } from './breaker.ts';
 export { HOT_INPUTS_MAX } from './cold-retained.ts';
 export { COLD_KEY_TABLE, COLD_RETAINED_TABLE, itemMessageId, RETAINED_TABLE, type Retained } from './retained.ts';
+export { isSharedResult, SharedValuesByItem } from './shared-values.ts';
 export { type EndedEntry, type LoggedOperation, StepLog } from './step-log.ts';
 export { type ReleaseDecision, decideRelease, type Release, fleetStep, fleetVerdict, sumTallies } from './canary.ts';
 export { type Advance, AdvanceIntent } from './canary-releases.ts';
@@ -132,7 +135,7 @@ export {
   writersPrefix,
 } from './user-index.ts';
 export { userFromSession, withUser } from './users.ts';
-export { isExpirable, stateUseKey, SWEPT_KEY } from './expiry.ts';
+export { isExpirable, OUTPUT_MARKS_KEY, stateUseKey, SWEPT_KEY } from './expiry.ts';
 export type { ExpiryRequest } from './expiry-request.ts';
 export {
   PARTS_MAX,
