@@ -254,6 +254,7 @@ export const FUNCTIONS: Readonly<Record<string, () => Example>> = {
   ],
   createClient: () => [{ url: process.env.OWN_SERVER, fleet: 'desk', token: 'a', retryMs: 5, fetch: noop }],
   defineFlag: () => ['a', { default: 1, description: 'b', values: [1, 2], min: 0, max: 2 }],
+  person: () => ['desk', { offers: [Note], role: 'approver', people: ['a'] }],
   replayFlow: () => [{ home: 'absent', name: 'desk', agents: [echo] }],
   fuzzAgent: () => [echo, { seed: '1', messages: guarded(1) }],
   syncOverStream: () => [guarded(stream()), { home: 'synced' }, ['agent'], 'serves'],

@@ -100,6 +100,7 @@ export { askEmbeddedFleet, embeddedOutlines, repeatStoppedErasures, withStoppedF
 export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
 export { fleetOfUserToken } from './users/tokens.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
+export { type OpenQuestion, readQuestions } from './inspect/questions.ts';
 export { type AgentState, listStates } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';

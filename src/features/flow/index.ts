@@ -190,3 +190,4 @@ export { capturedValues, isInspectorAvailable } from './captured-values.ts';
 export type { StartedOperation } from './execution-types.ts';
 export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
+export type { FlowServices, RunIo } from './run-services.ts';

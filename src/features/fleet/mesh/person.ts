@@ -11,7 +11,7 @@ import { agent, NonRetryableError } from '../../flow/open.ts';
 import type { FlowServices, RunIo } from '../../flow/run-services.ts';
 
 /** The attribute of a question that says when nobody needs its answer any more, in milliseconds since the epoch. */
-export const DEADLINE_ATTRIBUTE = 'deadline';
+export const DEADLINE_ATTRIBUTE = 'skein.deadline';
 
 const WAITING_MAX = 10_000;
 /** The forms of all contracts are stored in one record. */
@@ -73,7 +73,9 @@ async function awaitAnswer(
   name: string,
   deadline: unknown,
 ): Promise<unknown> {
-  const limit = typeof deadline === 'number' ? { timeoutMs: Math.max(1, deadline - (await ctx.currentTime())) } : {};
+  // Read the time even without a deadline, so that a replay makes the same operations without the attribute.
+  const now = await ctx.currentTime();
+  const limit = typeof deadline === 'number' ? { timeoutMs: Math.max(1, deadline - now) } : {};
   const reply = (await ctx.waitForSignal(ANSWER_PREFIX + ctx.message.id, limit)) as PersonReply | null;
   if (reply === null) throw unanswered('ExpiredError', `${name} did not answer in time`);
   if ('value' in reply) return reply.value;

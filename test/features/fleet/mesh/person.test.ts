@@ -77,7 +77,7 @@ it('a person holds up nothing that does not need them, and gets an hour otherwis
 
 it('a question whose gather was lost expires by itself', async () => {
   const { app } = await start();
-  const asked = app.call(Price, { item: 'tea' }, { attributes: { deadline: Date.now() } });
+  const asked = app.call(Price, { item: 'tea' }, { attributes: { 'skein.deadline': Date.now() } });
   await expect(asked).rejects.toMatchObject({ reason: 'expired' });
 });
 
@@ -109,6 +109,14 @@ it('policies and halts keep questions from a person', async () => {
   await command(api.home, 'halt', 'agent:office/desk');
   await expect(app.mesh.delegate('do', { members: ['desk'] })).rejects.toThrow(/HALTED/);
   await questions(api, 0);
+
+  const { id } = await app.send(Price, { item: 'tea' });
+  const [question] = await questions(api);
+  await command(api.home, 'halt', 'agent:office/buyer');
+  expect((await reply(api, question, { value: { cents: 5, currency: 'EUR' } })).status).toBe(200);
+  expect((await app.describe(id)).state).not.toBe('completed');
+  expect((await command(api.home, 'resume', 'halt/2', '--yes')).code).toBe(0);
+  expect(await app.result(id)).toMatchObject({ cents: 5 });
 });
 
 it('invalid options are refused', () => {

@@ -87,7 +87,7 @@ export function SendText({ fleet }: { readonly fleet: string }): View {
         <div class="send-options">
           <label class="field">
             To (optional)
-            <input name="to" placeholder="Names, sectors or class/F" defaultValue={fields.to} />
+            <input name="to" placeholder="Names or sectors" defaultValue={fields.to} />
           </label>
           {verb === 'ask' && numberInput('sample', 'Members to ask')}
           {verb === 'ask' && numberInput('quorum', 'Enough answers, in %', 100)}
