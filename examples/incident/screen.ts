@@ -15,7 +15,6 @@ export type Ending =
       readonly ok: true;
       readonly killed: string;
       readonly finishedBy: string;
-      readonly shards: readonly string[];
       /** What the fleet knows of the service. */
       readonly known: Readonly<Record<string, unknown>>;
       /** The number of workers that memory suggested. */

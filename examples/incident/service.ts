@@ -1,8 +1,8 @@
 /**
  * `api-service`: HTTP on loopback with as many workers as it was given. A request that finds none free waits, and is refused when too many
- * wait. Whoever adds a worker shows the fence of his claim; a lower one than it saw is refused. The first argument: workers at the start.
+ * wait. A request for workers names their total, so it is safe to repeat. The first argument: workers at the start.
  *
- *   GET /      a request of a customer        GET /state   what it measures itself        POST /workers?fence=N   one more
+ *   GET /      a request of a customer        GET /state   what it measures itself        POST /workers?count=N   one more, up to N
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
@@ -22,8 +22,8 @@ const WAITING_MAX = 200;
 const free: ChildProcess[] = [];
 const waiting: ServerResponse[] = [];
 const arrivals: number[] = [];
+const starts: Promise<void>[] = [];
 let workers = 0;
-let highestFence = 0;
 let [done, busyMs] = [0, 0];
 
 async function addWorker(): Promise<void> {
@@ -58,10 +58,8 @@ const server = createServer((request, response) => {
   const url = new URL(request.url!, 'http://service');
   if (url.pathname === '/state') return void response.end(JSON.stringify(state()));
   if (url.pathname === '/workers') {
-    const fence = Number(url.searchParams.get('fence'));
-    if (fence < highestFence) return void response.writeHead(409).end(`fence ${fence} is older than ${highestFence}`);
-    highestFence = fence;
-    return void addWorker().then(() => response.end(JSON.stringify(state())));
+    if (Number(url.searchParams.get('count')) > starts.length) starts.push(addWorker());
+    return void Promise.all(starts).then(() => response.end(JSON.stringify(state())));
   }
   arrivals.push(performance.now());
   if (waiting.length >= WAITING_MAX) return void response.writeHead(503).end('the queue is full');
@@ -70,5 +68,6 @@ const server = createServer((request, response) => {
 });
 
 process.on('disconnect', () => process.exit());
-for (let n = Number(process.argv[2]); n > 0; n--) await addWorker();
+for (let n = Number(process.argv[2]); n > 0; n--) starts.push(addWorker());
+await Promise.all(starts);
 server.listen(0, '127.0.0.1', () => process.send!((server.address() as AddressInfo).port));

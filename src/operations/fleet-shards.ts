@@ -5,6 +5,7 @@
 import { errorMessage } from '../core/kernel/index.ts';
 import { haltedState } from '../core/protocol/halt-levels.ts';
 import { withAncestors } from '../core/protocol/halt-order.ts';
+import type { ScaleDecision } from '../features/fleet/index.ts';
 import type { Deployment } from './deployment.ts';
 import { Deployments } from './deployments.ts';
 import type { Location } from './location.ts';
@@ -20,6 +21,17 @@ export interface FleetShardReading {
   readonly activeTasks: number;
   readonly completed: number;
   readonly failed: number;
+  /** Present for a shard with the option `instances`. */
+  readonly instances?: {
+    readonly min: number;
+    readonly max: number;
+    readonly active: readonly string[];
+    /** Those that take no more work, and stop once their handlers have ended. */
+    readonly draining: readonly string[];
+    readonly lastDecision: ScaleDecision | null;
+    /** The contract type that `skein shards spawn` and `retire` send. */
+    readonly command: string;
+  };
 }
 
 export interface FleetShardsReading {
@@ -58,7 +70,12 @@ export async function readFleetShards(
 async function readShardsInFleet(deployment: Deployment, fleet: string): Promise<FleetShardReading[]> {
   const stored = await deployment.fleet(fleet);
   if (stored === null || stored.outline.agents.every(({ shard }) => shard === undefined)) return [];
-  const [overview, halts] = await Promise.all([stored.overview(), deployment.halts.active()]);
+  const { readInstances } = await import('../features/fleet/inspect/states.ts');
+  const [overview, halts, pools] = await Promise.all([
+    stored.overview(),
+    deployment.halts.active(),
+    readInstances(stored.source),
+  ]);
   return stored.outline.agents.flatMap(({ name, shard, offers = [], scopes = [] }) => {
     const status = overview.status.agents.find((one) => one.name === name);
     if (shard === undefined || status === undefined) return [];
@@ -80,6 +97,9 @@ async function readShardsInFleet(deployment: Deployment, fleet: string): Promise
     if (overview.state !== 'running' && overview.state !== 'partly halted') state = overview.state;
     state = hasNode === false || state === 'stopped' ? 'stopped' : (haltedState(halt, []) ?? state);
     const activeTasks = waiting + running + suspended + awaitingApproval;
-    return { fleet, name, state, kind: shard.kind, scope: shard.scope, offers, activeTasks, completed, failed };
+    const { instances: all = [], lastDecision = null } = pools.get(name) ?? {};
+    const names = (isDraining?: true): string[] => all.filter((one) => one.isDraining === isDraining).map((one) => one.name);
+    const scaled = shard.instances && { instances: { ...shard.instances, active: names(), draining: names(true), lastDecision } };
+    return { fleet, name, state, kind: shard.kind, scope: shard.scope, offers, activeTasks, completed, failed, ...scaled };
   });
 }

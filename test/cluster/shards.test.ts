@@ -37,6 +37,23 @@ export const desk = fleet({
 export default ops('doomed');
 `;
 
+const SCALED = `import { defineContract, fleet, Type } from 'skein/fleet';
+import { shard } from 'skein/shards';
+
+export const Fix = defineContract('fix', Type.Object({ key: Type.String(), n: Type.Integer() }), { orderingKey: 'key' });
+export const ops = (log, gate) => {
+  const instances = { max: 3, growAfterMs: 50, retireAfterMs: 600_000, stop: (_, { name }) => log('stop ' + name) };
+  const fix = shard('fix', { offers: [Fix], state: [], concurrency: 1, timeoutMs: Infinity, instances }, async ({ n }, ctx) => {
+    await ctx.step('begin', () => void log('begin ' + n + ' on ' + ctx.instance.name));
+    await ctx.step('work', () => (log('working'), gate));
+    ctx.setState([...ctx.state, n]);
+    return [...ctx.state, n];
+  });
+  return fleet({ name: 'ops', agents: [fix] });
+};
+export default ops(console.log, new Promise(() => {}));
+`;
+
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_000 }, () => {
   const servers = useCluster();
 
@@ -140,6 +157,35 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, shards', { timeout: 300_
         ).toHaveLength(1);
     expect(spans.filter(({ error }) => error !== null).map(({ name }) => name)).toEqual(Array(3).fill('invoke_agent eu'));
     expect(spans.reduce((usd, { attributes }) => usd + (attributes['skein.usage.usd'] ?? 0), 0)).toBe(2);
+  });
+
+  it('keep the limits of their instances across nodes, and drain one although its node is killed', async () => {
+    const cluster = await servers.create({ partitions: 4 });
+    const file = cluster.write('fleet.mjs', SCALED);
+    const { ops, Fix } = await import(file);
+    const [lines, gate] = [[], Promise.withResolvers()];
+    const doomed = await cluster.up(file);
+    const heir = await cluster.open(ops((line) => void lines.push(line), gate.promise));
+    await cluster.balanced(2);
+    const skein = (...args) => cluster.skein(['shards', ...args, '--json', '--store', cluster.store, '--nats', cluster.nats]);
+    const instances = async () => JSON.parse((await skein()).stdout).fleetShards[0].instances;
+    const logged = (pattern) => [doomed.output, ...lines].join('\n').match(pattern) ?? [];
+    const ids = [];
+    for (let n = 0; n < 16; n++) ids.push((await heir.send(Fix, { key: `k${n % 8}`, n })).id);
+    await until(() => logged(/working/g).length >= 3);
+    expect((await skein('spawn', 'fix')).code).not.toBe(0);
+    expect(logged(/(?<=on )fix-\d/g).toSorted((a, b) => a.localeCompare(b))).toEqual(['fix-1', 'fix-2', 'fix-3']);
+    expect(JSON.parse((await skein('retire', 'fix')).stdout)).toMatchObject({ instance: 'fix-3', instances: 2 });
+    expect((await instances()).draining).toEqual(['fix-3']);
+
+    await doomed.kill('SIGKILL');
+    gate.resolve(null);
+    for (const [n, id] of ids.entries()) expect(await heir.result(id)).toEqual(n < 8 ? [n] : [n - 8, n]);
+    expect(logged(/begin \d+/g)).toHaveLength(16);
+    expect(logged(/on fix-3$/gm)).toHaveLength(1);
+    await until(async () => (await instances()).draining.length === 0);
+    const { active } = await instances();
+    expect([active.includes('fix-3'), active.length <= 3, await heir.deadLetters()]).toEqual([false, true, []]);
   });
 
   it('finish a request after their node is killed, without repeating a step', async () => {

@@ -25,6 +25,13 @@ it('the quick start for shards in a fleet prints what its guide shows', async ({
   expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Quick start', language: 'text' }).text);
 });
 
+it('the shard of the guide grows to three instances', async ({ annotate }) => {
+  await annotate('runs a fleet in a new process');
+  const guide = blocksOf('docs/guides/fleet-shards.md');
+  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'grow.ts' }));
+  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Instances', language: 'text' }).text);
+});
+
 it('the starter runs outside git, responds to an incident, and survives the kill of a shard with a standby', async ({
   annotate,
 }) => {

@@ -92,7 +92,8 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
   const { memory, remote, flags, cluster, mesh, partition = 0 } = services;
   const { name, agents, inputs, outputs, timetables, policy, shared } = parts;
   const offered = new Set(parts.offers.map(({ type }) => type));
-  const broker = findShardSupport(agents)[0]?.broker(name, agents, services);
+  const [shards] = findShardSupport(agents);
+  const broker = shards?.broker(name, agents, services);
   // The memory's agent writes what handlers have learned. It is listed first so that it starts first: a message that becomes
   // ready in the same commit can then recall what was just learned.
   const system = [
@@ -114,7 +115,13 @@ export function composeFleet(parts: FleetParts, services: FleetServices): Compos
     ...(parts.sinks.length > 0 ? [RefusedOutput] : []),
   ];
   return {
-    options: { ...shared, name: partitionHost(name, 0), agents: [...system, ...agents], inputs: accepted, outputs },
+    options: {
+      ...shared,
+      name: partitionHost(name, 0),
+      agents: [...system, ...(shards?.attach(name, agents, services) ?? agents)],
+      inputs: accepted,
+      outputs,
+    },
     internals: {
       fleet: name,
       idleStateMs: parts.idleStateMs,

@@ -83,6 +83,7 @@ export { type ClientReceipt, connectQueueing, type QueueingConnection } from './
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
 export { matchesAnswer } from './inspect/proof-senders.ts';
+export type { ScaleDecision, ScaleOutcome } from './shards/instance-types.ts';
 export { proveShard } from './inspect/proof-shard.ts';
 export { readErasures } from './users/node-data.ts';
 export type { UserReport } from './users/report-types.ts';
@@ -92,6 +93,6 @@ export { askEmbeddedFleet, embeddedOutlines, repeatStoppedErasures, withStoppedF
 export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
 export { fleetOfUserToken } from './users/tokens.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
-export { type AgentState, listStates } from './inspect/states.ts';
+export { type AgentState, listStates, readInstances } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';

@@ -221,6 +221,10 @@ export interface ShardProbe {
  */
 export interface ShardSupport {
   readonly goals: readonly FeatureFlag[];
+  /** The contract with which an operator adds or retires an instance, if the shard has `instances`. */
+  readonly commands: readonly Contract[];
+  /** Returns all agents of the fleet as one partition runs them, with the system agents that scale shards. */
+  attach(fleet: string, agents: readonly Agent[], services: FleetServices): readonly Agent[];
   /**
    * Returns the built-in agents that the shards need, and throws if `agents` are inconsistent. Only the first shard's is called.
    */

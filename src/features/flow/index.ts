@@ -13,6 +13,7 @@ export {
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAgent } from './agent.ts';
+export type { FlowServices, RunIo } from './run-services.ts';
 export { anAction, someLabels } from './member-rules.ts';
 export type {
   AgentContext,

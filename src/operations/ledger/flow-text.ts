@@ -32,6 +32,8 @@ export function formatFlowDecision(body: Body): string | null {
   if ('sector_report' in body) return `sector/${(body['node'] as string | null) ?? 'local'} signed the replies of its members`;
   if (typeof body['gather'] === 'string')
     return `the gather ${body['gather']} of ${String(body['type'])} ${body['part'] === 'begin' ? 'began' : `ended: ${preview(body['counts'])}`}`;
+  if (typeof body['scale'] === 'string')
+    return `shard ${String(agent)} ${body['scale']}s the instance ${String(body['instance'])}: ${String(body['why'])}`;
   if (typeof message !== 'string') return null;
   if (typeof body['sent_by'] === 'string') return `message ${message} was sent by ${body['sent_by']}`;
   if (typeof body['signal'] === 'string')
@@ -60,7 +62,10 @@ export function formatFlowDecision(body: Body): string | null {
       ...formatUsage(body['usage']),
     ].join('; ');
   return Array.isArray(body['said'])
-    ? [`agent ${agent} completed ${subject}`, ...formatCompletion(body, body['said'])].join('; ')
+    ? [
+        `agent ${agent} completed ${subject}${typeof body['instance'] === 'string' ? ` on the instance ${body['instance']}` : ''}`,
+        ...formatCompletion(body, body['said']),
+      ].join('; ')
     : null;
 }
 

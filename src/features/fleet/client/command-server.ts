@@ -13,6 +13,7 @@ import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';
 import { answerFlags } from '../flags/control.ts';
+import { findShardSupport } from '../compose.ts';
 import type { FlagStore } from '../flags/store.ts';
 import type { MeshService } from '../mesh/service.ts';
 import { AccessServer } from './remote-access.ts';
@@ -208,8 +209,9 @@ export class CommandServer {
       traceparent = '',
       tracestate,
     } = request;
-    const { name, inputs, offers } = this.#definition;
-    const contract = [...inputs, ...offers].find((one) => one.type === type);
+    const { name, inputs, offers, agents } = this.#definition;
+    const commands = isUserFixed === true ? [] : findShardSupport(agents).flatMap((shard) => shard.commands);
+    const contract = [...inputs, ...offers, ...commands].find((one) => one.type === type);
     if (contract === undefined)
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,

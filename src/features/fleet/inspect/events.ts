@@ -323,6 +323,8 @@ export class Timeline {
       });
     }
     if ('said' in body && attempt !== undefined) Object.assign(attempt, { usage, entry: fact.index });
+    if ('said' in body && attempt !== undefined && text('instance') !== '')
+      attempt.detail = `on the instance ${text('instance')}`;
     // A handler that returned normally still fails if it emitted an invalid message.
     if (('failed' in body || 'gave_up' in body) && attempt?.status === 'completed')
       Object.assign(attempt, { status: 'failed', detail: text('detail') });

@@ -1,8 +1,9 @@
-/** Reads the committed states of a fleet's agent (one for each ordering key) from all partitions. */
+/** Reads the committed states of a fleet's agent (one for each ordering key), and the instances of its shards, from all partitions. */
 import { canonicalJson, type Json, sha256Hex } from '../../../core/kernel/index.ts';
 import { decodeValue } from '../../flow/values.ts';
-import { FLOW_ACTOR, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
+import { FLOW_ACTOR, INSTANCE_TABLE, STATE_TABLE, stateOwner, type StatePart, statePrefix } from '../../flow/core/index.ts';
 import { readState } from '../../flow/state-text.ts';
+import type { PoolRecord } from '../shards/instance-types.ts';
 import type { FleetSource } from './source.ts';
 
 const PAGE = 1000;
@@ -41,4 +42,12 @@ export async function listStates({ partitions }: FleetSource, agent: string, key
     }));
   });
   return (await Promise.all(found)).flat();
+}
+
+/** Returns the instances of the shards that have the option, by shard. */
+export async function readInstances({ partitions }: FleetSource): Promise<Map<string, PoolRecord>> {
+  const records = await Promise.all(
+    partitions.map((one) => one.records({ room: FLOW_ACTOR, table: INSTANCE_TABLE, prefix: '', limit: PAGE })),
+  );
+  return new Map(records.flat().map(({ key, value }) => [key.slice(0, key.indexOf('/')), value as unknown as PoolRecord]));
 }

@@ -200,6 +200,7 @@ class WaitReader {
   async #perKeyLimitCause({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
     const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
     const behind = others.filter(({ record }) => record.limitKey === limitKey && record.permit === 'granted');
+    if (limitKey === agent) return { kind: 'concurrency', behind, reason: `Waits for a slot on an instance of ${agent}` };
     if (behind.length >= (concurrency ?? Infinity))
       return {
         kind: 'concurrency',

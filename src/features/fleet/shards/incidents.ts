@@ -25,10 +25,15 @@ export const IncidentStatus: Contract<
 
 export const INCIDENT_AGENT = 'swat-incidents';
 
-export function incidentAgent(): Agent {
-  return agent(INCIDENT_AGENT, { offers: [IncidentStatus], state: false }, ({ status }, ctx) => {
+/** `notices` returns the messages, of the contracts `outputs`, that tell shards with instances of a change. */
+export function incidentAgent(
+  outputs: readonly Contract[] = [],
+  notices: (incident: string, isOpen: boolean) => [Contract, unknown][] = () => [],
+): Agent {
+  return agent(INCIDENT_AGENT, { offers: [IncidentStatus], outputs, state: false }, ({ incident, status }, ctx) => {
     if (status === undefined) return { open: ctx.state };
     ctx.setState(status === 'open' ? true : null);
+    for (const [contract, data] of notices(incident, status === 'open')) ctx.emit(contract, data);
     return { open: status === 'open' };
   });
 }

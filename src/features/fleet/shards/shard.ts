@@ -12,10 +12,16 @@ import { aFlag } from '../../flow/flag.ts';
 import { agent, type Agent, type AgentRelease, type Handler } from '../../flow/index.ts';
 import { brokerAgent, shardsByType } from './broker.ts';
 import { incidentAgent, type IncidentStatus } from './incidents.ts';
+import type { InstanceOptions } from './instance-types.ts';
 import { checkResidency } from './regions.ts';
-import type { Contracts, FleetShardOptions, Goals, ShardAgent } from './types.ts';
+import { withInstance } from './resources.ts';
+import { attachInstances, defineScaling } from './scaler.ts';
+import type { Contracts, FleetShardOptions, Goals, ShardAgent, ShardHandler } from './types.ts';
 
 const LABELS_MAX = 7; // bids are ranked by at most eight labels, and one of them is reserved for `incident`
+const INSTANCES_MAX = 256;
+const SCALED_SCOPES_MAX = 13; // the scaler has two halt scopes besides the shard's
+const aPeriod = is.integer(1, 2 ** 31 - 1);
 
 const RULES = {
   offers: is.required(is.listOf(aContract, 1)),
@@ -24,6 +30,14 @@ const RULES = {
   maxCostUsd: is.rule('a positive number of US dollars', (usd) => Number.isFinite(usd) && (usd as number) > 0),
   goals: is.recordOf(aFlag),
   bid: is.function,
+  instances: is.shape<InstanceOptions>({
+    min: is.integer(0, INSTANCES_MAX),
+    max: is.required(is.integer(1, INSTANCES_MAX)),
+    growAfterMs: aPeriod,
+    retireAfterMs: aPeriod,
+    start: is.function,
+    stop: is.function,
+  }),
 };
 
 /**
@@ -39,11 +53,12 @@ export function shard<
   M = null,
   const O extends Contracts = readonly [],
   G extends Goals = Goals,
+  R = undefined,
 >(
   name: string,
-  options: FleetShardOptions<I, M, O, F, G>,
-  handler: NoInfer<Handler<I, M, O, F>>,
-  release?: NoInfer<AgentRelease<Handler<I, M, O, F>>>,
+  options: FleetShardOptions<I, M, O, F, G, R>,
+  handler: NoInfer<ShardHandler<I, M, O, F, R>>,
+  release?: NoInfer<AgentRelease<ShardHandler<I, M, O, F, R>>>,
 ): Agent<NoInfer<I>, NoInfer<O>, readonly (NoInfer<F>[number] | typeof IncidentStatus)[]>;
 export function shard(
   name: string,
@@ -54,12 +69,14 @@ export function shard(
   checkArgument('shard', 'name', name, is.text);
   const owner = `shard ${name}`;
   checkArgument(owner, 'options', options, is.object);
-  const { kind = 'domain', scope = {}, maxCostUsd, goals = {}, bid = (): number => 0, ...others } = options;
-  checkOptions(owner, { offers: others.offers, kind, scope, maxCostUsd, goals, bid }, RULES);
+  const { kind = 'domain', scope = {}, maxCostUsd, goals = {}, bid = (): number => 0, instances, ...others } = options;
+  checkOptions(owner, { offers: others.offers, kind, scope, maxCostUsd, goals, bid, instances }, RULES);
   const problem = findProblem(options);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const placed = kind === 'geographic' && { placement: { ...others.placement, region: scope['region']! } };
   const base = agent(name, { ...others, ...placed }, handler, release);
+  const scaling = instances && defineScaling(name, base.plan.atOnce, instances);
+  const { min = 1, max = 1 } = instances ?? {};
   // `terms` holds the options for bidding. `shard` holds the functions that `fleet()` calls to set up bidding, such as `broker`,
   // which creates the agent that awards requests.
   const defined: ShardAgent = {
@@ -67,12 +84,17 @@ export function shard(
     plan: {
       ...base.plan,
       isShard: true,
-      profile: { kind, scope: { ...scope } },
+      atOnce: base.plan.atOnce * max,
+      profile: { kind, scope: { ...scope }, ...(scaling && { instances: { min, max, command: scaling.command.type } }) },
       ...(maxCostUsd !== undefined && { maxCostUsd }),
     },
+    run: withInstance(base.run, { name, resource: undefined }) as Agent['run'],
+    ...(scaling && { scaling }),
     terms: { kind, scope: { ...scope }, goals: { ...goals }, bid },
     shard: {
       goals: Object.values(goals),
+      commands: scaling === undefined ? [] : [scaling.command],
+      attach: attachInstances,
       companions,
       broker: brokerAgent,
       checkResidency: (agents, regions) => checkResidency(shardsByType(agents), regions),
@@ -85,8 +107,13 @@ export function shard(
  * Returns why the options are inconsistent, or null. A contract with the risk `gated` must pass the policy gate as a message,
  * which a call does not do.
  */
-function findProblem({ kind, scope = {}, placement, offers }: FleetShardOptions): string | null {
+function findProblem({ kind, scope = {}, placement, offers, instances, perKey, scopes }: FleetShardOptions): string | null {
   const { region } = scope;
+  if (instances !== undefined) {
+    if ((instances.min ?? 1) > instances.max) return '"instances.min" must not exceed "instances.max"';
+    if (perKey !== undefined) return '"instances" cannot be combined with "perKey": remove either';
+    if ((scopes?.length ?? 0) > SCALED_SCOPES_MAX) return `with "instances", it can have at most ${SCALED_SCOPES_MAX} "scopes"`;
+  }
   if (kind === 'geographic' && region === undefined) return `a geographic shard needs a region, such as scope: { region: 'eu' }`;
   if (kind === 'geographic' && (placement?.['region'] ?? region) !== region)
     return '"placement" and "scope" name different regions';

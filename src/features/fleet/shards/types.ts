@@ -3,8 +3,10 @@
  */
 import type { fleet } from '../../../core/contracts/index.ts';
 import type { Contract, DataOf } from '../../../core/protocol/index.ts';
-import type { Agent, AgentOptions, FeatureFlag } from '../../flow/index.ts';
+import type { Agent, AgentOptions, FeatureFlag, Handler } from '../../flow/index.ts';
 import type { ShardSupport } from '../types.ts';
+import type { InstanceOptions, ShardInstance } from './instance-types.ts';
+import type { ScalingRules } from './scaling.ts';
 
 export type Contracts = readonly Contract[];
 export type Goals = Readonly<Record<string, FeatureFlag>>;
@@ -24,6 +26,7 @@ export interface FleetShardOptions<
   O extends Contracts = Contracts,
   F extends Contracts = Contracts,
   G extends Goals = Goals,
+  R = unknown,
 > extends AgentOptions<I, M, O, F> {
   /** The contracts for which it bids. Other shards may offer the same. */
   readonly offers: F;
@@ -48,10 +51,31 @@ export interface FleetShardOptions<
   readonly goals?: G;
   /** Estimates the cost in US dollars, or declines with null. It may run on any node, and must have no effects. Default: 0. */
   readonly bid?: (request: DataOf<F[number]>, context: BidContext<G>) => number | null;
+  /**
+   * Lets the shard grow under load or for an incident, and shrink again. `concurrency` then applies to each instance, in the whole
+   * fleet. Default: the shard has a fixed capacity.
+   */
+  readonly instances?: InstanceOptions<R>;
+}
+
+/** The function of a shard: that of an agent, whose context also has `instance`. */
+export type ShardHandler<I extends Contracts, M, O extends Contracts, F extends Contracts, R = unknown> = (
+  data: Parameters<Handler<I, M, O, F>>[0],
+  ctx: Parameters<Handler<I, M, O, F>>[1] & { readonly instance: ShardInstance<R> },
+) => ReturnType<Handler<I, M, O, F>>;
+
+/** What a shard with `instances` needs to grow. `scaler` names its system agent, which takes the two contracts. */
+export interface Scaling {
+  readonly rules: ScalingRules;
+  readonly hooks: Pick<InstanceOptions, 'start' | 'stop'>;
+  readonly scaler: string;
+  readonly command: Contract;
+  readonly notice: Contract;
 }
 
 /** An agent from `shard()`. `terms` holds its bidding options, and `shard` the functions with which `fleet()` sets up bidding. */
 export interface ShardAgent extends Agent {
   readonly shard: ShardSupport;
+  readonly scaling?: Scaling;
   readonly terms: Required<Pick<FleetShardOptions, 'kind' | 'scope' | 'goals' | 'bid'>>;
 }

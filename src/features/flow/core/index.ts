@@ -92,7 +92,7 @@ export type { SharedLimits } from './agent-queue.ts';
 export type { PartitionOptions } from './partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './rate.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
-export { KEY_RATE_TABLE } from './key-limits.ts';
+export { INSTANCE_TABLE, KEY_RATE_TABLE } from './key-limits.ts';
 export {
   type Histogram,
   latencySketch,
@@ -195,3 +195,4 @@ export {
   VIEW_TABLE,
 } from './views.ts';
 export type { Origin } from './input-options.ts';
+export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';

@@ -181,6 +181,8 @@ export class ItemRecord {
   declare limitKey?: string | undefined;
   /** Whether the item has requested or received the permit that it needs to run under `perKey` limits (see `key-limits.ts`). */
   declare permit?: 'asked' | 'granted' | undefined;
+  /** For a shard with instances: the one that its permit names. */
+  declare instance?: string | undefined;
   /** Under a `perKey` budget: what the item may still spend. If a step needs more than that, `wanted` is the step's amount. */
   declare allowance?: Amount | undefined;
   declare wanted?: Amount | undefined;

@@ -5,10 +5,13 @@
  *
  * An item sends `ask`, receives `grant`, reports `start` and `spend`, and ends with `release`. A *group* is the state of one key
  * of one agent. An *allowance* is the share of the key's budget that comes with a permit.
+ *
+ * A shard with instances uses the same permits, all in one group whose key is the shard's name. See `instances.ts`.
  */
 import { canonicalJson, getField, type Json, type Millis, sha256Hex } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { type Amount, toAmount, type Spend, addAmounts, ZERO } from './budgets.ts';
+import type { InstancePool } from './instances.ts';
 import type { Item } from './items.ts';
 import { computeAllowance, covers, KEY_BUDGET_TABLE, type KeyAccount, subtractAmount, renewsAt } from './key-budget.ts';
 import type { Lifecycle } from './lifecycle.ts';
@@ -22,7 +25,9 @@ import type { PermitTransfer } from './streams.ts';
 export const PERMIT_TABLE = 'permit';
 /** Stores each group's `Group.arrivalAt`, while that time is in the future. */
 export const KEY_RATE_TABLE = 'key-rate';
-export const KEY_TABLES: ReadonlySet<string> = new Set([PERMIT_TABLE, KEY_RATE_TABLE, KEY_BUDGET_TABLE]);
+/** Has the instances of each shard, under the name of its group. */
+export const INSTANCE_TABLE = 'instances';
+export const KEY_TABLES: ReadonlySet<string> = new Set([PERMIT_TABLE, KEY_RATE_TABLE, KEY_BUDGET_TABLE, INSTANCE_TABLE]);
 export const KEY_TIMER = '#key ';
 
 interface Permit {
@@ -40,6 +45,7 @@ interface Permit {
   readonly wanted?: Amount;
   /** What the run may still spend. */
   allowance?: Amount;
+  instance?: string;
 }
 
 interface Group {
@@ -69,7 +75,14 @@ export function awaitsAllowance({ record }: Item): boolean {
   return record.wanted !== undefined && (record.running || record.allowance !== undefined);
 }
 
+/** The group of all permits of a shard with instances. */
+export function poolGroup(shard: string): string {
+  return `${shard}/${shard}`;
+}
+
 export class KeyLimits {
+  /** The instances of shards, by group. */
+  readonly pools: Map<string, InstancePool> = new Map();
   readonly #lifecycle: Lifecycle;
   readonly #permits = new Map<string, Permit>();
   readonly #groups = new Map<string, Group>();
@@ -84,11 +97,16 @@ export class KeyLimits {
   }
 
   load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
+    if (table === INSTANCE_TABLE) return this.pools.get(key)?.load(value);
     const permit = table === PERMIT_TABLE ? { ...(value as unknown as Permit) } : null;
     if (permit !== null) this.#add(permit);
     else if (table === KEY_RATE_TABLE) this.#getOrCreateGroup(key).arrivalAt = value as number;
     else this.#getOrCreateGroup(key).account = value as unknown as KeyAccount;
     out.timer(KEY_TIMER + (permit?.group ?? key), now); // the limits may have changed
+  }
+
+  countWaiting(group: string): number {
+    return this.#groups.get(group)?.waiting.length ?? 0;
   }
 
   /**
@@ -97,6 +115,7 @@ export class KeyLimits {
    */
   acquire(item: Item, now: Millis, out: Effects): boolean {
     const { record } = item;
+    if (record.permit === undefined && this.pools.has(poolGroup(record.agent))) record.limitKey = record.agent;
     if (record.limitKey === undefined || record.permit === 'granted') return true;
     record.permit = 'asked';
     this.#lifecycle.items.save(item);
@@ -155,6 +174,7 @@ export class KeyLimits {
     if (record.permit === undefined) return;
     if (record.permit === 'asked') this.#lifecycle.queueFor(item).suspended -= 1;
     record.permit = undefined;
+    if (record.instance !== undefined) record.instance = undefined;
     if (record.allowance !== undefined) record.allowance = item.reserved = undefined;
     this.#lifecycle.items.save(item);
     this.#sendToKeyOwner(item, { do: 'release' }, now, out);
@@ -163,7 +183,8 @@ export class KeyLimits {
   /** Handles a request or a grant. `from` is the partition that sent it, or undefined for this partition. */
   receive(transfer: PermitTransfer, from: number | undefined, now: Millis, out: Effects): void {
     const { item, group } = transfer;
-    if (transfer.do === 'grant') return this.#applyGrant(item, transfer.allowance);
+    if (transfer.do === 'grant') return this.#applyGrant(item, transfer);
+    if (transfer.do === 'retired') return this.pools.get(group)?.retired(transfer.instance);
     const permit = this.#permits.get(item);
     if (transfer.do === 'ask') {
       const { priority, needsRate, wanted } = transfer;
@@ -185,6 +206,7 @@ export class KeyLimits {
     const group = this.#getOrCreateGroup(name);
     const { budget, concurrency = budget === undefined ? Infinity : 1, rateLimit } = this.#limitsForGroup(name) ?? {};
     const renewal = this.#renewBudget(name, now, out);
+    const pool = this.pools.get(name);
     let wakesAt = group.arrivalAt;
     while (group.granted.size < concurrency && group.waiting.length > 0) {
       const permit = group.waiting[0]!;
@@ -209,16 +231,28 @@ export class KeyLimits {
         if (allowance === null) break;
         permit.allowance = allowance;
       }
+      if (pool !== undefined) {
+        const instance = pool.choose(permit.from, out);
+        if (instance === undefined) break;
+        permit.instance = instance;
+      }
       group.waiting.shift();
       permit.isGranted = true;
       this.#countGranted(permit, 1);
       this.#save(permit, out);
-      const { item, from, allowance } = permit;
-      if (from === undefined) this.#applyGrant(item, allowance);
+      const { item, from, allowance, instance } = permit;
+      if (from === undefined) this.#applyGrant(item, permit);
       else
         this.#lifecycle.partition!.streams.send(
           from,
-          { is: 'permit', do: 'grant', item, group: name, ...(allowance && { allowance }) },
+          {
+            is: 'permit',
+            do: 'grant',
+            item,
+            group: name,
+            ...(allowance && { allowance }),
+            ...(instance !== undefined && { instance }),
+          },
           out,
         );
     }
@@ -264,10 +298,11 @@ export class KeyLimits {
     this.#save(permit, out);
   }
 
-  #applyGrant(key: string, allowance: Amount | undefined): void {
+  #applyGrant(key: string, { allowance, instance }: Pick<Permit, 'allowance' | 'instance'>): void {
     const item = this.#lifecycle.items.get(key);
     if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
     item.record.permit = 'granted';
+    if (instance !== undefined) item.record.instance = instance;
     if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
     this.#lifecycle.items.save(item);
     this.#lifecycle.queueFor(item).suspended -= 1;
@@ -307,6 +342,7 @@ export class KeyLimits {
     if (by > 0) group.granted.add(permit);
     else group.granted.delete(permit);
     if (permit.needsRate) group.unstarted += by;
+    if (permit.instance !== undefined) this.pools.get(permit.group)?.count(permit.instance, by);
   }
 
   #save(permit: Permit, out: Effects): void {

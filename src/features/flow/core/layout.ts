@@ -70,7 +70,7 @@ export function owningPartition(layout: Layout, agent: Receiver, orderingKey: st
 
 /**
  * Returns the name of the agent whose placement a request for a shard must follow, so that the request stays in its region. Only
- * the broker, the system agent that hands requests to shards, has `regions`. For any other agent the result is undefined.
+ * the system agents that serve shards have `regions`. For any other agent the result is undefined.
  */
 export function placementAgent({ regions }: FlowAgent, type: string, data: Json): string | undefined {
   const regionAgents = regions?.[type];

@@ -7,6 +7,7 @@
  */
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { RetryPolicy } from '../../../core/structures/index.ts';
+import type { InstancePlan } from './instances.ts';
 import type { RateLimit } from './rate.ts';
 
 /** The system agent through which a fleet calls other fleets and shards. */
@@ -41,9 +42,16 @@ export interface FlowAgent {
   /** The agent is a shard: the contracts that it offers reach it only through `BROKER_AGENT`, or when it is addressed by name. */
   readonly isShard?: true;
   /** How `skein shards` describes this shard. */
-  readonly profile?: { readonly kind: string; readonly scope: Readonly<Record<string, string>> };
+  readonly profile?: {
+    readonly kind: string;
+    readonly scope: Readonly<Record<string, string>>;
+    /** `command` is the contract type with which an operator adds or retires one. */
+    readonly instances?: { readonly min: number; readonly max: number; readonly command: string };
+  };
+  /** Set for a shard whose number of instances changes. `atOnce` is then the concurrency of the most that it may have. */
+  readonly instances?: InstancePlan;
   /**
-   * Only for `BROKER_AGENT`, to keep a request in its region. For each contract type, it lists the regions that a request can be
+   * Only for system agents, to keep a request in its region. For each contract type, it lists the regions that a request can be
    * bound to. Each region is paired with an agent that is placed there, and the request follows that agent's placement.
    */
   readonly regions?: Readonly<Record<string, readonly (readonly [region: string, agent: string])[]>>;

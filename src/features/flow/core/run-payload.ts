@@ -48,6 +48,8 @@ export interface AgentPayload {
    * For a shard: replaces the message's idempotency key, so that it stays the same if the request is reassigned to another shard.
    */
   readonly requestKey?: string;
+  /** For a shard with instances: the one that runs the handler. */
+  readonly instance?: string;
   /** Set if the message has a step log to read. */
   readonly hasSteps?: true;
   /** The owner (`<agent>/<ordering key>`) of the state to read. Absent if there is no state. */

@@ -32,7 +32,7 @@ import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import { toAmount, Budgets, type Spend } from './budgets.ts';
 import { CanaryReleases } from './canary-releases.ts';
 import type { Item } from './items.ts';
-import { awaitsAllowance } from './key-limits.ts';
+import { awaitsAllowance, poolGroup } from './key-limits.ts';
 import { reportLeftovers } from './leftovers.ts';
 import type { AgentQueue } from './agent-queue.ts';
 import { isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
@@ -80,6 +80,8 @@ export class Runs {
    */
   gatedSent = 0;
   readonly #workload: Workload;
+  /** The shards with instances, by the names of their scalers. */
+  readonly #scaledShards: ReadonlyMap<string, string>;
   /** Items whose run began before the actor was loaded. The host restarts their activities, which do not call the handler. */
   readonly #startedBeforeLoad = new Set<Item>();
   /** How the previous process ended. `alone` means that it crashed while only one handler was running. */
@@ -99,6 +101,9 @@ export class Runs {
   constructor(work: Workload) {
     const { agents, budget = null } = work.options;
     this.#workload = work;
+    this.#scaledShards = new Map(
+      agents.flatMap(({ name, instances }) => (instances === undefined ? [] : [[instances.scaler, name] as const])),
+    );
     this.editions = new CanaryReleases(work.lines, work.options.partition !== undefined);
     this.budgets = new Budgets(
       agents.filter(({ name }) => !isSystemAgent(name)),
@@ -138,10 +143,12 @@ export class Runs {
     const isIsolating = this.#startSuspect(context, out);
     for (const queue of lines.values()) {
       const isPaused = this.budgets.isPaused(queue.agent.name, now, out);
-      const hasPermit = queue.agent.perKey && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
+      const { name, perKey, instances } = queue.agent;
+      const hasPermit = (perKey ?? instances) && ((key: string): boolean => keyLimits.acquire(items.get(key)!, now, out));
       if (!isIsolating)
         for (let key; (key = queue.begin(now, isPaused || this.#isHeldBack(queue), hasPermit)) !== null;)
           this.start(items.get(key)!, context, out);
+      if (instances !== undefined) keyLimits.pools.get(poolGroup(name))!.review({ context, out, isOverBudget: isPaused });
       if (!queue.breaker.isOpen && this.breakers.delete(queue.agent.name)) out.put(BREAKER_TABLE, queue.agent.name, null);
       const wakesAt = queue.wakesAt(now);
       if (wakesAt > 0) out.timer(queue.agent.name, wakesAt);
@@ -197,6 +204,7 @@ export class Runs {
     if (record.log !== undefined) payload.hasSteps = true;
     const requestKey = queue.agent.isShard === true ? shardRequestKey(work.recovery.callerKey(item), message) : undefined;
     if (requestKey !== undefined) payload.requestKey = requestKey;
+    if (record.instance !== undefined) payload.instance = record.instance;
     if (record.named === true) payload.named = true;
     if (record.restart !== undefined) payload.restart = record.restart;
     if (record.repeat !== undefined) payload.repeat = record.repeat;
@@ -416,8 +424,9 @@ export class Runs {
     const mayHaveRunOnce = queue.agent.kind === 'once' && outcome.status !== 'refused';
     // If the actor was reloaded during the run, it has lost the messages that the run sent in advance (`staged`). The outcome is
     // then usable only if the handler completed (it has `said`) and staged nothing. A run of `OUTPUT_AGENT` is never usable then,
-    // because its output is published from the message in memory.
-    const isSelfContained = value !== null && 'said' in value && value.staged === undefined && record.agent !== OUTPUT_AGENT;
+    // because its output is published from the message in memory. A scaler's message is applied from memory too.
+    const needsMessage = record.agent === OUTPUT_AGENT || this.#scaledShards.has(record.agent);
+    const isSelfContained = value !== null && 'said' in value && value.staged === undefined && !needsMessage;
     if (value !== null && ('interrupted' in value || (wasInherited && !isSelfContained))) {
       if (!mayHaveRunOnce || 'interrupted' in value) return this.#handleInterruption(item, context, out);
       queue.end(key, 'unclear', now);
@@ -639,6 +648,14 @@ export class Runs {
     work.event(item, 'waiting', { detail: on.join(', ') }, out);
   }
 
+  /** If the item is a message for the scaler of a shard's instances, applies it and returns its result. */
+  #applyScaling({ record, message }: Item, context: Context, out: ColdEffects): Json {
+    const shard = this.#scaledShards.get(record.agent);
+    if (shard === undefined) return null;
+    const turn = { context, out, isOverBudget: this.budgets.isPaused(shard, context.now, out) };
+    return this.#workload.keyLimits.pools.get(poolGroup(shard))!.apply(message!.data, turn);
+  }
+
   #findInvalid(item: Item, emitted: readonly Emitted[], { state }: Completed): string | null {
     const work = this.#workload;
     const { agent } = work.queueFor(item);
@@ -679,6 +696,7 @@ export class Runs {
     };
     if (emitted.length > emittedTypes.length) body['said_count'] = emitted.length;
     if (edition !== undefined) body['edition'] = edition;
+    if (item.record.instance !== undefined) body['instance'] = item.record.instance;
     if (item.record.usage !== undefined) body['usage'] = item.record.usage;
     if (done.steps !== undefined) body['steps'] = done.steps;
     if (done.results !== undefined) body['results'] = done.results;
@@ -686,7 +704,7 @@ export class Runs {
     if (done.leftovers !== undefined) reportLeftovers(work, item, done.leftovers, now, out);
     work.event(item, 'completed', {}, out);
     if (agent === OUTPUT_AGENT) work.publish(item.message!, out);
-    work.finish(item, { value: done.result ?? null }, context, out);
+    work.finish(item, { value: this.#applyScaling(item, context, out) ?? done.result ?? null }, context, out);
     const source = work.agentAddress(agent);
     for (const { type, data, held } of emitted) {
       const contract = work.contracts.get(type)!;

@@ -53,7 +53,8 @@ export interface MessageTransfer {
 /** The requests and grants of permits under per-key limits. See `key-limits.ts`. */
 export type PermitTransfer = { readonly is: 'permit'; readonly item: string; readonly group: string } & (
   | { readonly do: 'ask'; readonly priority: number; readonly needsRate: boolean; readonly wanted?: Amount }
-  | { readonly do: 'grant'; readonly allowance?: Amount }
+  | { readonly do: 'grant'; readonly allowance?: Amount; readonly instance?: string }
+  | { readonly do: 'retired'; readonly instance: string }
   | { readonly do: 'spend'; readonly amount: Amount }
   | { readonly do: 'start' | 'release' }
 );

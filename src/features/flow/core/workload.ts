@@ -25,14 +25,24 @@ import { Delays } from './delays.ts';
 import { EVENT_TABLE, type EventDetails, eventKey, type FlowEvent } from './events.ts';
 import type { InputOptions } from './input-options.ts';
 import { type Item, Items, PAYLOAD_TABLE } from './items.ts';
-import { KeyLimits, hashLimitKey } from './key-limits.ts';
-import { destinationPartition, readLane, placementAgent } from './layout.ts';
+import type { InstancePlan, PoolHost } from './instances.ts';
+import { hashLimitKey, INSTANCE_TABLE, KEY_TIMER, KeyLimits, poolGroup } from './key-limits.ts';
+import { destinationPartition, hashToPartition, readLane, placementAgent } from './layout.ts';
 import { reportDropped } from './leftovers.ts';
 import type { Lifecycle, Route } from './lifecycle.ts';
 import { MessageRequests } from './message-requests.ts';
 import { AgentQueue } from './agent-queue.ts';
 import { Partition, type PartitionOptions } from './partition.ts';
-import { CALL_AGENT, consumersByAgent, FLOW_ACTOR, type FlowPlan, namesUsers, offerersByType, receivedTypes } from './plan.ts';
+import {
+  CALL_AGENT,
+  consumersByAgent,
+  FLOW_ACTOR,
+  type FlowAgent,
+  type FlowPlan,
+  namesUsers,
+  offerersByType,
+  receivedTypes,
+} from './plan.ts';
 import { ColdRetained } from './cold-retained.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
@@ -152,6 +162,35 @@ export class Workload implements Lifecycle {
     this.offerers = offerersByType(agents);
     for (const agent of agents)
       for (const type of receivedTypes(agent)) this.#receivers.set(type, [...(this.#receivers.get(type) ?? []), agent.name]);
+    for (const agent of agents)
+      if (agent.instances !== undefined)
+        this.keyLimits.pools.set(poolGroup(agent.name), agent.instances.createPool(this.#poolHost(agent, agent.instances)));
+  }
+
+  #poolHost(agent: FlowAgent, { scaler, noticeType: type }: InstancePlan): PoolHost {
+    const { partition, keyLimits } = this;
+    const group = poolGroup(agent.name);
+    return {
+      isOwner: partition === undefined || hashToPartition(partition.layout, agent, agent.name) === partition.number,
+      waiting: () => keyLimits.countWaiting(group),
+      isScalerBusy: () => this.lines.get(scaler)!.size > 0,
+      notify: (data, { context, out }) => {
+        const id = this.#newInputId(context);
+        const fields = { source: this.agentAddress(scaler), time: context.now, correlation: id, causation: null, approvals: [] };
+        this.enqueueNew(scaler, { id, type, data, ...fields }, context.now, out);
+      },
+      sendRetired: (to, instance, out) =>
+        partition!.streams.send(to, { is: 'permit', do: 'retired', item: '', group, instance }, out),
+      grant: ({ context, out }) => keyLimits.grant(group, context.now, out),
+      wakeAt: (at, out) => out.timer(`${KEY_TIMER}${group}/review`, at),
+      save: (record, out) => out.put(INSTANCE_TABLE, group, record),
+    };
+  }
+
+  /** Like every input's id in a cluster, it ends with the partition that keeps its result. */
+  #newInputId(context: Context): Id {
+    const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
+    return (hex(context.now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
   }
 
   queueFor(item: Item): AgentQueue {
@@ -289,15 +328,12 @@ export class Workload implements Lifecycle {
     return item;
   }
 
-  /**
-   * Sends a new input for `ctx.start`. Like every input's id in a cluster, its id ends with the partition that keeps its result.
-   */
+  /** Sends a new input for `ctx.start`. */
   startDetached(parent: Item, request: Extract<StepRequest, { do: 'start' }>, context: Context, out: ColdEffects): void {
     const { now } = context;
     const { type, data, options } = request;
     const { agent } = parent.record;
-    const hex = (number: number, digits: number): string => number.toString(16).padStart(digits, '0');
-    const id = (hex(now, 12) + sha256Hex(context.nextId()).slice(0, 18) + hex(this.partition?.number ?? 0, 2)) as Id;
+    const id = this.#newInputId(context);
     const fields = { source: this.agentAddress(agent), time: now, correlation: id, causation: parent.id, approvals: [] };
     this.trackInput(id, now);
     out.audit({ kind: 'decision', body: { agent, message: parent.id, started: id, type } });

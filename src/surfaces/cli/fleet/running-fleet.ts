@@ -34,11 +34,11 @@ export async function withFleet(
   flags: Parsed,
   surface: Surface,
   action: (connection: FleetConnection, json: boolean, queueing: QueueingConnection | null) => Promise<ExitCode | Problem>,
+  fleet: string | undefined = flags.text('fleet') ?? undefined,
 ): Promise<ExitCode> {
   const json = wantsJson(surface, flags.on('json'));
   const home = unwrap(resolveHome(flags, surface, { create: true }));
   const given = unwrap(readClusterAddress(flags, surface));
-  const fleet = flags.text('fleet') ?? undefined;
   // The command to suggest after a usage error. Until the fleet is found, the likely remedy is to name it.
   let next = given === null ? `skein ${command} --fleet NAME` : `skein help ${command}`;
   let link: RunningFleetLink | null = null;

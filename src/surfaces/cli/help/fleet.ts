@@ -426,7 +426,8 @@ export const FLEET: Commands = {
       ['status', 'Show the shards, also those of fleets, and their health (default)'],
       ['init', 'Write a starter file with the default shards'],
       ['spawn <file> [shard...]', 'Start the shards that a file defines'],
-      ['retire <shard...>', 'Let shards finish their work and stop'],
+      ['spawn <shard>', "Add an instance of a fleet's shard"],
+      ['retire <shard...>', "Let shards, or one instance of a fleet's shard, finish and stop"],
     ],
     flags: {
       fleet: { type: 'string', value: 'NAME', help: 'Only this group of shards, or the shards of this fleet' },
@@ -436,7 +437,7 @@ export const FLEET: Commands = {
         help: 'spawn: start one shard of the file under another name, as a replica or standby',
       },
       foreground: { type: 'boolean', help: 'spawn: run the shards in this process until it is interrupted' },
-      reason: { type: 'string', value: 'TEXT', help: 'retire: reason to record in the ledger' },
+      reason: { type: 'string', value: 'TEXT', help: 'spawn, retire: reason to record in the ledger' },
       ...HOME,
       ...CLUSTER,
     },

@@ -1,5 +1,5 @@
 /** `skein shards`: shows the shards of a state directory, writes the starter file, and starts and retires shards. */
-import { writeFileSync } from 'node:fs';
+import { statSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readShards, retireShard, type ShardReading } from '../../../features/shards/inspect.ts';
 import { errorMessage } from '../../../core/kernel/errors.ts';
@@ -15,12 +15,12 @@ import { clusterSettings } from '../deployment.ts';
 import { STARTER, STARTER_FILE } from './starter.ts';
 import { fleetShardLines, shardLines } from './text.ts';
 
-/** Each subcommand, with the flags that only it accepts. */
+/** Each subcommand, with its flags. */
 const ACTIONS: Readonly<Record<string, readonly string[]>> = {
   status: ['store', 'nats'],
   init: [],
-  spawn: ['name', 'foreground'],
-  retire: ['reason'],
+  spawn: ['name', 'foreground', 'reason', 'store', 'nats'],
+  retire: ['reason', 'store', 'nats'],
 };
 const REASON_CHARS_MAX = 200;
 
@@ -30,29 +30,56 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
   const usageError = (what: string): Error => failure('usage', what, 'skein help shards');
   if (!Object.hasOwn(ACTIONS, action))
     throw usageError(`unknown shards command "${action}"${hint(action, Object.keys(ACTIONS))}`);
-  for (const [other, names] of Object.entries(ACTIONS)) {
-    const stray = names.find((name) => other !== action && (flags.on(name) || flags.text(name) !== null));
-    if (stray !== undefined) throw usageError(`--${stray} applies only to skein shards ${other}`);
-  }
+  const isGiven = (name: string): boolean => flags.on(name) || flags.text(name) !== null;
+  const stray = Object.values(ACTIONS)
+    .flat()
+    .find((name) => !ACTIONS[action]!.includes(name) && isGiven(name));
+  const owners = Object.keys(ACTIONS).filter((one) => ACTIONS[one]!.includes(stray ?? ''));
+  if (stray !== undefined) throw usageError(`--${stray} applies only to skein shards ${owners.join(', ')}`);
   const extra = action === 'status' ? words[0] : action === 'init' ? words[1] : undefined;
   if (extra !== undefined) throw usageError(`unexpected argument "${extra}" for skein shards ${action}`);
   if (action === 'init') return init(words[0] ?? STARTER_FILE, surface, json);
   if (action !== 'status' && words.length === 0)
     throw usageError(
-      `skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards' : 'the name of a shard'}`,
+      `skein shards ${action} requires ${action === 'spawn' ? 'a file that defines shards, or a shard of a fleet' : 'the name of a shard'}`,
     );
-  const cluster = action === 'status' ? clusterSettings(flags, surface) : {};
+  const reason = flags.text('reason') ?? `skein shards ${action}, by ${surface.env['USER'] ?? 'an operator'}`;
+  if (reason.length > REASON_CHARS_MAX)
+    throw failure('usage', `--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
+  const rejectFleetFlags = (...names: string[]): void => {
+    const given = names.find(isGiven);
+    if (given !== undefined) throw usageError(`--${given} applies only to a shard of a fleet, and "${words[0]}" names none`);
+  };
+  const spawnFile = async (directory: string): Promise<ExitCode> => {
+    rejectFleetFlags('store', 'nats', 'reason');
+    return (await import('./spawn.ts')).spawnShards(directory, flags, surface, json);
+  };
+  // A file takes precedence over a fleet's shard of the same name, and so does a standalone shard.
+  if (action === 'spawn' && isFile(resolve(surface.cwd, words[0]!)))
+    return spawnFile(unwrap(resolveHome(flags, surface, { create: true })));
+  const cluster = clusterSettings(flags, surface);
   const create = action === 'spawn' || cluster.store !== undefined;
   const home = unwrap(resolveHome(flags, surface, { create }));
-  if (action === 'spawn') return (await import('./spawn.ts')).spawnShards(home, flags, surface, json);
   // There are two kinds of shard. `readShards` finds the standalone ones, and `readFleetShards` those that a fleet defines. For
   // standalone shards, `--fleet` is only the name of their group.
   const reading = await readShards(home, flags.text('fleet'));
-  if (action === 'retire') return retire(home, reading.shards, flags, surface, json);
+  const retireStandalone = (): Promise<ExitCode> => {
+    rejectFleetFlags('store', 'nats');
+    return retire(home, reading.shards, reason, flags, surface);
+  };
+  if (action === 'retire' && reading.shards.some(({ name }) => name === words[0])) return retireStandalone();
   const { fleetShards, unreadable } = await readFleetShards(
     { ...locationFromFlags(flags, surface), home, create, cluster },
     flags.text('fleet'),
   );
+  if (action === 'spawn' || action === 'retire') {
+    const { matchFleetShards, scaleShard } = await import('./scale.ts');
+    const matches = matchFleetShards(fleetShards, words[0]!);
+    if (matches.length > 0) return scaleShard(action, matches, reason, flags, surface);
+    if (unreadable.length > 0)
+      throw failure('refused', `cannot read ${unreadable[0]!.path}: ${unreadable[0]!.detail}`, 'skein status');
+    return action === 'spawn' ? spawnFile(home) : retireStandalone();
+  }
   const all = { ...reading, fleetShards, unreadable: [...reading.unreadable, ...unreadable] };
   const none = [`no shards in ${clean(home)}; skein shards init writes a starter`];
   return {
@@ -63,6 +90,14 @@ export async function shardsCommand(flags: Parsed, surface: Surface): Promise<Ex
       return lines.length === 0 ? none : lines;
     },
   };
+}
+
+function isFile(path: string): boolean {
+  try {
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
 }
 
 function init(file: string, surface: Surface, json: boolean): ExitCode {
@@ -86,22 +121,17 @@ function init(file: string, surface: Surface, json: boolean): ExitCode {
 async function retire(
   home: string,
   all: readonly ShardReading[],
+  reason: string,
   flags: Parsed,
   surface: Surface,
-  json: boolean,
 ): Promise<ExitCode> {
-  const reason = flags.text('reason') ?? `skein shards retire, by ${surface.env['USER'] ?? 'an operator'}`;
+  const json = wantsJson(surface, flags.on('json'));
   const usageError = (what: string, next = 'skein shards status'): Error => failure('usage', what, next);
-  if (reason.length > REASON_CHARS_MAX) throw usageError(`--reason is longer than ${REASON_CHARS_MAX} characters`, 'shorten it');
   const chosen: ShardReading[] = [];
   for (const name of new Set(flags.words.slice(1))) {
     const [shard, other] = all.filter((each) => each.name === name);
     const names = all.map((each) => each.name);
-    if (shard === undefined)
-      throw usageError(
-        `there is no shard "${name}" in ${home}${hint(name, names)}`,
-        'skein shards status; to stop a shard of a fleet, skein halt agent:FLEET/NAME',
-      );
+    if (shard === undefined) throw usageError(`there is no shard "${name}" in ${home}${hint(name, names)}`);
     if (other !== undefined)
       throw usageError(`the fleets ${shard.fleet} and ${other.fleet} both have a shard "${name}"`, 'add --fleet NAME');
     if (shard.state === 'stopped') {

@@ -47,7 +47,19 @@ export function fleetShardLines(shards: readonly FleetShardReading[], style: Sty
     const values = [kind, labels.join(',') || '-', activeTasks, completed, failed, offers.join(', ')];
     return [{ text: clean(`${fleet}/${name}`) }, stateCell(state), ...values.map((value) => ({ text: clean(String(value)) }))];
   });
-  return rows.length === 0 ? [] : table(style, [head.map((text): Cell => ({ text, tone: 'dim' })), ...rows], [head.length - 1]);
+  if (rows.length === 0) return [];
+  const headCells = head.map((text): Cell => ({ text, tone: 'dim' }));
+  return [...table(style, [headCells, ...rows], [head.length - 1]), ...shards.flatMap((shard) => instanceLines(shard))];
+}
+
+function instanceLines({ fleet, name, instances }: FleetShardReading): string[] {
+  if (instances === undefined) return [];
+  const { min, max, active, draining, lastDecision: last } = instances;
+  const names = [...active, ...draining.map((one) => `${one} (draining)`)].join(', ') || 'none';
+  const lines = [`instances of ${fleet}/${name} (${min} to ${max}): ${names}`];
+  if (last !== null)
+    lines.push(`last decision, ${new Date(last.at).toISOString()}: ${last.action} ${last.instance}: ${last.reason}`);
+  return ['', ...lines.map((line) => `  ${clean(line)}`)];
 }
 
 function shardCells({

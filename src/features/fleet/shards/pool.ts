@@ -1,0 +1,190 @@
+/**
+ * The instances of one shard, as a deterministic part of the flow actor: which exist, which gets the next run, and when their
+ * number changes. A change that is due becomes a `check` message for the scaler (`scaler.ts`), and is decided when that message
+ * completes. A halt of the shard holds the message, and so the change.
+ */
+import type { Json, Millis } from '../../../core/kernel/index.ts';
+import type { Effects } from '../../../core/ports/index.ts';
+import type { InstancePool, PoolHost, PoolTurn } from '../../flow/core/index.ts';
+import type { InstanceRecord, PoolRecord, ScaleOutcome, ScaleRequest } from './instance-types.ts';
+import { type Advice, adviseScaling, neededInstances, type ScalingRules } from './scaling.ts';
+
+const UNANSWERED_MS = 60_000; // the pause after a check that never completed, as when a policy has denied it
+const INCIDENTS_MAX = 1_024; // bounds the record; far more than it takes to reach any `max`
+
+export class Pool implements InstancePool {
+  readonly #shard: string;
+  readonly #rules: ScalingRules;
+  readonly #host: PoolHost;
+  /** The granted permits, by instance. */
+  readonly #running = new Map<string, number>();
+  readonly #toStop: string[] = [];
+  #record: PoolRecord;
+  #isStored = false;
+  #lastChosen = '';
+  /** The reason of the current advice, and since when it has held. */
+  #trend: { readonly reason: string; readonly since: Millis } | null = null;
+  #nextCheckAt = 0;
+  #wakesAt: Millis | null = null;
+
+  constructor(shard: string, rules: ScalingRules, host: PoolHost) {
+    this.#shard = shard;
+    this.#rules = rules;
+    this.#host = host;
+    const instances = Array.from({ length: rules.min }, (_, at) => ({ name: `${shard}-${at + 1}`, partitions: [] }));
+    this.#record = { spawned: rules.min, instances, incidents: [], lastDecision: null };
+  }
+
+  load(record: Json): void {
+    this.#record = record as unknown as PoolRecord;
+    this.#isStored = true;
+  }
+
+  choose(from: number | undefined, out: Effects): string | undefined {
+    const free = this.#leastLoaded().filter((one) => this.#runsOn(one) < this.#rules.concurrency);
+    // Among equals, take turns, so that a retry tries another instance.
+    const previous = this.#record.instances.findIndex(({ name }) => name === this.#lastChosen);
+    const chosen = free.find((one) => this.#record.instances.indexOf(one) > previous) ?? free.at(0);
+    this.#lastChosen = chosen?.name ?? this.#lastChosen;
+    if (chosen !== undefined && from !== undefined && !chosen.partitions.includes(from))
+      this.#save({ instances: this.#with(chosen, { partitions: [...chosen.partitions, from] }) }, out);
+    return chosen?.name;
+  }
+
+  count(instance: string, by: number): void {
+    const count = (this.#running.get(instance) ?? 0) + by;
+    if (count === 0) this.#running.delete(instance);
+    else this.#running.set(instance, count);
+  }
+
+  retired(instance: string): void {
+    this.#toStop.push(instance);
+  }
+
+  review(turn: PoolTurn): void {
+    if (this.#host.isOwner) {
+      if (!this.#isStored) this.#save({}, turn.out);
+      this.#removeDrained(turn.out);
+      this.#scheduleCheck(turn);
+    }
+    for (const instance of this.#toStop.splice(0)) this.#host.notify({ do: 'stop', instance }, turn);
+  }
+
+  apply(data: Json, turn: PoolTurn): Json {
+    const request = data as ScaleRequest;
+    if (request.do === 'start' || request.do === 'stop') return null;
+    let outcome: ScaleOutcome | null = null;
+    if (request.do === 'spawn' || request.do === 'retire') outcome = this.#command(request.do, request.reason, turn);
+    else if (request.do === 'incident') this.#trackIncident(request.incident, request.isOpen, turn);
+    else this.#nextCheckAt = 0;
+    for (let due = this.#due(turn); due !== null && due.at <= turn.context.now; due = this.#due(turn))
+      this.#change(due.action, due.reason, turn);
+    return outcome;
+  }
+
+  #scheduleCheck(turn: PoolTurn): void {
+    const { now } = turn.context;
+    const due = this.#due(turn);
+    let at = due === null || this.#host.isScalerBusy() ? null : Math.max(due.at, this.#nextCheckAt);
+    if (at !== null && at <= now) {
+      this.#nextCheckAt = now + UNANSWERED_MS;
+      this.#host.notify({ do: 'check' }, turn);
+      at = null;
+    }
+    if (at !== this.#wakesAt) this.#host.wakeAt((this.#wakesAt = at), turn.out);
+  }
+
+  /** The current advice, with the time at which it is due. */
+  #due({ context: { now }, isOverBudget }: PoolTurn): (Advice & { readonly at: Millis }) | null {
+    const { instances, incidents } = this.#record;
+    const active = this.#active().length;
+    const advice = adviseScaling(this.#rules, {
+      active,
+      draining: instances.length - active,
+      openIncidents: incidents.length,
+      running: instances.reduce((sum, one) => sum + this.#runsOn(one), 0),
+      waiting: this.#host.waiting(),
+      isOverBudget,
+    });
+    if (advice?.reason !== this.#trend?.reason) this.#trend = advice && { reason: advice.reason, since: now };
+    return advice && { ...advice, at: this.#trend!.since + advice.afterMs };
+  }
+
+  #command(action: Advice['action'], reason: string, turn: PoolTurn): ScaleOutcome {
+    const refusal = action === 'spawn' ? this.#whyNoSpawn(turn) : this.#whyNoRetirement();
+    return refusal === null ? { instance: this.#change(action, reason, turn), instances: this.#active().length } : { refusal };
+  }
+
+  #whyNoSpawn({ isOverBudget }: PoolTurn): string | null {
+    const [{ length }, { max }] = [this.#record.instances, this.#rules];
+    if (isOverBudget) return 'its budget or that of its fleet is exhausted';
+    if (length < max) return null;
+    return `it has its maximum of ${max}${length > this.#active().length ? ', with those that still drain' : ''}`;
+  }
+
+  #whyNoRetirement(): string | null {
+    const needed = neededInstances(this.#rules, this.#record.incidents.length);
+    if (this.#active().length > needed) return null;
+    return needed > this.#rules.min ? `it needs ${needed} for its open incidents` : `it has its minimum of ${needed}`;
+  }
+
+  #trackIncident(incident: string, isOpen: boolean, turn: PoolTurn): void {
+    const { incidents } = this.#record;
+    if (incidents.includes(incident) === isOpen || (isOpen && incidents.length >= INCIDENTS_MAX)) return;
+    this.#save({ incidents: isOpen ? [...incidents, incident] : incidents.filter((one) => one !== incident) }, turn.out);
+    if (!isOpen && this.#host.waiting() === 0 && this.#whyNoRetirement() === null)
+      this.#change('retire', 'an incident was resolved', turn);
+  }
+
+  /** Adds an instance, or lets the least loaded one drain. Returns its name. Names are never reused. */
+  #change(action: Advice['action'], reason: string, turn: PoolTurn): string {
+    const { instances, spawned } = this.#record;
+    const retiring = action === 'retire' ? this.#leastLoaded().at(-1)! : null;
+    const name = retiring?.name ?? `${this.#shard}-${spawned + 1}`;
+    const change =
+      retiring === null
+        ? { instances: [...instances, { name, partitions: [] }], spawned: spawned + 1 }
+        : { instances: this.#with(retiring, { isDraining: true }) };
+    this.#save({ ...change, lastDecision: { action, instance: name, reason, at: turn.context.now } }, turn.out);
+    const body = { agent: this.#shard, scale: action, instance: name, instances: this.#active().length, why: reason };
+    turn.out.audit({ kind: 'decision', body });
+    this.#trend = null;
+    if (retiring === null) {
+      this.#host.notify({ do: 'start', instance: name }, turn);
+      this.#host.grant(turn);
+    }
+    return name;
+  }
+
+  #removeDrained(out: Effects): void {
+    for (const drained of this.#record.instances.filter((one) => one.isDraining === true && this.#runsOn(one) === 0)) {
+      this.#save({ instances: this.#record.instances.filter((one) => one !== drained) }, out);
+      this.retired(drained.name);
+      for (const partition of drained.partitions) this.#host.sendRetired(partition, drained.name, out);
+    }
+  }
+
+  #active(): InstanceRecord[] {
+    return this.#record.instances.filter(({ isDraining }) => isDraining !== true);
+  }
+
+  #leastLoaded(): InstanceRecord[] {
+    const active = this.#active();
+    const least = Math.min(...active.map((one) => this.#runsOn(one)));
+    return active.filter((one) => this.#runsOn(one) === least);
+  }
+
+  #runsOn({ name }: InstanceRecord): number {
+    return this.#running.get(name) ?? 0;
+  }
+
+  #with(instance: InstanceRecord, change: Partial<InstanceRecord>): InstanceRecord[] {
+    return this.#record.instances.map((one) => (one === instance ? { ...one, ...change } : one));
+  }
+
+  #save(change: Partial<PoolRecord>, out: Effects): void {
+    this.#record = { ...this.#record, ...change };
+    this.#isStored = true;
+    this.#host.save(this.#record as unknown as Json, out);
+  }
+}
