@@ -2,8 +2,18 @@
 
 // # Remote members
 export { connectMember } from './features/fleet/remote/connect.ts';
-export type { ConnectMemberOptions, MemberContract, MemberPayload, MemberResult } from './features/fleet/remote/types.ts';
+export type {
+  ConnectedMember,
+  ConnectMemberOptions,
+  MemberContract,
+  MemberPayload,
+  MemberResult,
+} from './features/fleet/remote/types.ts';
 export type { AnswerContext, JoinedMesh } from './features/fleet/mesh/join-types.ts';
 export type { ActionContext } from './features/flow/index.ts';
+
+// # Keys
+export type { KeyStorage } from './features/fleet/keys/key-storage.ts';
+export { openResponseSigner, type RequestHeaders, type ResponseSigner } from './features/fleet/keys/response-signer.ts';
 
 export * from './errors.ts';

@@ -14,7 +14,7 @@ export {
 } from './open.ts';
 export { type Handler, anAgent } from './agent.ts';
 export type { FlowServices, RunIo } from './run-services.ts';
-export { anAction, someLabels } from './member-rules.ts';
+export { anAction, Ask, Broadcast, Delegate, someLabels } from './member-rules.ts';
 export type {
   AgentContext,
   AgentRuntime,

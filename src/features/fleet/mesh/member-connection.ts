@@ -10,14 +10,17 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
-import { InvalidDataError, type Json, errorMessage } from '../../../core/kernel/index.ts';
+import { InvalidDataError, type Json, errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Frame, SectorToHost } from '../../mesh/core/index.ts';
+import { SignedConnection } from '../keys/signed-connection.ts';
+import { SignatureError } from '../keys/verify.ts';
 import { truncateReason } from './action-runner.ts';
-import type { AnsweredCall } from './answerers.ts';
+import type { AnsweredCall, CallOptions } from './answerers.ts';
 import type { MemberTask } from './guard.ts';
 import { LineHost } from './line-host.ts';
 import { LINE_BYTES_MAX, readLines, writeLine } from './lines.ts';
-import { type AskLine, type ClientLine, type NodeLine, parseClientLine, type SpendLine } from './member-lines.ts';
+import { type AskLine, type ClientLine, type NodeLine, parseClientLine, reservedAmong, type SpendLine } from './member-lines.ts';
+import { MembershipQueue } from './membership-queue.ts';
 import type { RemoteMembers } from './remote-members.ts';
 import { RemoteSession } from './remote-session.ts';
 import type { HostLink, Sector } from './sector.ts';
@@ -33,6 +36,7 @@ interface OpenCall {
   readonly id: string;
   readonly member: string;
   readonly answered: AnsweredCall[] | undefined;
+  readonly statements: CallOptions['statements'];
   resolve(value: unknown): void;
   reject(error: Error): void;
 }
@@ -55,26 +59,42 @@ export class MemberConnection {
   #remote: RemoteSession | null = null;
   /** For a remote client: cancels the open calls that a halt or a policy forbids. */
   #callWatch: VetoWatch | null = null;
+  readonly #signing: SignedConnection;
+  readonly #membership = new MembershipQueue((error) => this.#fail(error));
+  #isFirstLine = true;
   #isClosed = false;
 
   constructor(socket: Socket, sector: Sector, remoteMembers: RemoteMembers) {
     this.#remoteMembers = remoteMembers;
     this.#socket = socket;
     this.#sector = sector;
+    this.#signing = new SignedConnection(sector.keys, {
+      send: (line) => this.#send(line),
+      end: (code, message) => this.#end(code, message),
+      isOpenCall: (call) => this.#calls.has(call),
+      answer: (call, value, statement) => {
+        this.#calls.get(call)?.statements.add(statement);
+        this.#settleCall(call, value, undefined);
+      },
+      commit: (run, member, at) => this.#lines?.report({ type: 'committed', run, member, at }),
+    });
     socket.once('close', () => this.#handleClose());
     readLines(socket, (text) => {
       if (this.#isClosed) return;
       if (text === null) return this.#refuseLine('line-too-long', `a line must be at most ${LINE_BYTES_MAX} bytes`);
       try {
-        this.#receive(parseClientLine(text));
+        const line = parseClientLine(text);
+        if (line.type === 'key' || line.type === 'join' || line.type === 'leave')
+          this.#membership.add({ isJoin: line.type === 'join', chars: text.length, run: () => this.#receive(line) });
+        else void this.#receive(line);
       } catch (error) {
-        this.#refuseLine('invalid-line', errorMessage(error));
+        this.#fail(error);
       }
     });
   }
 
   /** Calls a member for a gather. The calls of one gather that are made in the same tick are sent as one line. */
-  ask(member: string, { id, type, payload }: MemberTask, signal: AbortSignal, answered?: AnsweredCall[]): Promise<unknown> {
+  ask(member: string, { id, type, payload }: MemberTask, { signal, calls: answered, statements }: CallOptions): Promise<unknown> {
     if (this.#isClosed) return Promise.reject(new Error('its process has left the mesh'));
     const call = ++this.#lastCall;
     if (this.#batch?.id !== id) {
@@ -88,13 +108,13 @@ export class MemberConnection {
       });
       queueMicrotask(() => {
         this.#batch = null;
-        this.#send(batch);
+        this.#send({ ...batch, ...this.#signing.signAsk(batch) });
         this.#watchCalls(batch);
       });
     }
     this.#batch.calls.push({ call, member });
     return new Promise((resolve, reject) => {
-      this.#calls.set(call, { id, member, answered, resolve, reject });
+      this.#calls.set(call, { id, member, answered, statements, resolve, reject });
       signal.addEventListener('abort', () => {
         if (this.#calls.delete(call)) queueMicrotask(() => this.#send({ type: 'cancel', call }));
         reject(signal.reason);
@@ -140,34 +160,53 @@ export class MemberConnection {
     );
   }
 
-  #receive(line: ClientLine): void {
+  /** Returns a promise only for a `key` or `join` line that has to wait for the key registry. */
+  #receive(line: ClientLine): void | Promise<void> {
+    if (this.#isClosed) return;
+    const isFirst = this.#isFirstLine;
+    this.#isFirstLine &&= line.type === 'spend' || line.type === 'answer';
     if (this.#remote !== null) return this.#remote.receive(line);
-    const isFirst = this.#lines === null && this.#frames === null;
     if (line.type === 'admit' && isFirst) return this.#admit(line.token);
     if (line.type === 'hello' && isFirst) return this.#welcome(line.host);
-    this.#apply(line);
+    if (line.type !== 'join' || this.#frames !== null) return this.#apply(line);
+    return this.#admitNames(line.members, (members) => void this.#apply({ ...line, members }));
+  }
+
+  /** Calls `join` with those of the names that the connection's key, or its lack of one, allows. */
+  #admitNames(names: readonly string[], join: (names: readonly string[]) => void): void | Promise<void> {
+    const proceed = (allowed: readonly string[]): void => (this.#isClosed || allowed.length === 0 ? undefined : join(allowed));
+    const admitted = this.#signing.admit(names, reservedAmong(names, this.#sector.agents));
+    return admitted instanceof Promise ? admitted.then(proceed) : proceed(admitted);
   }
 
   #admit(token: string): void {
     this.#remote = new RemoteSession(token, this.#sector, this.#remoteMembers, {
       send: (line) => this.#send(line),
       apply: (line) => this.#apply(line),
+      onAdmitted: ({ issuedAt }) => void (this.#signing.issuedAt = issuedAt),
+      admitNames: (names, join) => this.#admitNames(names, join),
       end: (code, message) => this.#end(code, message),
     });
   }
 
-  #apply(line: ClientLine): void {
+  #apply(line: ClientLine): void | Promise<void> {
+    if (line.type === 'committed') this.#signing.refuseUnsigned('a commit');
+    if (line.type === 'answer' && line.error === undefined) this.#signing.refuseUnsigned('an answer');
     if (line.type === 'spend') return this.#spend(line);
     if (line.type === 'answer') return this.#settleCall(line.call, line.value ?? null, line.error);
     if (line.type === 'frame' && this.#frames !== null) return this.#frames.link.send(line.frame);
     if (line.type === 'hello' || line.type === 'frame' || line.type === 'admit' || line.type === 'ping' || this.#frames !== null)
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
+    if (line.type === 'identify') return this.#signing.challenge();
+    if (line.type === 'key') return this.#signing.identify(line);
+    if (line.type === 'signed') return this.#signing.receive(line);
     this.#lines ??= new LineHost(
       this.#sector,
       this.id,
       (sent) => this.#send(sent),
       (reason) => this.#end('invalid-line', reason),
       this.#remote,
+      this.#signing,
     );
     if (line.type === 'join') this.#lines.join(line);
     else if (line.type === 'leave') this.#lines.leave(line.members);
@@ -204,7 +243,10 @@ export class MemberConnection {
       this.#send({ type: 'frame', frame });
     };
     this.id = host;
-    this.#frames = { watch, link: this.#sector.attach({ receive, dropped: (reason) => this.#end('invalid-line', reason) }) };
+    this.#frames = {
+      watch,
+      link: this.#sector.attach({ receive, dropped: (reason) => this.#end('invalid-line', reason), holder: this.#signing }),
+    };
     this.#send({ type: 'welcome', labels, reserved: agents });
   }
 
@@ -212,6 +254,14 @@ export class MemberConnection {
     if (this.#socket.writableLength <= UNREAD_BYTES_MAX) return writeLine(this.#socket, line);
     if (!this.#socket.destroyed) this.#sector.warn('a process of the mesh was disconnected, because it does not read its socket');
     this.#socket.destroy();
+  }
+
+  /** Handles what a line has thrown. */
+  #fail(error: unknown): void {
+    const message = errorMessage(error);
+    if (error instanceof SignatureError) return this.#end('bad-signature', truncateReason(message));
+    if (!(error instanceof SkeinError) || error.code.startsWith('invalid-')) return this.#refuseLine('invalid-line', message);
+    this.#end(error.code.startsWith('key-') || error.code === 'overloaded' ? error.code : 'unavailable', message);
   }
 
   #refuseLine(code: string, message: string): void {

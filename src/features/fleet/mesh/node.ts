@@ -24,6 +24,9 @@ import type { Telemetry } from '../../../core/ports/index.ts';
 import type * as protocol from '../../mesh/core/index.ts';
 import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
+import type { KeyRegistry } from '../keys/registry.ts';
+import { SectorKeys } from '../keys/sector-keys.ts';
+import type { MeshAccounts } from './accounts.ts';
 import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
 import type { Answerers } from './answerers.ts';
@@ -36,7 +39,6 @@ import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import { type CheckMemberToken, RemoteMembers } from './remote-members.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
-import type { MemberReplies } from './sector-report.ts';
 import { redactReason, storeWithoutReasons } from './stored-reasons.ts';
 import type { ActResult, MeshMember } from './types.ts';
 
@@ -50,8 +52,6 @@ export interface MeshNodeOptions {
   readonly clock?: MeshClock | undefined;
   readonly telemetry: Telemetry;
   readonly checkMemberToken: CheckMemberToken;
-  /** Receives the outcomes of this node's members in an action, to be signed and stored. */
-  readonly attest?: (replied: MemberReplies) => void;
 }
 
 type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health' | 'claimedBy'>>;
@@ -68,7 +68,8 @@ export class MeshNode implements Sector {
   readonly labels: Sector['labels'];
   readonly agents: readonly string[];
   readonly warn: Sector['warn'];
-  readonly spending: Sector['spending'];
+  readonly spending: MeshAccounts;
+  readonly keys: SectorKeys;
   readonly #options: MeshNodeOptions;
   readonly #coordinator: Coordinator;
   readonly #driver: Driver<protocol.CoordinatorInput, protocol.CoordinatorEffect>;
@@ -85,7 +86,7 @@ export class MeshNode implements Sector {
   #lastId = 0;
   #closedError: ClosedError | null = null;
 
-  constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: Sector['spending']) {
+  constructor(options: MeshNodeOptions, warn: Sector['warn'], spending: MeshAccounts, registry: KeyRegistry) {
     const { definition, home, link } = options;
     this.#options = options;
     this.warn = warn;
@@ -103,8 +104,18 @@ export class MeshNode implements Sector {
       node: link?.node ?? 'local',
       hasRoot: link !== undefined,
       redactReason,
+      screen: (host, name) => this.keys.screen(this.#hosts.get(host)?.holder, name),
     });
     this.#driver = new Driver(this.#coordinator, this.clock, (effect) => this.#perform(effect));
+    this.keys = new SectorKeys(registry, {
+      fleet: definition.name,
+      accounts: spending,
+      warn,
+      handle: (input) => this.#driver.handle(input),
+      hasRun: (run) => this.#coordinator.hasRun(run),
+      holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
+      findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
+    });
   }
 
   /** Resolves once the acting agents of this node are members. */
@@ -184,6 +195,11 @@ export class MeshNode implements Sector {
     return this.isOpen(id) || Object.values(await (await this.#store()).store(id, {})).some((part) => part !== undefined);
   }
 
+  /** Writes the given parts of an operation that are not stored yet, and resolves with all its stored parts. */
+  async storeParts(id: string, records: protocol.OperationRecords): Promise<protocol.OperationRecords> {
+    return (await this.#store()).store(id, records);
+  }
+
   cancel(id: string): void {
     const open = this.#acts.get(id);
     if (open !== undefined) open.isCancelled = true;
@@ -202,7 +218,13 @@ export class MeshNode implements Sector {
     const { definition, link } = this.#options;
     const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
     const others = (await this.#survey({})).members.map((info) => publicMember(info, link !== undefined));
-    return [...handling, ...others].toSorted(byName);
+    await this.keys.registry.refresh().catch(() => {}); // the members can be listed during an outage of the database
+    const { state } = this.keys.registry;
+    const withKey = (member: MeshMember): MeshMember => {
+      const key = state.names.get(member.name)?.key;
+      return key === undefined || state.ended.has(key) ? member : { ...member, key };
+    };
+    return [...handling, ...others].map(withKey).toSorted(byName);
   }
 
   /** Heals or quarantines members. Resolves with the names of those whose state has changed. */
@@ -215,11 +237,24 @@ export class MeshNode implements Sector {
         `the ${how} is in force, but ${failed.name} could not store it and keeps trying: ${failed.storeError}`,
       );
     // `absent` lists quarantined members that are not connected at the moment.
-    return [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)].toSorted();
+    const changed = [...members.map(({ name }) => name), ...sectors.flatMap(({ absent = [] }) => absent)];
+    // A member with a key may move to another node, so its quarantine is also kept in the key registry.
+    const { registry } = this.keys;
+    if (how === 'quarantine') await registry.quarantine(changed, 'an operator quarantined it');
+    const shared = new Set(how === 'heal' ? await registry.heal(names && [...names, ...changed]) : []);
+    return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
   async status(): Promise<protocol.MeshHealth> {
-    const { members, sectors = [] } = await this.#survey({}, { health: true });
+    const { members, sectors: reported = [] } = await this.#survey({}, { health: true });
+    // A quarantine in the key registry belongs to no sector, so the members that are not connected are listed under this one.
+    const shared = this.keys.registry.quarantined();
+    const connected = new Set(shared.length === 0 ? [] : await this.keys.findConnected(shared));
+    const sectors = reported.map((sector) =>
+      sector.name === `sector/${this.#options.link?.node ?? 'local'}` && shared.length > 0
+        ? { ...sector, absent: [...new Set([...(sector.absent ?? []), ...shared.filter((name) => !connected.has(name))])] }
+        : sector,
+    );
     const conflicts = members
       .flatMap(({ conflict }) => conflict ?? [])
       .toSorted((a, b) => b.priority - a.priority || a.at - b.at);
@@ -231,6 +266,9 @@ export class MeshNode implements Sector {
    * `record` tells the coordinator which calls succeeded or failed.
    */
   readonly answerers: Answerers = {
+    judge: async (type, answers) => {
+      for (const [name, isValid] of answers) this.keys.judge(name, type, isValid);
+    },
     record: (calls) => this.#driver.handle({ type: 'answered', calls }),
     list: async (type, selector) => {
       const connections = new Map([...this.#connections].map((one) => [one.id, one]));
@@ -245,14 +283,14 @@ export class MeshNode implements Sector {
         })
         .toSorted(byName);
     },
-    call: async (member, type, payload, { id, signal, calls }) => {
+    call: async (member, type, payload, options) => {
       const connection = this.#connectionByMember.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');
-      const task = { id, type, payload };
+      const task = { id: options.id, type, payload };
       const veto = this.#vetoInThisTick(task)(member.name);
       if (veto !== null) throw new Error(veto);
-      signal.throwIfAborted();
-      return connection.ask(member.name, task, signal, calls);
+      options.signal.throwIfAborted();
+      return connection.ask(member.name, task, options);
     },
   };
 
@@ -313,9 +351,16 @@ export class MeshNode implements Sector {
       case 'claimed':
         return this.#remoteMembers.disconnect(effect.names);
       case 'quarantined':
+        if (effect.conflict !== undefined) this.keys.shareConflict(effect.name, effect.conflict);
         return this.warn(`the member ${effect.name} is quarantined until it is healed: ${effect.reason}`);
       case 'concluded':
-        return this.#options.attest?.({ id: effect.id, type: effect.action, kind: 'outcome', replies: effect.outcomes });
+        return this.spending.attest({
+          id: effect.id,
+          type: effect.action,
+          kind: 'outcome',
+          replies: effect.outcomes,
+          statements: this.keys.takeCommits(effect.id),
+        });
       case 'tripped':
         return this.warn(`repeated faults opened the circuit breaker of ${effect.names.join(', ')}: see skein mesh status`);
       case 'store-sector':

@@ -17,6 +17,7 @@ import {
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { type MeshRequest, meshFromTransport } from './api.ts';
+import type { DelegateRequest, Delegations } from './delegations.ts';
 import { FleetGathers, type FleetGathersOptions } from './gather.ts';
 import type { GatherWireRequest } from './gather-wire.ts';
 import { writeLine } from './lines.ts';
@@ -24,16 +25,19 @@ import type { MeshNode, MeshNodeOptions } from './node.ts';
 import { listenForMembers } from './socket.ts';
 import type { FleetMesh } from './types.ts';
 import { unlessAborted } from '../client/abort.ts';
-import { operationCaller } from '../names.ts';
+import { operationCaller, TASK_PREFIX } from '../names.ts';
 import type { ServedTokens } from '../users/methods.ts';
 import type { MemberTokenCheck } from '../users/token-types.ts';
 import type { MeshAccounts } from './accounts.ts';
+import type { KeyRegistry, RegistryCluster } from '../keys/registry.ts';
+import type { ExternalResult } from '../keys/signed-results.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'>, Pick<FleetGathersOptions, 'cluster'> {
+export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'> {
+  readonly cluster?: (FleetGathersOptions['cluster'] & RegistryCluster) | undefined;
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
@@ -47,6 +51,8 @@ export class MeshService implements HandlerMesh {
   readonly #admitting = new Map<string, AbortController>();
   #node: Promise<MeshNode> | null = null;
   #accounts: Promise<MeshAccounts> | null = null;
+  #registry: Promise<KeyRegistry> | null = null;
+  #delegations: Promise<Delegations> | null = null;
   #stopListening: (() => void) | null = null;
   #answerToken: ServedTokens | null = null;
   #isDraining = false;
@@ -59,8 +65,10 @@ export class MeshService implements HandlerMesh {
       flow: options.calls,
       cluster: options.cluster,
       accounts: () => this.#openAccounts(),
+      createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
       health: async () => (await this.#ensureStarted()).status(),
       joined: {
+        judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
         list: async (...args) => (await this.#node)?.answerers.list(...args) ?? [],
         call: async (...args) => (await this.#ensureStarted()).answerers.call(...args),
@@ -95,8 +103,14 @@ export class MeshService implements HandlerMesh {
   }
 
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
-  async answer(incoming: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
+  async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
+    if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
+    if (incoming.do === 'revoke') {
+      const revoked = await (await this.#openRegistry()).revoke(incoming.targets);
+      await (await this.#openAccounts()).written();
+      return revoked;
+    }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
     if (incoming.do === 'members') return node.members();
     if (incoming.do === 'status') return node.status();
@@ -106,13 +120,15 @@ export class MeshService implements HandlerMesh {
       return node.cancel(incoming.id);
     }
     if (incoming.do === 'begun') return node.hasBegun(incoming.id);
-    const { request, local, trace } = incoming;
+    const { request, local, trace, from } = incoming;
     const { id, action } = request;
     // The id of a handler's operation encodes that handler, so no other caller may use such an id.
     if (!isHandler && operationCaller(id) !== null)
       throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a handler`);
+    if (id.startsWith(TASK_PREFIX)) throw new InvalidOptionError(`act: the idempotency key ${id} is reserved for a task`);
     if (!isHandler && this.#options.definition.hasBudget && !node.isOpen(id)) await this.#admit(node, accounts, id, action);
     if (this.#isDraining && !node.isOpen(request.id)) throw new ClosedError('the fleet is closing and starts no more actions');
+    if (from !== undefined && !node.isOpen(id)) void accounts.record({ operation: id, part: 'asked', action, from }, id);
     return accounts.observeAct(
       id,
       action,
@@ -127,8 +143,10 @@ export class MeshService implements HandlerMesh {
     if (kind === 'gather') return this.#gathers.run(operation, signal);
     // Forward a `cancel` request only if the handler was cancelled. If the handler was only interrupted, as by a shutdown, the
     // action continues and the handler's next run gets its result.
-    const send = async (request: MeshRequest): Promise<unknown> =>
-      request.do === 'cancel' && !(signal.reason instanceof CancelledError) ? null : this.answer(request, true);
+    const send = async (request: MeshRequest | DelegateRequest): Promise<unknown> =>
+      request.op === 'mesh' && request.do === 'cancel' && !(signal.reason instanceof CancelledError)
+        ? null
+        : this.answer(request, true);
     const mesh = meshFromTransport(send, this.#gathers.gather, async () => (await this.#openAccounts()).findExhausted(id));
     const options = { ...(operation.options as object), idempotencyKey: id, signal };
     return unlessAborted<unknown>(mesh[`${kind}ByType`](type, data, options), signal);
@@ -139,6 +157,15 @@ export class MeshService implements HandlerMesh {
     if (kind === 'gather') return this.#gathers.abort(operation);
     const node = await this.#ensureStarted();
     for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
+  }
+
+  async acceptResult(result: ExternalResult): Promise<void> {
+    const [{ acceptResult }, registry, accounts] = await Promise.all([
+      import('../keys/signed-results.ts'),
+      this.#openRegistry(),
+      this.#openAccounts(),
+    ]);
+    return acceptResult(registry, accounts, this.#options.cluster?.name, result);
   }
 
   /** Starts no more operations, and waits for those that were started here. */
@@ -162,6 +189,7 @@ export class MeshService implements HandlerMesh {
       const node = await this.#node?.catch(() => null);
       await waitAtMost(ABORT_MS, (await node?.close())?.aborted);
       await (await this.#accounts)?.written();
+      await (await this.#registry?.catch(() => null))?.close();
     })());
   }
 
@@ -185,6 +213,30 @@ export class MeshService implements HandlerMesh {
     return (this.#accounts ??= import('./accounts.ts').then(
       ({ MeshAccounts }) => new MeshAccounts(definition, calls, this.#warn, this.#options),
     ));
+  }
+
+  #openDelegations(): Promise<Delegations> {
+    return (this.#delegations ??= import('./delegations.ts').then(
+      ({ Delegations }) =>
+        new Delegations({
+          gathers: this.#gathers,
+          store: async (id, records) => (await this.#ensureStarted()).storeParts(id, records),
+          cluster: this.#options.cluster,
+          warn: this.#warn,
+        }),
+    ));
+  }
+
+  #openRegistry(): Promise<KeyRegistry> {
+    const open = async (): Promise<KeyRegistry> => {
+      const [{ KeyRegistry }, accounts] = await Promise.all([import('../keys/registry.ts'), this.#openAccounts()]);
+      if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+      return KeyRegistry.open({ ...this.#options, record: accounts.record.bind(accounts) });
+    };
+    return (this.#registry ??= open().catch((error: unknown) => {
+      this.#registry = null;
+      throw error;
+    }));
   }
 
   readonly #warn = (detail: string): void => {
@@ -211,8 +263,8 @@ export class MeshService implements HandlerMesh {
     // Only a connection calls this, and `open` has set `#answerToken` before it accepts any.
     const checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
       (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
-    const options = { ...this.#options, attest: accounts.attest.bind(accounts), checkMemberToken };
-    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts);
+    const options = { ...this.#options, checkMemberToken };
+    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts, await this.#openRegistry());
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();

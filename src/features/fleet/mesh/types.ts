@@ -2,6 +2,7 @@
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { MeshHealth } from '../../mesh/core/index.ts';
 import type { GatherMethod } from './gather-method.ts';
+import type { MeshTextMethods } from './verb-types.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult } from '../../flow/mesh-types.ts';
 
 export type {
@@ -17,7 +18,7 @@ export type {
 } from '../../flow/mesh-types.ts';
 
 /** The members of a fleet: its agents, and the processes that have joined it. */
-export interface FleetMesh {
+export interface FleetMesh extends MeshTextMethods {
   /**
    * Asks every member that handles the contract to prepare the action. If a quorum is prepared, those members commit it at a
    * common time. Resolves once the outcome is stored, even if the decision was to abort. Commit is not atomic across members:
@@ -51,8 +52,25 @@ export interface FleetMesh {
    * quarantined.
    */
   quarantine(members: readonly string[]): Promise<readonly string[]>;
+  /**
+   * Revokes the keys of these members or external agents, or these public keys, for good. Every member of such a key is
+   * disconnected, and needs a new key and a new token.
+   *
+   * @throws SkeinError with the code `not-found` if a name has no key. Nothing is revoked then.
+   */
+  revoke(targets: readonly string[]): Promise<readonly RevokedKey[]>;
   /** The operating mode of the mesh, the health of each sector, and the unresolved conflicts that members have reported. */
   status(): Promise<MeshHealth>;
+}
+
+/** A key that `FleetMesh.revoke` has revoked, now or earlier. */
+export interface RevokedKey {
+  /** The public key, in base 64. */
+  readonly key: string;
+  /** The names that it was registered for. */
+  readonly members: readonly string[];
+  /** In milliseconds since the epoch. */
+  readonly revokedAt: number;
 }
 
 /** A member as `FleetMesh.members` lists it. A measurement is null until there is one. */
@@ -68,6 +86,8 @@ export interface MeshMember {
   readonly node: string | null;
   /** A quarantined member takes part in no new action or gather until `heal` releases it. */
   readonly state: 'up' | 'quarantined';
+  /** The public key that it signs with, in base 64. Absent if it has none. */
+  readonly key?: string;
   /** Why it is quarantined. */
   readonly reason?: string;
   /**

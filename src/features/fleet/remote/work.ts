@@ -5,6 +5,7 @@ import { CancelledError, errorMessage, PayloadTooLargeError, SkeinError } from '
 import { checkArgument, is } from '../../../core/kernel/options.ts';
 import type { ActionContext } from '../../flow/actions.ts';
 import type { ConflictType } from '../../mesh/core/index.ts';
+import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/join-types.ts';
 import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
 import type { Lease } from './lease.ts';
@@ -20,6 +21,7 @@ const CONFLICT_TYPES = ['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PA
 export interface MemberState {
   readonly options: ConnectMemberOptions;
   readonly spending: SpendOutbox;
+  readonly key: MemberKey;
   /** For the latest operations in which a member has committed: the run in which it did, by the operation's id. */
   readonly committed: Map<string, string>;
   /** Tells the user of an error. It does not throw. */
