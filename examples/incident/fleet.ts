@@ -76,6 +76,8 @@ function ask(child: ChildProcess, path: string): Promise<ServiceState> {
       child.off('exit', fail);
       resolve(JSON.parse(text) as ServiceState);
     });
-    child.send(path, (error) => error && fail());
+    child.send(path, (error) => {
+      if (error !== null) fail();
+    });
   });
 }

@@ -12,7 +12,7 @@ export interface InstanceOptions<R = unknown> {
   readonly retireAfterMs?: number;
   /**
    * Opens the instance's resource, such as a connection, in each process that runs its handlers. Call `lost` if the resource
-   * breaks: it is then stopped, and the next run opens a new one.
+   * breaks: it is then stopped, and the next run opens a new one. It may take the shard's `timeoutMs`, up to ten minutes.
    */
   readonly start?: (instance: { readonly name: string; readonly lost: () => void }) => R | PromiseLike<R>;
   /** Releases the resource, once the instance has drained or the fleet closes. An error becomes a process warning. */

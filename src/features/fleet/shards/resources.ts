@@ -4,6 +4,8 @@ import type { Agent, AgentRuntime, FlowServices, RunIo } from '../../flow/index.
 import type { AgentPayload, RunOutcome } from '../../flow/core/index.ts';
 import type { InstanceOptions, ShardInstance } from './instance-types.ts';
 
+const START_MS_MAX = 600_000; // also without a time limit, because closing waits for a start
+
 export type Run = (payload: AgentPayload, io: RunIo, flow?: FlowServices) => Promise<RunOutcome>;
 
 /** Sets `ctx.instance`. An outer wrapper overrides an inner one. */
@@ -34,7 +36,7 @@ export class Resources {
 
   constructor(hooks: Pick<InstanceOptions, 'start' | 'stop'>, timeoutMs: number) {
     this.#hooks = hooks;
-    this.#timeoutMs = timeoutMs;
+    this.#timeoutMs = Math.min(timeoutMs, START_MS_MAX);
   }
 
   /** Returns the instance's resource, and starts it if this node has none. After a failed start, the next call tries again. */
@@ -70,7 +72,7 @@ export class Resources {
       if (this.#opened.get(name) === opened) void this.close(name);
     };
     const timeOut = (): void => fail(new TimeoutError(`the instance ${name} did not start within ${this.#timeoutMs} ms`));
-    const timer = this.#timeoutMs < 2 ** 31 ? setTimeout(timeOut, this.#timeoutMs).unref() : undefined;
+    const timer = setTimeout(timeOut, this.#timeoutMs).unref();
     void Promise.resolve()
       .then(() => this.#hooks.start?.({ name, lost }))
       .then((resource) => (hasFailed ? this.#stop(name, resource) : resolve(resource)), fail)

@@ -46,7 +46,7 @@ export function adviseScaling(rules: ScalingRules, load: ShardLoad): Advice | nu
     if (waiting > 0) return { action: 'spawn', reason: `work has waited for ${growAfterMs} ms`, afterMs: growAfterMs };
   }
   // The remaining instances must be at most half full, so that a retirement does not cause the next backlog.
-  const isQuiet = waiting === 0 && running <= Math.ceil(((active - 1) * concurrency) / 2);
+  const isQuiet = waiting === 0 && running <= (active > 1 ? Math.ceil(((active - 1) * concurrency) / 2) : 0);
   return active > needed && isQuiet
     ? { action: 'retire', reason: `load was low for ${retireAfterMs} ms`, afterMs: retireAfterMs }
     : null;

@@ -302,7 +302,7 @@ export class KeyLimits {
     const item = this.#lifecycle.items.get(key);
     if (item?.record.permit !== 'asked') return; // the item was cancelled meanwhile, and its release is already on its way
     item.record.permit = 'granted';
-    if (instance !== undefined) item.record.instance = instance;
+    if (item.record.instance !== instance) item.record.instance = instance;
     if (allowance !== undefined) Object.assign(item.record, { allowance, wanted: undefined });
     this.#lifecycle.items.save(item);
     this.#lifecycle.queueFor(item).suspended -= 1;

@@ -75,7 +75,7 @@ describe('the instances of a shard', () => {
   });
 
   it('follow incidents, but not while the shard is halted', async () => {
-    const { definition, log } = held({ min: 0, max: 2 }, { kind: 'swat' });
+    const { definition, log, release } = held({ min: 0, max: 2 }, { kind: 'swat' });
     const events = [];
     const app = await fleet({ name: 'ops', agents: [definition] }).open({
       home: fixture.home,
@@ -94,6 +94,12 @@ describe('the instances of a shard', () => {
     for (const incident of ['a', 'b']) await app.call(IncidentStatus, { incident, status: 'resolved' });
     await until(() => log.length === 4);
     expect(await instances()).toMatchObject({ active: [], lastDecision: { reason: 'an incident was resolved' } });
+    await app.call(IncidentStatus, { incident: 'c', status: 'open' });
+    release();
+    expect(await app.call(Fix, { incident: 'c' })).toBe('pool of fix-3');
+    await opened.pop().close();
+    const replayed = await fleet({ name: 'ops', agents: [definition] }).replay({ home: fixture.home });
+    expect(replayed).toMatchObject({ differing: 0, first: null });
   });
 
   it('do not grow while the budget is exhausted', async () => {
@@ -128,12 +134,16 @@ describe('the instances of a shard', () => {
       ctx.setState([...ctx.state, n]);
       return [...ctx.state, n];
     });
-    await simulateFleet(fleet({ name: 'ops', agents: [fix] }), { seed, faults: { crashes: 3, delays: true } }, async (app) => {
-      const ids = [];
-      for (let n = 0; n < 6; n++) ids.push((await app.send(Fix, { service: `s${n % 3}`, n })).id);
-      for (const [n, id] of ids.entries()) expect(await app.result(id)).toEqual(n < 3 ? [n] : [n - 3, n]);
-      expect(names.size).toBeGreaterThan(2);
-    });
+    await simulateFleet(
+      fleet({ name: 'ops', agents: [fix], strictReplay: true }),
+      { seed, faults: { crashes: 3, delays: true } },
+      async (app) => {
+        const ids = [];
+        for (let n = 0; n < 6; n++) ids.push((await app.send(Fix, { service: `s${n % 3}`, n })).id);
+        for (const [n, id] of ids.entries()) expect(await app.result(id)).toEqual(n < 3 ? [n] : [n - 3, n]);
+        expect(names.size).toBeGreaterThan(2);
+      },
+    );
   });
 
   it.for([
