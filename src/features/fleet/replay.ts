@@ -20,7 +20,7 @@ import type { FleetDefinition } from './types.ts';
 type ReplayOptions = NonNullable<Parameters<FleetDefinition['replay']>[0]>;
 
 export async function replayFleet(definition: FleetDefinition, how: ReplayOptions): Promise<FlowReplayed> {
-  const { name, agents } = definition;
+  const { name } = definition;
   checkOptions<ReplayOptions>(`fleet ${name}: replay`, how, {
     home: is.path,
     from: is.anything,
@@ -31,6 +31,7 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
   const memory = new FleetMemory(home, name, WITHOUT_MODELS);
   const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
   const { extendContext, systemOutputs = [] } = internals;
+  const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
   try {
     await memory.openIfStored();
     const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };

@@ -64,7 +64,9 @@ export function attachInstances(fleet: string, agents: readonly Agent[], service
 function pooledShard(shard: ScaledShard, resources: Resources): Agent {
   const { plan, scaling } = shard;
   const run: Run = async (payload, io, flow) => {
-    if (flow === undefined) return shard.run(payload, io);
+    // A replay runs no steps, so it starts no resource.
+    if (flow === undefined)
+      return withInstance(shard.run, { name: payload.instance ?? plan.name, resource: undefined })(payload, io);
     // During a rolling deployment, a node whose code has no `instances` may grant a permit without one. That run gets a resource
     // of its own.
     const name = payload.instance ?? `${plan.name}-${payload.message.id}`;
