@@ -3,13 +3,13 @@ import { removeNode, writeNode } from '../../src/features/fleet/cluster/roster.t
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
 import { tablesWith } from '../features/fleet/erasure.ts';
 import { clusterPlace } from '../features/fleet/places.ts';
-import { newItem, pipeline, Process, storedCopiesTests } from '../features/fleet/stored-copies.ts';
+import { countCopies, newItem, pipeline, Process, storedCopiesTests } from '../features/fleet/stored-copies.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload', { timeout: 120_000 }, () => {
   const servers = useCluster();
 
-  storedCopiesTests(async () => {
+  async function newPlace() {
     const cluster = await servers.create({ partitions: 1 });
     let link = null;
     const database = async () => (await (link ??= cluster.link({ fleet: 'shop' }))).database;
@@ -25,6 +25,15 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the copies of a payload'
         return Math.floor(Number(bytes) / Buffer.from(text, 'base64').length);
       },
     };
+  }
+
+  storedCopiesTests(newPlace);
+
+  it('a payload that is the input, the result of three steps and the result is in four records and three journal rows', async () => {
+    const place = await newPlace();
+    const { item, inFlight, finished } = await countCopies(place, place.tablesOfRecords);
+    expect([inFlight.toSorted(), finished]).toEqual([['activity', 'payload', 'step'], ['result']]);
+    expect(await place.journalCopies(item.text)).toBe(3);
   });
 
   it('steps share no value until the last node of an earlier release has left', async () => {

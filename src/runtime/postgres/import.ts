@@ -6,7 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { hex } from '../../core/kernel/index.ts';
 import { StoreError } from '../../core/ports/index.ts';
 import { type HostRow, readStoreLayout, storeError } from '../embedded/store/database.ts';
-import { isEncrypted } from '../embedded/store/encryption.ts';
+import { decodeReads, isEncrypted } from '../embedded/store/encryption.ts';
 import { prunedBefore } from '../embedded/store/history-blocks.ts';
 import { readPublicKeyFile } from '../embedded/store/host-key.ts';
 import { journalRows } from '../embedded/store/journal-rows.ts';
@@ -50,6 +50,7 @@ export async function importStore(database: Database, path: string, name: string
     throw new StoreError('failed', `${path} is encrypted, and its copy would not be: it cannot be moved to a cluster`);
   const source = new DatabaseSync(path, { readOnly: true, timeout: 5000 });
   try {
+    decodeReads(source, path);
     return await database.transaction(async (transaction) => {
       // The idle timeout keeps a stalled transaction from holding locks. Disabling it is safe here, because the import locks only
       // rows that it creates.

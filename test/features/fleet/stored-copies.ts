@@ -22,24 +22,20 @@ export function pipeline(last = (): unknown => null) {
   return { ran, work, definition: fleet({ name: 'shop', agents: [work] }) };
 }
 
-/**
- * `newPlace` resolves with a place from `places.ts` that also has `holders(text)`, `tablesOfRecords(text)` with one name for each
- * record that has the text, and `journalCopies(text)`.
- */
-export function storedCopiesTests(newPlace) {
-  it('a payload that is the input, the result of three steps and the result is in four records and three journal rows', async () => {
-    const [place, item, reached, gate] = [await newPlace(), newItem(), Promise.withResolvers(), Promise.withResolvers()];
-    const app = await place.open(pipeline(() => (reached.resolve(null), gate.promise)).definition);
-    const result = app.call(Process, item);
-    await reached.promise;
-    const inFlight = await place.tablesOfRecords(item.text);
-    gate.resolve(null);
-    expect(await result).toEqual({ ...item, n: 3 });
-    expect(inFlight.toSorted()).toEqual(['activity', 'payload', 'step']);
-    expect(await place.tablesOfRecords(item.text)).toEqual(['result']);
-    expect(await place.journalCopies(item.text)).toBe(3);
-  });
+/** Sends a payload through the pipeline, and returns it with the results of `count(text)` in flight and after the result. */
+export async function countCopies(place, count) {
+  const [item, reached, gate] = [newItem(), Promise.withResolvers(), Promise.withResolvers()];
+  const app = await place.open(pipeline(() => (reached.resolve(null), gate.promise)).definition);
+  const result = app.call(Process, item);
+  await reached.promise;
+  const inFlight = await count(item.text);
+  gate.resolve(null);
+  expect(await result).toEqual({ ...item, n: 3 });
+  return { app, item, inFlight, finished: await count(item.text) };
+}
 
+/** `newPlace` resolves with a place from `places.ts` that also has `holders(text)`. */
+export function storedCopiesTests(newPlace) {
   it('shared values outlast a restart and retries, are shown whole, and are erased with their user', async () => {
     const [place, item] = [await newPlace(), newItem()];
     let failures = 2;

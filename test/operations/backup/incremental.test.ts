@@ -156,7 +156,7 @@ it('restores old history that was damaged between two backups, and says so', asy
   const [place, chain] = [newPlace(), newChain()];
   await work(place, 1);
   await chain.add(place);
-  sql(storeOf(place), `INSERT INTO record SELECT realm, host, 'flow', 'state', 'planted', 1, '1' FROM host`);
+  sql(storeOf(place), `INSERT INTO record SELECT realm, host, 'flow', 'state', 'planted', 1, '1', NULL FROM host`);
   await chain.add(place);
   expect(await cli(newPlace(), 'restore', chain.files[1])).toMatchObject({
     code: 1,

@@ -14,6 +14,7 @@ type Columns = Readonly<Record<string, readonly string[]>>;
 export const STORE_COLUMNS: Columns = {
   record: ['value'],
   journal: ['inputs', 'writes'],
+  large_value: ['value'],
   result: ['value'],
   segment: ['bodies'],
   archive: ['data'],

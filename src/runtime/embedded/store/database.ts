@@ -9,6 +9,7 @@ import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite } from '../../../core/ports/index.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { HISTORY_TABLES } from './history-tables.ts';
+import { prepareLargeValues } from './large-values.ts';
 import { SEGMENT_TABLE } from './segment.ts';
 
 /**
@@ -17,7 +18,7 @@ import { SEGMENT_TABLE } from './segment.ts';
  * - 3 added a table for activity results.
  * - 4 added the history archive, and made idempotency keys cold records, which are read by key instead of at startup.
  * - 5 has content that version 4 would misread: collapsed ledger hashes, the cold records of dead letters, the positions of
- * sources, and references to large values in step logs and journal rows.
+ * sources, and references to large values in records and journal rows.
  */
 export const LAYOUT: number = 5;
 const APPLICATION_ID = 0x536b6569; // "Skei" in ASCII
@@ -124,6 +125,7 @@ export function prepareTables(database: DatabaseSync, path: string, migrate: Mig
     if (layout < 4) database.exec(HISTORY_TABLES);
     database.exec(`PRAGMA user_version = ${LAYOUT}`);
   }
+  prepareLargeValues(database);
 }
 
 /** Returns the file's schema version, or 0 for a new file. Throws unless it is a store that this version can read. */

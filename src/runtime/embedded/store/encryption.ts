@@ -15,17 +15,12 @@ import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { localMasterKey } from '../crypto/master-key.ts';
 import { asBuffer, StreamKey } from '../crypto/stream-key.ts';
+import { defineExpanded, hasLargeValueTable } from './large-values.ts';
 
 export const KEY_FILE = 'store.key';
 const FORMAT = 1;
 const TEXT_MARK = 'sealed.3.';
 const BYTES_MARK = Buffer.of(0xff, 0x53, 0x4b, 0x31); // prefix of encrypted bytes; neither UTF-8 nor Zstandard starts like this
-const VIEWS = `
-  CREATE TEMP VIEW record AS SELECT realm, host, room, "table", key, version, unsealed(value) AS value FROM main.record;
-  CREATE TEMP VIEW journal AS
-    SELECT realm, host, incarnation, sequence, class, unsealed(inputs) AS inputs, unsealed(writes) AS writes FROM main.journal;
-  CREATE TEMP VIEW segment AS
-    SELECT realm, host, first, count, leaves, nodes, headers, body_hashes, ends, unsealed(bodies) AS bodies FROM main.segment`;
 
 interface KeyFile {
   readonly format: number;
@@ -134,9 +129,24 @@ export function loadDataKey(directory: string): DataKey | null {
   throw new StoreError('failed', `${what}: set SKEIN_KEY_SOURCE or SKEIN_ENCRYPTION_KEY`);
 }
 
-/** Creates the decrypting views on a connection, if `path` is an encrypted store. The store's tables must already exist. */
-export function decryptReads(database: DatabaseSync, path: string): void {
+/**
+ * Creates the views through which a connection reads decrypted columns with their large values. Every connection that reads records
+ * or the journal needs them. The store's tables must already exist.
+ */
+export function decodeReads(database: DatabaseSync, path: string): void {
   const key = basename(path) === 'store.db' ? loadDataKey(dirname(path)) : null;
+  const hasReferences = hasLargeValueTable(database);
+  if (key === null && !hasReferences) return;
+  const plain = (column: string): string => (key === null ? column : `unsealed(${column})`);
+  const whole = (column: string, type: 'TEXT' | 'BLOB'): string => {
+    const expanded = `CAST(expanded(CAST(${plain(column)} AS BLOB), ${column}_refs) AS ${type})`;
+    return `${hasReferences ? `iif(${column}_refs IS NULL, ${plain(column)}, ${expanded})` : plain(column)} AS ${column}`;
+  };
+  defineExpanded(database, path, (stored) => key?.open(stored) ?? stored);
+  database.exec(`
+    CREATE TEMP VIEW record AS SELECT realm, host, room, "table", key, version, ${whole('value', 'TEXT')} FROM main.record;
+    CREATE TEMP VIEW journal AS
+      SELECT realm, host, incarnation, sequence, class, ${whole('inputs', 'TEXT')}, ${whole('writes', 'BLOB')} FROM main.journal`);
   if (key === null) return;
   keyByConnection.set(database, key);
   database.function('unsealed', { deterministic: true }, (stored) =>
@@ -146,7 +156,9 @@ export function decryptReads(database: DatabaseSync, path: string): void {
         ? stored
         : key.open(stored as Uint8Array),
   );
-  database.exec(VIEWS);
+  database.exec(`
+    CREATE TEMP VIEW segment AS
+      SELECT realm, host, first, count, leaves, nodes, headers, body_hashes, ends, unsealed(bodies) AS bodies FROM main.segment`);
 }
 
 /** Encrypts bytes for storage if this connection's store is encrypted. */

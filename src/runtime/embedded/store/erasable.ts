@@ -11,7 +11,7 @@ import { type Blobs, fileBlobs } from '../blobs.ts';
 import type { StoreCipher } from '../crypto/store-cipher.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
-import { decryptReads, encryptForStore, encryptTextForStore } from './encryption.ts';
+import { decodeReads, encryptForStore, encryptTextForStore } from './encryption.ts';
 import { asBuffer } from './history-blocks.ts';
 import { type Cursor, onPruneThread, rowsAfter } from './history.ts';
 import { type ErasedParts, withoutParts } from './journal-parts.ts';
@@ -24,6 +24,7 @@ import {
   recentRows,
   START,
 } from './journal-rows.ts';
+import { releaseJournalRows } from './large-values.ts';
 import { queryStore, withSnapshot } from './reading.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from './retention.ts';
 import { changeSearchFile } from './search-file.ts';
@@ -97,7 +98,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       const database = new DatabaseSync(path, { timeout: BUSY_MS });
       try {
         database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0');
-        decryptReads(database, path);
+        decodeReads(database, path);
         await rewriteJournal(database, parts, groupEnds);
       } catch (error) {
         throw storeError(path, error);
@@ -149,12 +150,16 @@ async function rewriteJournal(
     const positions = partsByRow.get([row.incarnation, row.sequence, row.class].join());
     return positions === undefined ? null : withoutParts(row, positions);
   };
+  const byKey = '(realm, host) = (SELECT realm, host FROM host) AND incarnation = ? AND sequence = ? AND class = ?';
   const [updateRow, updateBlock] = [
-    'UPDATE main.journal SET inputs = ?, writes = ? WHERE (realm, host) = (SELECT realm, host FROM host) AND incarnation = ? AND sequence = ? AND class = ?',
+    `UPDATE main.journal SET inputs = ?, writes = ?, inputs_refs = NULL, writes_refs = NULL WHERE ${byKey}`,
     'UPDATE archive SET bytes = ?, data = ? WHERE id = ?',
   ].map((sql) => database.prepare(sql));
   transaction(database, () => {
-    for (const row of [...recentRows(database, START)].flatMap((one) => erase(one) ?? []))
+    const rows = [...recentRows(database, START)].flatMap((one) => erase(one) ?? []);
+    const keys = rows.map((row) => [row.incarnation, row.sequence, row.class]);
+    releaseJournalRows(database, byKey, keys);
+    for (const row of rows)
       updateRow!.run(
         encryptTextForStore(database, asBuffer(row.inputs).toString()),
         encryptForStore(database, row.writes),

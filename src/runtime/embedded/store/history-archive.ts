@@ -22,6 +22,7 @@ import {
   recentRows,
   START,
 } from './journal-rows.ts';
+import { releaseJournalRows } from './large-values.ts';
 import { hasLargeValues } from './packing.ts';
 import { packSegments, type SegmentRow } from './segment-blocks.ts';
 
@@ -99,9 +100,10 @@ export function archiveRows(database: DatabaseSync, { realm, host }: Owner, byte
     group,
     journal.filter((row) => row.class !== 0),
   );
-  database
-    .prepare('DELETE FROM main.journal WHERE realm = ? AND host = ? AND (incarnation, sequence) <= (?, ?)')
-    .run(realm, host, last.incarnation, last.sequence);
+  const archived = 'realm = ? AND host = ? AND (incarnation, sequence) <= (?, ?)';
+  const key = [realm, host, last.incarnation, last.sequence];
+  releaseJournalRows(database, archived, [key]);
+  database.prepare(`DELETE FROM main.journal WHERE ${archived}`).run(...key);
   return { bytes, windowBytes, more };
 }
 

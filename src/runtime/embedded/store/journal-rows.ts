@@ -7,7 +7,6 @@ import type { DatabaseSync } from 'node:sqlite';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { asBuffer, hasArchive, packBlock, type PackedBlock, readBlock } from './history-blocks.ts';
 import { decryptTextFromStore } from './encryption.ts';
-import { withCopies } from './journal-copies.ts';
 
 /**
  * A row of the journal. `sequence` numbers the commits of an incarnation from 1. A row with sequence 0 is not a commit, but
@@ -103,18 +102,16 @@ export function* recentRows(database: DatabaseSync, after: Position): Generator<
         'WHERE realm = ? AND host = ? AND (incarnation, sequence) > (?, ?) ORDER BY incarnation, sequence, class',
     )
     .iterate(owner['realm']!, owner['host']!, after.incarnation, after.sequence) as unknown as Iterable<JournalRow>;
+  if (results === null) return yield* rows;
   const inline = (reference: string, digest: string): string => {
-    const stored = results?.get(Buffer.from(digest, 'hex'))?.['value'];
+    const stored = results.get(Buffer.from(digest, 'hex'))?.['value'];
     const value = typeof stored === 'string' ? decryptTextFromStore(database, stored) : null;
     return typeof value === 'string' && hash('sha256', value) === digest
       ? `"outcome":{"status":"done","value":${value}}`
       : reference;
   };
-  for (const row of rows) {
-    const inputs =
-      results === null ? row.inputs : Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline));
-    yield { ...row, inputs, writes: withCopies(row.inputs, row.writes) };
-  }
+  for (const row of rows)
+    yield { ...row, inputs: Buffer.from(asBuffer(row.inputs).toString().replaceAll(RESULT_REFERENCE, inline)) };
 }
 
 /**

@@ -136,7 +136,7 @@ export function noteOpening(database: DatabaseSync, before: HostRow): void {
       ? copyRecords(database)
       : { follows: [before.incarnation, before.commit_sequence] };
   database
-    .prepare(`INSERT INTO main.journal VALUES (?, ?, ?, 0, 0, ?, x'')`)
+    .prepare(`INSERT INTO main.journal VALUES (?, ?, ?, 0, 0, ?, x'', NULL, NULL)`)
     .run(before.realm, before.host, before.incarnation + 1, encryptTextForStore(database, JSON.stringify(opening)));
 }
 

@@ -241,21 +241,15 @@ export function packWrites(writes: readonly RecordWrite[]): Uint8Array {
 
 /** Whether values of several kilobytes, such as payloads, make up at least a third of a journal row. */
 export function hasLargeValues(inputs: Uint8Array, writes: Uint8Array): boolean {
-  const largeBytes = largeValueRanges(writes).reduce((sum, [start, end]) => sum + end - start, 0);
-  return largeBytes * 3 > inputs.length + writes.length;
-}
-
-/** Where packed writes have values of several kilobytes. */
-export function largeValueRanges(writes: Uint8Array): (readonly [start: number, end: number])[] {
   const bytes = Buffer.from(writes.buffer, writes.byteOffset, writes.byteLength);
-  const ranges: [number, number][] = [];
+  let largeBytes = 0;
   for (let at = 0; at + WRITE_BYTES <= bytes.length;) {
     const stored = bytes.readUInt32LE(at + 16);
     const size = stored === DELETE ? 0 : stored;
     at += WRITE_BYTES + bytes.readUInt32LE(at + 4) + bytes.readUInt32LE(at + 8) + bytes.readUInt32LE(at + 12) + size;
-    if (size >= LARGE_VALUE_BYTES) ranges.push([at - size, at]);
+    if (size >= LARGE_VALUE_BYTES) largeBytes += size;
   }
-  return ranges;
+  return largeBytes * 3 > inputs.length + writes.length;
 }
 
 /** Decodes only the writes to tables with these ASCII names, of any actor. */

@@ -22,16 +22,16 @@ import { signerBeside } from './host-key.ts';
 import { rowWeight } from './history-archive.ts';
 import { HistoryKeeper } from './history-keeper.ts';
 import { DIGESTED_REALM, noteOpening } from './journal.ts';
-import { withoutCopies } from './journal-copies.ts';
+import { LargeValueWriter } from './large-value-writer.ts';
 import { writeLedgerName } from './ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
-import { ledgerWriter, unpack } from './packing.ts';
+import { ledgerWriter, type PackedWrite, unpack } from './packing.ts';
 import { RecordReader } from './record-reader.ts';
 import { prepareSavedCheckpoints } from './saved-checkpoints.ts';
 import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { decryptReads, encryptForStore, encryptTextForStore } from './encryption.ts';
+import { decodeReads, encryptForStore, encryptTextForStore } from './encryption.ts';
 import { readWitness, refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
@@ -48,6 +48,7 @@ export class Partition {
   readonly #database: DatabaseSync;
   readonly #statements: ReturnType<typeof prepare>;
   readonly #reader: RecordReader;
+  readonly #largeValues: LargeValueWriter;
   /** Reads the ledger, which is stored in segments (rows of consecutive entries). `#segmentWriter` appends to it. */
   readonly #segments: Segments;
   readonly #segmentWriter: SegmentWriter;
@@ -86,8 +87,9 @@ export class Partition {
       const unsigned: { readonly size: number; readonly root: Uint8Array }[] = [];
       const reached = (range: MerkleRange): void => void unsigned.push({ size: range.size, root: range.root() });
       prepareTables(database, data.path, (older) => migrateLedger(older, data.path, { every: CHECKPOINT_EVERY, reached }));
-      decryptReads(database, data.path);
+      decodeReads(database, data.path);
       this.#statements = prepare(database);
+      this.#largeValues = new LargeValueWriter(database, data.realm === DIGESTED_REALM);
       this.#reader = new RecordReader(database, data);
       this.#segments = new Segments(database, data);
       const row = this.#takeOwnership(database);
@@ -230,8 +232,7 @@ export class Partition {
    */
   commit(buffer: ArrayBuffer, length: number, first: number, last: number): void {
     const { path, realm, host, instance } = this.#data;
-    const { begin, end, put, remove, advance, journal } = this.#statements;
-    const database = this.#database;
+    const { begin, end, advance } = this.#statements;
     try {
       begin.run();
       let records = 0;
@@ -239,9 +240,7 @@ export class Partition {
       unpack(buffer, length, {
         onWrite: (write) => {
           records += 1;
-          if (write.value === null) remove.run(realm, host, write.room, write.table, write.key);
-          else
-            put.run(realm, host, write.room, write.table, write.key, write.version, encryptTextForStore(database, write.value));
+          this.#writeRecord(write);
         },
         onEntries: (entries) => this.#append(entries),
         // A commit has up to two journal rows: class 0 for the inputs that are kept (`full`), and class 1 for those that are
@@ -249,29 +248,12 @@ export class Partition {
         onJournal: (commit, full, window, writes) => {
           const inputs = full ?? window!;
           weight -= inputs.length + writes.length - rowWeight({ inputs, writes });
-          if (full !== null)
-            journal.run(
-              realm,
-              host,
-              this.incarnation,
-              first + commit,
-              0,
-              encryptTextForStore(database, full),
-              encryptForStore(database, realm === DIGESTED_REALM ? withoutCopies(full, writes) : writes),
-            );
-          if (window === null) return;
-          const rowWrites = full === null ? writes : EMPTY_BYTES; // a commit's writes are stored in only one of its rows
-          journal.run(
-            realm,
-            host,
-            this.incarnation,
-            first + commit,
-            1,
-            encryptTextForStore(database, window),
-            encryptForStore(database, rowWrites),
-          );
+          if (full !== null) this.#writeJournalRow(first + commit, 0, full, writes);
+          // A commit's writes are stored in only one of its rows.
+          if (window !== null) this.#writeJournalRow(first + commit, 1, window, full === null ? writes : EMPTY_BYTES);
         },
       });
+      this.#largeValues.flush();
       this.#segmentWriter.flush();
       const { size } = this.#range;
       // This updates the host row only if the row still names this opening of the store (`instance`) as the owner.
@@ -285,6 +267,37 @@ export class Partition {
       this.#rollBack();
       throw storeError(path, error);
     }
+  }
+
+  #writeRecord({ room, table, key, version, value }: PackedWrite): void {
+    const { realm, host } = this.#data;
+    const { put, remove, removeWithReferences } = this.#statements;
+    const [bytes, references] = value === null ? [null, null] : this.#largeValues.record(value);
+    const stored = bytes === null ? null : encryptTextForStore(this.#database, bytes);
+    // `put` and `remove` leave a record that has references alone, so that other records need no read before their write.
+    const { changes } =
+      stored === null
+        ? remove.run(realm, host, room, table, key)
+        : put.run(realm, host, room, table, key, version, stored, references);
+    if (changes !== 0) return;
+    this.#largeValues.counts.release(removeWithReferences.get(realm, host, room, table, key) ?? {});
+    if (stored !== null) put.run(realm, host, room, table, key, version, stored, references);
+  }
+
+  #writeJournalRow(sequence: number, rowClass: 0 | 1, wholeInputs: Uint8Array, wholeWrites: Uint8Array): void {
+    const { realm, host } = this.#data;
+    const [[inputs, inputsReferences], [writes, writesReferences]] = this.#largeValues.journalRow(wholeInputs, wholeWrites);
+    this.#statements.journal.run(
+      realm,
+      host,
+      this.incarnation,
+      sequence,
+      rowClass,
+      encryptTextForStore(this.#database, inputs),
+      encryptForStore(this.#database, writes),
+      inputsReferences,
+      writesReferences,
+    );
   }
 
   /** Whether `maintainHistory` has work to do. */
@@ -422,20 +435,21 @@ const EMPTY_BYTES = new Uint8Array(0);
 
 function prepare(database: DatabaseSync) {
   const where = 'realm = ? AND host = ?';
+  const byKey = `${where} AND room = CAST(? AS TEXT) AND "table" = CAST(? AS TEXT) AND key = CAST(? AS TEXT)`;
   return {
     begin: database.prepare('BEGIN IMMEDIATE'),
     end: database.prepare('COMMIT'),
     // The packet contains UTF-8 bytes. The casts store them as text without converting them to JavaScript strings.
     put: database.prepare(
-      'INSERT INTO main.record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT)) ' +
-        'ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value',
+      'INSERT INTO main.record VALUES (?, ?, CAST(? AS TEXT), CAST(? AS TEXT), CAST(? AS TEXT), ?, CAST(? AS TEXT), ?) ' +
+        'ON CONFLICT DO UPDATE SET version = excluded.version, value = excluded.value, value_refs = excluded.value_refs ' +
+        'WHERE value_refs IS NULL',
     ),
-    remove: database.prepare(
-      `DELETE FROM main.record WHERE ${where} AND room = CAST(? AS TEXT) AND "table" = CAST(? AS TEXT) AND key = CAST(? AS TEXT)`,
-    ),
+    remove: database.prepare(`DELETE FROM main.record WHERE ${byKey} AND value_refs IS NULL`),
+    removeWithReferences: database.prepare(`DELETE FROM main.record WHERE ${byKey} RETURNING value_refs`),
     checkpoint: database.prepare('INSERT OR REPLACE INTO checkpoint VALUES (?, ?, ?, ?)'),
     forget: database.prepare(`DELETE FROM checkpoint WHERE ${where} AND size = ?`),
-    journal: database.prepare('INSERT INTO main.journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?)'),
+    journal: database.prepare('INSERT INTO main.journal VALUES (?, ?, ?, ?, ?, CAST(? AS TEXT), ?, ?, ?)'),
     advance: database.prepare(
       'UPDATE host SET commit_sequence = ?, committed_at = max(committed_at, ?), ledger_length = ?, ledger_root = ? ' +
         `WHERE ${where} AND incarnation = ? AND instance = ?`,

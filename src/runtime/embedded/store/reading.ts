@@ -11,7 +11,7 @@ import type { StoredWrite, StoreQuery, TableName } from '../../../core/ports/ind
 import { StoreError } from '../../../core/ports/store.ts';
 import { isAlive, temporaryName } from '../process-identity.ts';
 import { type HostRow, readStoreLayout, readRecords, storeError, type Tables } from './database.ts';
-import { decryptReads } from './encryption.ts';
+import { decodeReads } from './encryption.ts';
 import { RecordReader } from './record-reader.ts';
 
 export interface StoreReading {
@@ -103,7 +103,7 @@ export function withSnapshot<T>(path: string, read: (database: DatabaseSync) => 
   if (!existsSync(path)) throw new StoreError('failed', `there is no store at ${path}: nothing was run here, or it was dropped`);
   return readFrom(path, (database) => {
     if (readStoreLayout(database, path) === 0) throw new EmptyStoreError(path);
-    decryptReads(database, path);
+    decodeReads(database, path);
     return read(database);
   });
 }

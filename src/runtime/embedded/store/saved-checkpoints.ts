@@ -6,7 +6,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { StoreError } from '../../../core/ports/store.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
-import { decryptReads } from './encryption.ts';
+import { decodeReads } from './encryption.ts';
 import { Segments } from './segment.ts';
 import type { KeptSizes } from './subtree-roots.ts';
 
@@ -46,7 +46,7 @@ export function keepCheckpoint(path: string, size: number): void {
     if (size <= upTo || sizes.has(size)) return;
     database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0');
     transaction(database, () => {
-      decryptReads(database, path);
+      decodeReads(database, path);
       const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
       // The entries inside a collapsed subtree have no hash of their own.
       if (new Segments(database, owner).place(size - 1)?.leaf.length === 0)

@@ -6,7 +6,7 @@ import { existsSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import type { StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { storeError } from './database.ts';
-import { decryptReads } from './encryption.ts';
+import { decodeReads } from './encryption.ts';
 import { queryStore } from './reading.ts';
 import { RecordReader } from './record-reader.ts';
 
@@ -34,7 +34,7 @@ export class StoreReader {
     try {
       if (this.#open === null) {
         const database = new DatabaseSync(path, { readOnly: true, timeout: BUSY_MS });
-        decryptReads(database, path);
+        decodeReads(database, path);
         this.#open = { database, reader: new RecordReader(database, this.#place) };
       }
       return this.#open.reader.read(query);

@@ -128,7 +128,7 @@ describe('the search in the CLI', () => {
     expect((await skein('messages', '--limit', '999')).messages).toEqual(messages);
     const store = new DatabaseSync(join(directory, 'store.db'));
     expect(store.prepare('SELECT 1 FROM archive').get()).toBeDefined();
-    store.exec(`INSERT INTO journal SELECT realm, host, 99, 1, 0, '{', x'' FROM host`);
+    store.exec(`INSERT INTO journal SELECT realm, host, 99, 1, 0, '{', x'', NULL, NULL FROM host`);
     store.close();
     expect(await skein('messages')).toMatchObject({ code: 1, notes: [expect.stringContaining('skein verify')] });
     expect((await skein('dlq', 'groups')).groups).toMatchObject([{ count: 1 }]);

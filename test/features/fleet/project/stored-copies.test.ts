@@ -4,34 +4,78 @@ import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { replayFlow } from '../../../../src/features/flow/index.ts';
+import { archiveRows } from '../../../../src/runtime/embedded/store/history-archive.ts';
+import { decodeReads } from '../../../../src/runtime/embedded/store/encryption.ts';
+import { transaction } from '../../../../src/runtime/embedded/transaction.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { timelinePath } from '../../../surfaces/http/fleets-desk.ts';
-import { expectVerified, filesWith } from '../erasure.ts';
+import { cli, expectVerified, filesWith } from '../erasure.ts';
 import { embeddedPlace } from '../places.ts';
 import { newHome } from '../running-fleets.ts';
-import { newItem, pipeline, Process, storedCopiesTests } from '../stored-copies.ts';
+import { countCopies, newItem, pipeline, Process, storedCopiesTests } from '../stored-copies.ts';
 
 function newPlace() {
   const place = embeddedPlace();
-  const select = (sql) => {
-    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), { readOnly: true });
-    const rows = database.prepare(sql).all() as { name: string; text: string }[];
-    database.close();
-    return rows;
-  };
-  const copies = (sql, payload) => select(sql).flatMap(({ name, text }) => Array.from(text.split(payload).slice(1), () => name));
+  const path = join(partitionDirectory(place.home, 'shop', 0), 'store.db');
   return {
     ...place,
     holders: (mark) => filesWith(place.home, mark),
-    tablesOfRecords: (payload) => copies('SELECT "table" AS name, value AS text FROM record', payload),
-    journalCopies: (payload) =>
-      copies('SELECT inputs AS text FROM journal', payload).length +
-      copies('SELECT hex(writes) AS text FROM journal', Buffer.from(payload).toString('hex').toUpperCase()).length,
+    /** The name of a table for each copy that it has. Compression leaves a random payload the size of its bytes. */
+    copies(text) {
+      const database = new DatabaseSync(path, { readOnly: true });
+      const columns = { record: 'value', journal: 'inputs || writes', large_value: 'value' };
+      const plain = Object.entries(columns).flatMap(([table, column]) =>
+        database
+          .prepare(`SELECT CAST(${column} AS BLOB) AS bytes FROM ${table}`)
+          .all()
+          .flatMap(({ bytes }) =>
+            Buffer.from(bytes as Uint8Array)
+              .toString()
+              .split(text)
+              .slice(1)
+              .fill(table),
+          ),
+      );
+      const { bytes } = database.prepare('SELECT total(length(data)) AS bytes FROM archive WHERE kind > 0').get()!;
+      database.close();
+      return [...plain, ...Array.from({ length: Number(bytes) / Buffer.from(text, 'base64').length }, () => 'archive')];
+    },
+    archive() {
+      const database = new DatabaseSync(path);
+      decodeReads(database, path);
+      transaction(database, () => archiveRows(database, database.prepare('SELECT * FROM host').get() as never, 0));
+      database.close();
+    },
   };
 }
 
 describe('in an embedded fleet', () => {
   storedCopiesTests(newPlace);
+
+  it('the input, three steps and the result share one copy, and the archive has one more', async () => {
+    const place = newPlace();
+    const { app, item, inFlight, finished } = await countCopies(place, place.copies);
+    expect([inFlight, finished]).toEqual([['large_value'], ['large_value']]);
+    await app.close();
+    place.archive();
+    expect(place.copies(item.text)).toEqual(['large_value', 'archive']);
+    await expectVerified(place);
+  });
+
+  it('a backup restores large values, and a key that is added later encrypts them', async () => {
+    const [place, restored, item, files] = [newPlace(), newPlace(), newItem(), newHome()];
+    const { definition } = pipeline();
+    const plain = await place.open(definition);
+    await plain.call(Process, item, { id: 'job' });
+    await plain.close();
+    expect(await cli(place, 'backup', join(files, 'backup'))).toMatchObject({ code: 0 });
+    expect(await cli(restored, 'restore', join(files, 'backup'))).toMatchObject({ code: 0 });
+    writeFileSync(join(files, 'key'), 'ab'.repeat(32));
+    const app = await restored.open(definition, { security: { keySource: `file:${join(files, 'key')}` } });
+    expect(await app.result('job')).toEqual({ ...item, n: 3 });
+    expect(restored.holders(item.text.slice(100, 140))).toEqual([]);
+    await expectVerified(restored);
+  });
 
   it('an encrypted store reads its references back', async () => {
     const [place, item, key] = [newPlace(), newItem(), join(newHome(), 'key')];

@@ -1,0 +1,162 @@
+/**
+ * Moves the large values of a commit into the table of `large-values.ts`. A large value is a string, array or object of several
+ * kilobytes that contains no other. The search decides only how much is shared: any bytes are restored exactly.
+ */
+import { hash } from 'node:crypto';
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { asBuffer } from '../crypto/stream-key.ts';
+import { encryptForStore } from './encryption.ts';
+import { BACKSLASH, escaped, QUOTE, type Reference, ReferenceCounts } from './large-values.ts';
+import { LARGE_VALUE_BYTES } from './packing.ts';
+
+/** Not valid anywhere in JSON, so a reader that bypasses the views cannot mistake a column for a whole one. */
+const PLACEHOLDER = Uint8Array.of(1);
+const DEPTH_MAX = 3;
+const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
+/** Up to this length, a loop finds the end of a string sooner than a native search. */
+const SHORT_STRING_BYTES = 48;
+
+/** `depth` is the number of JSON strings around the range. */
+type Range = readonly [start: number, end: number, depth: number];
+
+/** A range of the packet that is the stored value `id`. */
+interface Match {
+  readonly start: number;
+  readonly end: number;
+  readonly id: number;
+  readonly depth: number;
+}
+
+/** The stored form of a column, and its `_refs` column. */
+type Column = readonly [bytes: Uint8Array, references: string | null];
+
+/** Every argument must be a view of the packet that the current transaction writes. */
+export class LargeValueWriter {
+  readonly counts: ReferenceCounts;
+  readonly #database: DatabaseSync;
+  readonly #isEnabled: boolean;
+  readonly #select: StatementSync;
+  readonly #insert: StatementSync;
+  readonly #insertCount: StatementSync;
+  /** The large values in the records that were written since the last journal row. */
+  #written: Match[] = [];
+
+  constructor(database: DatabaseSync, isEnabled: boolean) {
+    this.counts = new ReferenceCounts(database);
+    this.#database = database;
+    this.#isEnabled = isEnabled;
+    this.#select = database.prepare('SELECT id FROM large_value_count WHERE hash = ?');
+    this.#insert = database.prepare('INSERT INTO large_value (value) VALUES (?)');
+    this.#insertCount = database.prepare('INSERT INTO large_value_count VALUES (?, ?, 0)');
+  }
+
+  record(value: Uint8Array): Column {
+    if (!this.#isEnabled || value.length < LARGE_VALUE_BYTES) return [value, null];
+    const matches = this.#match(value, true);
+    this.#written.push(...matches);
+    return this.#replace(value, matches);
+  }
+
+  /**
+   * Call it after `record` for the commit's writes. Inputs refer only to values that are stored already, because a long list of
+   * small inputs would pass for a large value.
+   */
+  journalRow(inputs: Uint8Array, writes: Uint8Array): readonly [inputs: Column, writes: Column] {
+    const written = this.#written.filter(({ start }) => start >= writes.byteOffset);
+    this.#written = [];
+    return [this.#replace(inputs, written.length === 0 ? [] : this.#match(inputs, false)), this.#replace(writes, written)];
+  }
+
+  /** Call it last in each transaction. */
+  flush(): void {
+    this.#written = [];
+    this.counts.apply();
+  }
+
+  #match(column: Uint8Array, mayInsert: boolean): readonly Match[] {
+    const bytes = asBuffer(column);
+    return findLargeValues(bytes, 0).flatMap(([start, end, nesting]) => {
+      const [value, depth] = unescaped(bytes.subarray(start, end), nesting);
+      const digest = hash('sha256', value, 'buffer');
+      let id = this.#select.get(digest)?.['id'];
+      if (id === undefined) {
+        if (!mayInsert) return [];
+        id = this.#insert.run(encryptForStore(this.#database, value)).lastInsertRowid;
+        this.#insertCount.run(id, digest);
+      }
+      return { start: column.byteOffset + start, end: column.byteOffset + end, id: Number(id), depth };
+    });
+  }
+
+  #replace(column: Uint8Array, matches: readonly Match[]): Column {
+    if (matches.length === 0) return [column, null];
+    const parts: Uint8Array[] = [];
+    const references: Reference[] = [];
+    let [copied, length] = [0, 0];
+    for (const { start, end, id, depth } of matches) {
+      const kept = column.subarray(copied, start - column.byteOffset);
+      parts.push(kept, PLACEHOLDER);
+      references.push([length + kept.length, id, depth]);
+      length += kept.length + 1;
+      copied = end - column.byteOffset;
+      this.counts.add(id, 1);
+    }
+    return [Buffer.concat([...parts, column.subarray(copied)]), JSON.stringify(references)];
+  }
+}
+
+/**
+ * Returns disjoint ranges in order; that of a string excludes its quotes. Records keep messages and step results as JSON text in a
+ * string, so such strings are searched too.
+ */
+function findLargeValues(json: Buffer, depth: number): readonly Range[] {
+  const found: Range[] = [];
+  const open: number[] = [];
+  const quoteEscapes = (1 << depth) - 1;
+  for (let at = 0; at < json.length; at++) {
+    const byte = json[at];
+    if (byte === QUOTE) {
+      const start = at + 1;
+      at = closingQuote(json, start, quoteEscapes);
+      if (at < 0) break;
+      const end = at - quoteEscapes;
+      if (end - start < LARGE_VALUE_BYTES) continue;
+      const mayBeJson = json[start] === OPEN_OBJECT || json[start] === OPEN_ARRAY || json[start] === BACKSLASH;
+      const inner = mayBeJson && depth < DEPTH_MAX ? findLargeValues(json.subarray(start, end), depth + 1) : [];
+      if (inner.length === 0) found.push([start, end, depth]);
+      for (const [from, to, nesting] of inner) found.push([start + from, start + to, nesting]);
+    } else if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) open.push(at);
+    else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) {
+      const start = open.pop() ?? at;
+      if (at + 1 - start >= LARGE_VALUE_BYTES && (found.at(-1)?.[1] ?? 0) <= start) found.push([start, at + 1, depth]);
+    }
+  }
+  return found;
+}
+
+/** Returns the offset of the quote that ends a string, or -1 if there is none. `escapes` backslashes belong to that quote. */
+function closingQuote(json: Buffer, from: number, escapes: number): number {
+  for (let at = from, searchAt = from + SHORT_STRING_BYTES; at < json.length; at++) {
+    if (at === searchAt) at = json.indexOf(QUOTE, at);
+    if (at < 0) break;
+    if (json[at] !== QUOTE) continue;
+    let backslashes = 0;
+    while (json[at - backslashes - 1] === BACKSLASH) backslashes += 1;
+    if (backslashes % (2 * escapes + 2) === escapes) return at;
+    searchAt = at + SHORT_STRING_BYTES;
+  }
+  return -1;
+}
+
+/** Reverses `escaped`. Bytes that it would not restore exactly are returned unchanged, with the depth 0. */
+function unescaped(bytes: Buffer, depth: number): readonly [value: Buffer, depth: number] {
+  if (depth === 0 || !bytes.includes(BACKSLASH)) return [bytes, 0];
+  try {
+    let text = bytes.toString('latin1');
+    for (let level = 0; level < depth; level++) text = JSON.parse(`"${text}"`) as string;
+    const value = Buffer.from(text, 'latin1');
+    return escaped(value, depth).equals(bytes) ? [value, depth] : [bytes, 0];
+  } catch {
+    return [bytes, 0];
+  }
+}

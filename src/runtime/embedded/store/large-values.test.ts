@@ -1,0 +1,106 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
+import fc from 'fast-check';
+import { expect, it, onTestFinished } from 'vitest';
+import { ownIdentity } from '../process-identity.ts';
+import { transaction } from '../transaction.ts';
+import { decodeReads } from './encryption.ts';
+import { archiveRows } from './history-archive.ts';
+import { journalRowsAfter } from './journal-rows.ts';
+import { ledgerWriter, Packet, unpackWrites } from './packing.ts';
+import { Partition } from './partition.ts';
+import { readStore } from './reading.ts';
+
+const OWNER = { realm: 'flow', host: '0123456789ab' };
+const PLAIN = 'a'.repeat(5000);
+const PROSE = 'He said "é😀\\",\n\u0001\ud800]} '.repeat(250);
+const ROWS = Array.from({ length: 400 }, (_, n) => ({ n, tag: '{"[\\' }));
+const write = (key, value) => ({ room: 'flow', table: 't', key, version: 1, value });
+
+function newStore() {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-large-values-'));
+  const path = join(directory, 'store.db');
+  const options = { owner: ownIdentity(), instance: 'one', journal: 'contracts', erases: false, path, witness: null } as const;
+  const partition = new Partition({ ...OWNER, ...options });
+  const database = new DatabaseSync(path);
+  database.exec('PRAGMA synchronous = OFF');
+  decodeReads(database, path);
+  onTestFinished(() => {
+    database.close();
+    partition.close();
+    rmSync(directory, { recursive: true });
+  });
+  let last = 0;
+  return {
+    path,
+    database,
+    /** Writes one transaction, and returns the journal rows that it added. */
+    commit(commits) {
+      const packet = new Packet({ writer: ledgerWriter(OWNER, 1), length: 0 }, null);
+      const before = last;
+      for (const { writes, full = null, window = null } of commits)
+        packet.add({ sequence: (last += 1), writes, entries: [] }, { full, window });
+      partition.commit(packet.take(), packet.length, before + 1, last);
+      return [...journalRowsAfter(database, { incarnation: 1, sequence: before })];
+    },
+    archive: () => transaction(database, () => archiveRows(database, OWNER, 0)),
+    count: (table) => database.prepare(`SELECT count(*) AS n FROM ${table}`).get()!['n'],
+  };
+}
+
+it('reads back any records and journal rows, and keeps a value exactly as long as one of them has it', () => {
+  const store = newStore();
+  const { json } = fc.letrec((tie) => ({
+    json: fc.oneof(
+      { maxDepth: 3 },
+      fc.constantFrom<unknown>(1, PLAIN, PROSE, `[${PROSE}`, `\\${PLAIN}\\`, ROWS),
+      fc.array(tie('json'), { maxLength: 2 }),
+      tie('json').map((value) => JSON.stringify({ value })),
+    ),
+  }));
+  const malformed = fc.constantFrom(`"${PLAIN}`, `]"{${PLAIN}\\q"`, `"[\\"\\u0061${PLAIN}\\"]"`);
+  const text = fc.option(fc.oneof({ weight: 5, arbitrary: json.map((value) => JSON.stringify(value)) }, malformed));
+  const oneWrite = fc.tuple(fc.constantFrom('a', 'b', 'c'), text).map(([key, value]) => write(key, value));
+  const commit = fc.record({ writes: fc.array(oneWrite, { maxLength: 3 }), full: text, window: text });
+  const records = new Map();
+  for (const [n, commits] of fc.sample(fc.array(commit, { minLength: 1, maxLength: 3 }), { seed: 1, numRuns: 40 }).entries()) {
+    const rows = store.commit(commits).map(({ inputs, writes }) => [Buffer.from(inputs).toString(), unpackWrites(writes)]);
+    const expected = commits.flatMap(({ writes, full, window }) => [
+      [full, writes],
+      [window, full === null ? writes : []],
+    ]);
+    expect(rows).toEqual(expected.filter(([inputs]) => inputs !== null));
+    if (n % 15 === 14) store.archive();
+    for (const { key, value } of commits.flatMap(({ writes }) => writes)) records.set(key, value);
+    const stored = new Map(readStore(store.path).records.map(({ key, value }) => [key, value]));
+    expect(stored).toEqual(new Map([...records].filter(([, value]) => value !== null)));
+  }
+  expect(store.count('large_value')).toBeGreaterThan(0);
+  store.commit([{ writes: [write('a', null), write('b', null), write('c', '1')] }]);
+  store.archive();
+  expect([store.count('large_value'), store.count('large_value_count')]).toEqual([0, 0]);
+});
+
+it.each([
+  ['text', PLAIN],
+  ['text with escapes', PROSE],
+  ['a list of small values', ROWS],
+  ['JSON text', JSON.stringify(ROWS)],
+])('stores %s once, also inside JSON text', (_, value) => {
+  const store = newStore();
+  const json = JSON.stringify({ n: 1, value });
+  store.commit([{ full: `{"input":${json}}`, writes: [write('a', json), write('b', JSON.stringify(json))] }]);
+  store.commit([{ full: '{}', writes: [write('c', JSON.stringify({ step: JSON.stringify([value]) }))] }]);
+  expect(store.count('large_value')).toBe(1);
+  expect(store.count('main.record WHERE octet_length(value) > 100')).toBe(0);
+  expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
+});
+
+it('reports a lost value instead of returning a record without it', () => {
+  const store = newStore();
+  store.commit([{ writes: [write('a', JSON.stringify([PLAIN]))] }]);
+  store.database.exec('DELETE FROM large_value');
+  expect(() => readStore(store.path)).toThrow(/store\.db has lost its large value 1/);
+});
