@@ -6,12 +6,13 @@ import { hash } from 'node:crypto';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { asBuffer } from '../crypto/stream-key.ts';
 import { encryptForStore } from './encryption.ts';
-import { BACKSLASH, escaped, QUOTE, type Reference, ReferenceCounts } from './large-values.ts';
+import { type Reference, ReferenceCounts } from './large-values.ts';
 import { LARGE_VALUE_BYTES } from './packing.ts';
 
 /** Not valid anywhere in JSON, so a reader that bypasses the views cannot mistake a column for a whole one. */
 const PLACEHOLDER = Uint8Array.of(1);
 const DEPTH_MAX = 3;
+const [QUOTE, BACKSLASH] = [0x22, 0x5c];
 const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 /** Up to this length, a loop finds the end of a string sooner than a native search. */
 const SHORT_STRING_BYTES = 48;
@@ -113,7 +114,7 @@ function findLargeValues(json: Buffer, depth: number): readonly Range[] {
   const found: Range[] = [];
   const open: number[] = [];
   const quoteEscapes = (1 << depth) - 1;
-  for (let at = 0; at < json.length; at++) {
+  for (let at = 0, size = json.length; at < size; at++) {
     const byte = json[at];
     if (byte === QUOTE) {
       const start = at + 1;
@@ -136,27 +137,32 @@ function findLargeValues(json: Buffer, depth: number): readonly Range[] {
 
 /** Returns the offset of the quote that ends a string, or -1 if there is none. `escapes` backslashes belong to that quote. */
 function closingQuote(json: Buffer, from: number, escapes: number): number {
-  for (let at = from, searchAt = from + SHORT_STRING_BYTES; at < json.length; at++) {
+  for (let at = from, searchAt = from + SHORT_STRING_BYTES, size = json.length; at < size; at++) {
     if (at === searchAt) at = json.indexOf(QUOTE, at);
     if (at < 0) break;
     if (json[at] !== QUOTE) continue;
     let backslashes = 0;
     while (json[at - backslashes - 1] === BACKSLASH) backslashes += 1;
-    if (backslashes % (2 * escapes + 2) === escapes) return at;
+    if ((backslashes & (2 * escapes + 1)) === escapes) return at;
     searchAt = at + SHORT_STRING_BYTES;
   }
   return -1;
 }
 
-/** Reverses `escaped`. Bytes that it would not restore exactly are returned unchanged, with the depth 0. */
+/** Removes up to `depth` levels of escapes from JSON text, as far as a reader would restore them exactly. Returns how many. */
 function unescaped(bytes: Buffer, depth: number): readonly [value: Buffer, depth: number] {
   if (depth === 0 || !bytes.includes(BACKSLASH)) return [bytes, 0];
-  try {
-    let text = bytes.toString('latin1');
-    for (let level = 0; level < depth; level++) text = JSON.parse(`"${text}"`) as string;
-    const value = Buffer.from(text, 'latin1');
-    return escaped(value, depth).equals(bytes) ? [value, depth] : [bytes, 0];
-  } catch {
-    return [bytes, 0];
+  const result = Buffer.allocUnsafe(bytes.length);
+  let length = 0;
+  for (let at = 0, end = bytes.length; at < end; at++) {
+    let byte = bytes[at]!;
+    if (byte === QUOTE) return [bytes, 0];
+    if (byte === BACKSLASH) {
+      byte = bytes[++at] ?? 0;
+      if (byte !== QUOTE && byte !== BACKSLASH) return [bytes, 0];
+    }
+    result[length++] = byte;
   }
+  const [value, removed] = unescaped(result.subarray(0, length), depth - 1);
+  return [value, removed + 1];
 }

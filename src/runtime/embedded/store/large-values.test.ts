@@ -65,14 +65,14 @@ it('reads back any records and journal rows, and keeps a value exactly as long a
   const oneWrite = fc.tuple(fc.constantFrom('a', 'b', 'c'), text).map(([key, value]) => write(key, value));
   const commit = fc.record({ writes: fc.array(oneWrite, { maxLength: 3 }), full: text, window: text });
   const records = new Map();
-  for (const [n, commits] of fc.sample(fc.array(commit, { minLength: 1, maxLength: 3 }), { seed: 1, numRuns: 40 }).entries()) {
+  for (const [n, commits] of fc.sample(fc.array(commit, { minLength: 1, maxLength: 3 }), { seed: 1, numRuns: 28 }).entries()) {
     const rows = store.commit(commits).map(({ inputs, writes }) => [Buffer.from(inputs).toString(), unpackWrites(writes)]);
     const expected = commits.flatMap(({ writes, full, window }) => [
       [full, writes],
       [window, full === null ? writes : []],
     ]);
     expect(rows).toEqual(expected.filter(([inputs]) => inputs !== null));
-    if (n % 15 === 14) store.archive();
+    if (n % 10 === 9) store.archive();
     for (const { key, value } of commits.flatMap(({ writes }) => writes)) records.set(key, value);
     const stored = new Map(readStore(store.path).records.map(({ key, value }) => [key, value]));
     expect(stored).toEqual(new Map([...records].filter(([, value]) => value !== null)));

@@ -18,8 +18,7 @@ ALTER TABLE record ADD COLUMN value_refs TEXT;
 ALTER TABLE journal ADD COLUMN inputs_refs TEXT;
 ALTER TABLE journal ADD COLUMN writes_refs TEXT;
 `;
-export const QUOTE = 0x22;
-export const BACKSLASH = 0x5c;
+const [QUOTE, BACKSLASH] = [0x22, 0x5c];
 
 /** The byte at the offset `at` stands for the value `id`, escaped `depth` times because it is inside that many JSON strings. */
 export type Reference = readonly [at: number, id: number, depth: number];
@@ -53,10 +52,17 @@ export function defineExpanded(database: DatabaseSync, path: string, decrypt: (s
   });
 }
 
-/** Escapes JSON text as the content of `depth` nested strings. Latin-1 passes the bytes of other characters through. */
-export function escaped(value: Buffer, depth: number): Buffer {
-  if (depth === 0 || !(value.includes(QUOTE) || value.includes(BACKSLASH))) return value;
-  return escaped(Buffer.from(JSON.stringify(value.toString('latin1')), 'latin1').subarray(1, -1), depth - 1);
+/** Escapes JSON text as the content of `depth` nested strings. */
+function escaped(value: Buffer, depth: number): Buffer {
+  if (depth === 0) return value;
+  const result = Buffer.allocUnsafe(value.length * 2);
+  let length = 0;
+  for (let at = 0, end = value.length; at < end; at++) {
+    const byte = value[at]!;
+    if (byte === QUOTE || byte === BACKSLASH) result[length++] = BACKSLASH;
+    result[length++] = byte;
+  }
+  return escaped(result.subarray(0, length), depth - 1);
 }
 
 /** Collects the references that one transaction adds and removes. */
