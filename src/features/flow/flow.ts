@@ -74,7 +74,7 @@ export interface FlowDefinition<O extends readonly Contract[] = readonly Contrac
   readonly slo?: { readonly p95: number; readonly until: Contract };
   /** Pauses all agents once they have together reported this much with `spend`. Default: no limit. */
   readonly budget?: Budget;
-  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000. */
+  /** The number of outputs that `outputs()` can still return, or `Infinity`. Default: 100,000, and with `retention` only those of its period. */
   readonly keepOutputs?: number;
   /** How long `result` can return the result of a finished input, in milliseconds, or `Infinity`. Default: one day. */
   readonly keepResultsMs?: number;
