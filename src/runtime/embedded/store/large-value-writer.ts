@@ -129,6 +129,8 @@ function findLargeValues(json: Buffer, depth: number): readonly Range[] {
     } else if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) open.push(at);
     else if (byte === CLOSE_OBJECT || byte === CLOSE_ARRAY) {
       const start = open.pop() ?? at;
+      // A column is never moved as a whole, because the indexes of dead letters read its first fields.
+      if (depth === 0 && start === 0) continue;
       if (at + 1 - start >= LARGE_VALUE_BYTES && (found.at(-1)?.[1] ?? 0) <= start) found.push([start, at + 1, depth]);
     }
   }

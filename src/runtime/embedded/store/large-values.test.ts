@@ -9,6 +9,7 @@ import { transaction } from '../transaction.ts';
 import { decodeReads } from './encryption.ts';
 import { archiveRows } from './history-archive.ts';
 import { journalRowsAfter } from './journal-rows.ts';
+import { readOldestLetters } from './letter-order.ts';
 import { ledgerWriter, Packet, unpackWrites } from './packing.ts';
 import { Partition } from './partition.ts';
 import { readStore } from './reading.ts';
@@ -96,6 +97,15 @@ it.each([
   expect(store.count('large_value')).toBe(1);
   expect(store.count('main.record WHERE octet_length(value) > 100')).toBe(0);
   expect(store.count('main.journal WHERE octet_length(inputs) + length(writes) > 200')).toBe(0);
+});
+
+it('leaves the time of a dead letter where its index finds it', () => {
+  const store = newStore();
+  const letters = [PLAIN, PLAIN.slice(0, 4090)].map((data, n) =>
+    write(`${n}`, JSON.stringify({ at: 9 - n, audience: 'a', data })),
+  );
+  store.commit([{ writes: letters.map((letter) => ({ ...letter, room: 'host', table: 'dead' })) }]);
+  expect(readOldestLetters(store.database, { at: 0, key: '' }, 5).map(({ at }) => at)).toEqual([8, 9]);
 });
 
 it('reports a lost value instead of returning a record without it', () => {
