@@ -507,6 +507,7 @@ function asLayout1(file: string): void {
   database.exec(`
     DROP TABLE checkpoint; DROP TABLE journal; DROP TABLE segment; DROP TABLE result;
     DROP TABLE archive; DROP TABLE archive_index; DROP TABLE pruning; DROP TABLE ledger_name;
+    DROP TABLE large_value; DROP TABLE large_value_count; ALTER TABLE record DROP COLUMN value_refs;
     CREATE TABLE ledger (
       realm TEXT NOT NULL, host TEXT NOT NULL, "index" INTEGER NOT NULL,
       header BLOB NOT NULL, body_hash BLOB NOT NULL, leaf BLOB NOT NULL, chain BLOB NOT NULL, body BLOB,

@@ -161,6 +161,17 @@ export function decodeReads(database: DatabaseSync, path: string): void {
       SELECT realm, host, first, count, leaves, nodes, headers, body_hashes, ends, unsealed(bodies) AS bodies FROM main.segment`);
 }
 
+/** Removes the views of `decodeReads` meanwhile. VACUUM needs that, because it would try to rebuild a table's indexes on its view. */
+export function withoutViews(database: DatabaseSync, work: () => void): void {
+  const views = database.prepare(`SELECT name, sql FROM temp.sqlite_schema WHERE type = 'view'`).all();
+  for (const { name } of views) database.exec(`DROP VIEW temp.${String(name)}`);
+  try {
+    work();
+  } finally {
+    for (const { sql } of views) database.exec(String(sql).replace('CREATE VIEW', 'CREATE TEMP VIEW'));
+  }
+}
+
 /** Encrypts bytes for storage if this connection's store is encrypted. */
 export function encryptForStore(database: DatabaseSync, plain: Uint8Array): Uint8Array {
   return keyByConnection.get(database)?.seal(plain) ?? plain;

@@ -37,6 +37,7 @@ function newStore() {
   return {
     path,
     database,
+    partition,
     /** Writes one transaction, and returns the journal rows that it added. */
     commit(commits) {
       const packet = new Packet({ writer: ledgerWriter(OWNER, 1), length: 0 }, null);
@@ -106,6 +107,13 @@ it('leaves the time of a dead letter where its index finds it', () => {
   );
   store.commit([{ writes: letters.map((letter) => ({ ...letter, room: 'host', table: 'dead' })) }]);
   expect(readOldestLetters(store.database, { at: 0, key: '' }, 5).map(({ at }) => at)).toEqual([8, 9]);
+});
+
+it('reads whole values after the file was rebuilt', () => {
+  const [store, value] = [newStore(), JSON.stringify([PLAIN])];
+  store.commit([{ writes: [write('a', value)] }]);
+  store.partition.scrub();
+  expect(store.partition.read([{ room: 'flow', table: 't', keys: ['a'] }])).toEqual([[write('a', value)]]);
 });
 
 it('reports a lost value instead of returning a record without it', () => {

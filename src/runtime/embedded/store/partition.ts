@@ -31,7 +31,7 @@ import { RecordReader } from './record-reader.ts';
 import { prepareSavedCheckpoints } from './saved-checkpoints.ts';
 import { entryBody, type EntryBlock, Segments, SegmentWriter } from './segment.ts';
 import { sha256 } from '../crypto/sha256.ts';
-import { decodeReads, encryptForStore, encryptTextForStore } from './encryption.ts';
+import { decodeReads, encryptForStore, encryptTextForStore, withoutViews } from './encryption.ts';
 import { readWitness, refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
 
@@ -406,7 +406,7 @@ export class Partition {
    * Rebuilds the file to purge deleted data. `secure_delete` misses the copies that SQLite leaves in a page when it moves rows.
    */
   scrub(): readonly [] {
-    this.#database.exec('VACUUM');
+    withoutViews(this.#database, () => this.#database.exec('VACUUM'));
     return this.truncateWal();
   }
 
