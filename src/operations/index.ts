@@ -3,7 +3,7 @@ export { parseAge } from './age.ts';
 export { decideApprovals, filterApprovals, findApprovals, isApprovalId } from './approvals.ts';
 export { type Attention, flowAttention, type Health } from './attention.ts';
 export { allStores, findLetter, type FoundLetter, type LetterStore, type LetterStores } from './dead-letters.ts';
-export { countDroppedInvalid, getLetters } from './dead-letters.ts';
+export { countDroppedInvalid, getLetters, letterPages } from './dead-letters.ts';
 export { planRetry, type SettledLetters, settleLetters } from './dead-letters.ts';
 export type { Deployment, DirectoryDeployment, FlowLedger, FlowLogs, Flows, StoredFleet, StoredPolicy } from './deployment.ts';
 export { Deployments, withDeployment } from './deployments.ts';

@@ -12,7 +12,9 @@
  *
  *   — skein/default/0123456789ab Az3grlgtzPICa5OS8npVmf1Myq/5IZniMp+ZJurmRDeOoRDe4URYN7u5/Zhcyv2q1gGzGku9nTo+zyWE+xeMcTOAYQ8=
  */
-import { assert, base64, concat, equalBytes, fromBase64, fromHex, hex, type Millis, utf8 } from '../kernel/index.ts';
+import { assert } from '../kernel/assert.ts';
+import { base64, concat, equalBytes, fromBase64, fromHex, hex, utf8 } from '../kernel/bytes.ts';
+import type { Millis } from '../kernel/time.ts';
 import type { Hash } from './ledger.ts';
 
 /** The state of a log at one time. `origin` names the log, and `size` is its number of entries. */

@@ -24,7 +24,9 @@
  *   78      2     zero
  *   80      16    first half of SHA-256(realm)
  */
-import { assert, concat, fromHex, fromUtf8, hex, type Millis } from '../kernel/index.ts';
+import { assert } from '../kernel/assert.ts';
+import { concat, fromHex, fromUtf8, hex } from '../kernel/bytes.ts';
+import type { Millis } from '../kernel/time.ts';
 import type { ReadMerkleNode } from '../structures/index.ts';
 
 export const LEDGER_HEADER_BYTES: number = 96;

@@ -9,7 +9,7 @@
  * - `unproven`: the witness asks for consistency proofs and signs nothing.
  * - `split`: the checkpoint contradicts a known one. The witness never signs for this log again.
  */
-import { equalBytes, utf8 } from '../kernel/index.ts';
+import { equalBytes, utf8 } from '../kernel/bytes.ts';
 import { checkConsistency, merkleLeaf, MerkleRange } from '../structures/merkle.ts';
 import { type Checkpoint, checkpointText } from './checkpoint.ts';
 import type { Hash } from './ledger.ts';

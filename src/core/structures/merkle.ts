@@ -8,7 +8,8 @@
  *   level 1     n(1,0)    n(1,1)    n(1,2)      n(level, index) covers 2^level leaves from index * 2^level.
  *   leaves      0    1    2    3    4    5
  */
-import { assert, concat, equalBytes } from '../kernel/index.ts';
+import { assert } from '../kernel/assert.ts';
+import { concat, equalBytes } from '../kernel/bytes.ts';
 
 export type MerkleHash = (bytes: Uint8Array) => Uint8Array;
 

@@ -119,7 +119,8 @@ export { transaction } from './transaction.ts';
 export { compileCache } from './compile-cache.ts';
 export { threadFlags } from './thread-flags.ts';
 export { CheckpointCheck, type DueCheckpoint, UNCOMPARABLE_TEXT } from './store/checkpoint-check.ts';
-export { readStamps, STAMP_TRIGGERS } from './store/history-stamps.ts';
+export { prepareStamps, readStamps, STAMP_TRIGGERS } from './store/history-stamps.ts';
+export { HISTORY_TABLES } from './store/history-tables.ts';
 export { keepCheckpoint, readSavedSizes, withKeptCheckpoint } from './store/saved-checkpoints.ts';
 export { collapseSubtrees, type KeptSizes, type Subtree, subtreeSize } from './store/subtree-roots.ts';
 export { LedgerPruning } from './store/prune-ledger.ts';
@@ -168,7 +169,7 @@ export { inputsIn, matchingEntries, type MentionsOptions, commitWrites, sourceJo
 export { prunedBefore } from './store/history-blocks.ts';
 export { findEntryDefect, EntryCheck, verifySnapshot, withJournal } from './store/ledger-check.ts';
 export { findResumePoint, type ResumePoint, type TreeHead } from './store/ledger-resume.ts';
-export { CHECKPOINT_EVERY, ledgerOrigin } from './store/partition.ts';
+export { CHECKPOINT_EVERY, ledgerOrigin } from './store/ledger-origin.ts';
 export { PrunedEntryError } from './store/proof.ts';
 export {
   keptRows,

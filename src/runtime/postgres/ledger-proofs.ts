@@ -14,7 +14,7 @@ import { sha256 } from '../embedded/crypto/sha256.ts';
 import { readKeys, verifySignature } from '../embedded/store/host-key.ts';
 import { findEntryDefect } from '../embedded/store/ledger-check.ts';
 import { findResumePoint, type ResumePoint } from '../embedded/store/ledger-resume.ts';
-import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/partition.ts';
+import { CHECKPOINT_EVERY, ledgerOrigin } from '../embedded/store/ledger-origin.ts';
 import { type EntryProof, PrunedEntryError } from '../embedded/store/proof.ts';
 import { withKeptCheckpoint } from '../embedded/store/saved-checkpoints.ts';
 import type { StoredEntry } from '../embedded/store/segment.ts';

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
 import { openFlow } from '../../../src/features/fleet/definition.ts';
-import { type Flow, type FlowOptions } from '../../../src/features/flow/index.ts';
+import type { Flow, FlowOptions } from '../../../src/features/flow/index.ts';
 
 export function flowHome(): { home: string; open: (options: Omit<FlowOptions, 'name'>) => Promise<Flow> } {
   const home = mkdtempSync(join(tmpdir(), 'skein-durable-'));

@@ -12,7 +12,7 @@ import { hostId } from '../../../platform/host-address.ts';
 import { type Blobs, fileBlobs } from '../../../runtime/embedded/blobs.ts';
 import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import { signerBeside } from '../../../runtime/embedded/store/host-key.ts';
-import { ledgerOrigin } from '../../../runtime/embedded/store/partition.ts';
+import { ledgerOrigin } from '../../../runtime/embedded/store/ledger-origin.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { operationCaller, partitionDirectory } from '../names.ts';
 

@@ -58,7 +58,7 @@ export class Expiry {
   handle(request: ExpiryRequest, now: Millis, out: ColdEffects): void {
     const { idleStates = [], uses = [], index, isSwept, outputs } = request;
     if (outputs !== undefined) {
-      out.put(USER_TABLE, OUTPUT_MARKS_KEY, outputs.marks as unknown as Json);
+      out.put(USER_TABLE, OUTPUT_MARKS_KEY, outputs.marks);
       this.#work.archive.expireOutputs(outputs.through, now, out);
     }
     if (isSwept) out.put(USER_TABLE, SWEPT_KEY, now);

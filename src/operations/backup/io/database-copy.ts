@@ -7,7 +7,7 @@
  * that describe the original's running processes are deleted.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { readFrom, STAMP_TRIGGERS, storeError } from '../../../runtime/embedded/store/index.ts';
+import { readFrom, STAMP_TRIGGERS, storeError } from '../../../runtime/embedded/index.ts';
 import { transaction } from '../../../runtime/embedded/transaction.ts';
 
 /** Copies a consistent snapshot of a database that may be in use. Deleted data is not copied. Throws `StoreError`. */

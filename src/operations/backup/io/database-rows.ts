@@ -10,7 +10,7 @@
 import { closeSync, mkdirSync, openSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type SQLInputValue, type StatementSync } from 'node:sqlite';
-import { readStamps, storeError } from '../../../runtime/embedded/store/index.ts';
+import { readStamps, storeError } from '../../../runtime/embedded/index.ts';
 import { ArchiveError } from './archive.ts';
 import { hashRow, ROW_HASH_BYTES, RowSet } from './row-set.ts';
 

@@ -4,7 +4,7 @@
  * individual messages, where creating the cipher costs more than encrypting.
  */
 import { createCipheriv, createDecipheriv, type KeyObject } from 'node:crypto';
-import { assert } from '../../../core/kernel/index.ts';
+import { assert } from '../../../core/kernel/assert.ts';
 
 const ALGORITHM = 'aes-256-gcm';
 const TAG_BYTES = 16;

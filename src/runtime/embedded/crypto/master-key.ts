@@ -1,6 +1,6 @@
 /** A master key, read from an environment variable or a file, that wraps (encrypts) the data keys of a fleet. */
 import { readFileSync } from 'node:fs';
-import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
+import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { StreamKey } from './stream-key.ts';
 
 const PURPOSE = Buffer.from('skein data key');

@@ -10,7 +10,7 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/errors.ts';
 import { NewerStoreError, StoreError } from '../../../core/ports/store.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { localMasterKey } from '../crypto/master-key.ts';

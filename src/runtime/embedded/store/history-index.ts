@@ -7,7 +7,8 @@
  * by hash. A lookup reads one bucket and the recent rows. Hashes can collide, so callers must check the results.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { canonicalJson, splitScopedKey } from '../../../core/kernel/index.ts';
+import { canonicalJson } from '../../../core/kernel/canonical.ts';
+import { splitScopedKey } from '../../../core/kernel/hash.ts';
 import { handlerRequests } from '../../../core/ports/history.ts';
 import type { JournalInput } from '../../../core/ports/index.ts';
 import { LEDGER_HEADER_BYTES } from '../../../core/protocol/ledger.ts';

@@ -8,7 +8,7 @@
  * Every step leaves the store consistent, so no step needs a disk sync.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { fromUtf8 } from '../../../core/kernel/index.ts';
+import { fromUtf8 } from '../../../core/kernel/bytes.ts';
 import { archivedWindowBytes, archiveRows, dropOldestWindow, type Owner } from './history-archive.ts';
 import { hasResults } from './journal-rows.ts';
 import { Pruning } from './prune-apply.ts';

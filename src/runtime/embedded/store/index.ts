@@ -5,7 +5,6 @@ export { readJournal } from './journal.ts';
 export { type EntryProof, issueProof, proveEntry } from './proof.ts';
 export { sha256 } from '../crypto/sha256.ts';
 export { committedAt, readStoreStatus, queryStore, readFrom, readStore, type StoreReading } from './reading.ts';
-export { readStamps, STAMP_TRIGGERS } from './history-stamps.ts';
 export { storeError } from './database.ts';
 export { SqliteStore, type SqliteStoreOptions } from './sqlite-store.ts';
 export { readDeadLetterEntry, readLedger } from './ledger-page.ts';

@@ -3,7 +3,8 @@
  * commit usually writes that value into a record. In that case the request is journaled with `valueIn`, the index of that write,
  * instead of the value. The value is restored when the journal is read.
  */
-import { canonicalJson, getField } from '../../../core/kernel/index.ts';
+import { canonicalJson } from '../../../core/kernel/canonical.ts';
+import { getField } from '../../../core/kernel/copy.ts';
 import type { JournalInput, LocalRequest, RecordWrite } from '../../../core/ports/index.ts';
 
 interface JournaledRequest extends LocalRequest {

@@ -9,7 +9,8 @@
  * The journal is read back one incarnation at a time, each with a list of the gaps that dropping or pruning left.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { assert, type Id } from '../../../core/kernel/index.ts';
+import { assert } from '../../../core/kernel/assert.ts';
+import type { Id } from '../../../core/kernel/id.ts';
 import type {
   Commit,
   JournalClass,

@@ -36,7 +36,7 @@ import { CheckpointCheck, type DueCheckpoint } from './checkpoint-check.ts';
 import { type HostRow, LAYOUT, readStoreLayout } from './database.ts';
 import { nodeCrypto } from '../crypto/node-crypto.ts';
 import { readPublicKeyFile, keysBeside, readKeys, verifySignature } from './host-key.ts';
-import { CHECKPOINT_EVERY, ledgerOrigin } from './partition.ts';
+import { CHECKPOINT_EVERY, ledgerOrigin } from './ledger-origin.ts';
 import { parsePruneRecord, Ranges } from './prune-record.ts';
 import { withSnapshot } from './reading.ts';
 import { segmentEntries, Segments, type StoredEntry, storedEntries } from './segment.ts';

@@ -4,7 +4,7 @@
  * would otherwise get a valid signature. Headers, bodies and leaves are unchanged.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { equalBytes } from '../../../core/kernel/index.ts';
+import { equalBytes } from '../../../core/kernel/bytes.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { LEDGER_CHAIN_START, ledgerChain, ledgerLeafFromHash } from '../../../core/protocol/ledger.ts';
 import { MerkleRange } from '../../../core/structures/merkle.ts';

@@ -8,7 +8,8 @@
  *   write    u32 version, u32 lengths of actor, table, key and value (0xffffffff for a delete), then their UTF-8
  *   entries  the u32 lengths of all bodies, all 96 B headers, then all bodies, as the ledger's table stores them
  */
-import { hexInto, InvariantError } from '../../../core/kernel/index.ts';
+import { InvariantError } from '../../../core/kernel/assert.ts';
+import { hexInto } from '../../../core/kernel/bytes.ts';
 import type { Commit, RecordWrite } from '../../../core/ports/index.ts';
 import { LEDGER_BODY_BYTES_MAX, LEDGER_HEADER_BYTES, LEDGER_KINDS, LedgerWriter } from '../../../core/protocol/ledger.ts';
 import { sha256 } from '../crypto/sha256.ts';

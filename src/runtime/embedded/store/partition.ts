@@ -9,7 +9,7 @@
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { equalBytes } from '../../../core/kernel/index.ts';
+import { equalBytes } from '../../../core/kernel/bytes.ts';
 import type { LedgerEntry, StoredWrite, StoreQuery } from '../../../core/ports/index.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import type { Checkpoint, LedgerProofData, KeyFact, NoteSigner } from '../../../core/protocol/index.ts';
@@ -23,6 +23,7 @@ import { rowWeight } from './history-archive.ts';
 import { HistoryKeeper } from './history-keeper.ts';
 import { DIGESTED_REALM, noteOpening } from './journal.ts';
 import { LargeValueWriter } from './large-value-writer.ts';
+import { CHECKPOINT_EVERY, ledgerOrigin } from './ledger-origin.ts';
 import { writeLedgerName } from './ledger-name.ts';
 import type { CommitThreadData, RecordPage } from './messages.ts';
 import { migrateLedger } from './migration.ts';
@@ -34,14 +35,6 @@ import { sha256 } from '../crypto/sha256.ts';
 import { decodeReads, encryptForStore, encryptTextForStore, withoutViews } from './encryption.ts';
 import { readWitness, refuseNewerWitness, WitnessFile } from './witness.ts';
 import { syncLeftovers, WriteAheadLog } from './write-ahead-log.ts';
-
-/** Ledger entries between signed checkpoints. Without a witness, truncation is detectable only to this granularity. */
-export const CHECKPOINT_EVERY = 10_000;
-
-/** Returns the origin line that identifies a host's ledger in its checkpoints. */
-export function ledgerOrigin(realm: string, host: string): string {
-  return `skein/${encodeURIComponent(realm)}/${host}`;
-}
 
 export class Partition {
   readonly #data: CommitThreadData;

@@ -9,7 +9,7 @@ import { parseNote } from '../../../core/protocol/checkpoint.ts';
 import { ledgerNodes } from '../../../core/protocol/ledger.ts';
 import { inclusionPath, merkleRoot } from '../../../core/structures/merkle.ts';
 import { type HostRow, readStoreLayout } from './database.ts';
-import { ledgerOrigin } from './partition.ts';
+import { ledgerOrigin } from './ledger-origin.ts';
 import { withSnapshot } from './reading.ts';
 import { keepCheckpoint, withKeptCheckpoint } from './saved-checkpoints.ts';
 import { Segments } from './segment.ts';

@@ -3,7 +3,7 @@
  * them. In the table `saved_checkpoint`, the row with `is_upgrade` has the ledger's length when this version first opened it.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/errors.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';

@@ -9,7 +9,7 @@
  * that its last entry completes.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { concat } from '../../../core/kernel/index.ts';
+import { concat } from '../../../core/kernel/bytes.ts';
 import type { LedgerProofData } from '../../../core/protocol/index.ts';
 import { collapsedLevel, LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
 import { merkleNodesIn, MerkleRange } from '../../../core/structures/merkle.ts';

@@ -5,7 +5,7 @@
  * The ledger's root at a size can be recomputed, and proved consistent with every later root, as long as no collapsed subtree
  * spans that size. So subtrees are never joined across the size of a checkpoint that is still needed.
  */
-import { equalBytes } from '../../../core/kernel/index.ts';
+import { equalBytes } from '../../../core/kernel/bytes.ts';
 import type { LedgerProofData } from '../../../core/protocol/index.ts';
 import { collapsedLevel, LEDGER_HASH_BYTES } from '../../../core/protocol/ledger.ts';
 import { merkleNode } from '../../../core/structures/merkle.ts';
