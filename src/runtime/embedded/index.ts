@@ -193,6 +193,7 @@ export {
   encryptDirectory,
   hasPlainText,
   markAllEncrypted,
+  decodeReads,
   isEncrypted,
   KEY_FILE,
 } from './store/encryption.ts';
@@ -214,4 +215,3 @@ export { packWrites, unpackWritesTo } from './store/packing.ts';
 export { searchFile, searchInMemory } from './store/search-file.ts';
 export type { IndexChange, IndexHead, IndexQuery, IndexRow, SearchTables } from './store/search-tables.ts';
 export { OPEN_POSITION, POSITIONS_PER_MS } from './store/search-tables.ts';
-export { decodeReads, isEncrypted } from './store/encryption.ts';
