@@ -20,7 +20,7 @@ import {
 import { MerkleRange } from '../../../src/core/structures/index.ts';
 import { nodeCrypto } from '../../../src/runtime/embedded/crypto/node-crypto.ts';
 import { readEntries, readStore, SqliteStore, verifyLedger, WitnessFile } from '../../../src/runtime/embedded/store/index.ts';
-import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/partition.ts';
+import { CHECKPOINT_EVERY } from '../../../src/runtime/embedded/store/ledger-origin.ts';
 import { Segments, SegmentWriter, storedEntries } from '../../../src/runtime/embedded/store/segment.ts';
 
 const primitives = nodeCrypto(() => new Uint8Array(32));
@@ -507,6 +507,7 @@ function asLayout1(file: string): void {
   database.exec(`
     DROP TABLE checkpoint; DROP TABLE journal; DROP TABLE segment; DROP TABLE result;
     DROP TABLE archive; DROP TABLE archive_index; DROP TABLE pruning; DROP TABLE ledger_name;
+    DROP TABLE large_value; DROP TABLE large_value_count; ALTER TABLE record DROP COLUMN value_refs;
     CREATE TABLE ledger (
       realm TEXT NOT NULL, host TEXT NOT NULL, "index" INTEGER NOT NULL,
       header BLOB NOT NULL, body_hash BLOB NOT NULL, leaf BLOB NOT NULL, chain BLOB NOT NULL, body BLOB,
