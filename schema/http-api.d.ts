@@ -108,6 +108,77 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/questions": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List the questions that wait for a person, oldest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listQuestions"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/questions/{member}/{id}": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read an open question with all its data */
+        readonly get: operations["getQuestion"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/questions/{member}/{id}/answer": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Answer or decline a question to a person whose role is operator */
+        readonly post: operations["answerQuestion"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/questions/{member}/{id}/decide": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Answer or decline a question to a person whose role is approver */
+        readonly post: operations["decideQuestion"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/dead-letters": {
         readonly parameters: {
             readonly query?: never;
@@ -795,6 +866,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/members/tokens": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Create a token with which remote members join the mesh */
+        readonly post: operations["createMemberToken"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/members": {
         readonly parameters: {
             readonly query?: never;
@@ -869,6 +957,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/mesh/revoke": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Revoke the keys of members or external agents, and disconnect those members */
+        readonly post: operations["revokeKeys"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/actions": {
         readonly parameters: {
             readonly query?: never;
@@ -897,6 +1002,57 @@ export interface paths {
         readonly put?: never;
         /** Ask the members that offer a contract, until a quorum has answered */
         readonly post: operations["gather"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/mesh/broadcast": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Send a text to the members, and count receipts and acknowledgements */
+        readonly post: operations["broadcast"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/mesh/ask": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Ask a sample of the members, and group equal answers */
+        readonly post: operations["ask"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/mesh/delegate": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Give a task to the best available member, and wait for its answer */
+        readonly post: operations["delegate"];
         readonly delete?: never;
         readonly options?: never;
         readonly head?: never;
@@ -1556,6 +1712,17 @@ export interface components {
             /** @description The place of that section in the package */
             readonly runbook: string | null;
         };
+        readonly AnswerQuestionRequest: {
+            /** @description The answer */
+            readonly value?: unknown;
+            /** @description The reason, which may be empty */
+            readonly decline?: string;
+        };
+        readonly AnswerQuestionResponse: {
+            readonly id: string;
+            readonly by: string;
+            readonly declined: boolean;
+        };
         /** Approval */
         readonly Approval: {
             /** @description `approval/` and the start of `hash`, so the id also names the content */
@@ -1604,6 +1771,38 @@ export interface components {
             readonly hash?: string;
             readonly comment?: string;
         };
+        readonly AskRequest: {
+            readonly text: string;
+            /** @description Names of members, agents, clusters or sectors, or class/A to class/F */
+            readonly members?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
+            /** @description The value of the label capability, or the name of a contract */
+            readonly capability?: string;
+            /** @enum {unknown} */
+            readonly priority?: 0 | 1 | 2 | 3;
+            readonly timeoutMs?: number;
+            readonly quorum?: number | {
+                readonly count: number;
+            };
+            /** @description Default: 100 */
+            readonly sample?: number;
+        };
+        readonly AskResponse: {
+            readonly id: string;
+            readonly reached: boolean;
+            readonly invited: number;
+            readonly failures: readonly components["schemas"]["MemberFailure"][];
+            readonly unanswered: readonly string[];
+            readonly durationMs: number;
+            readonly answered: number;
+            /** @description The most frequent first */
+            readonly groups: readonly {
+                readonly value: unknown;
+                readonly members: readonly string[];
+            }[];
+        };
         /** Board */
         readonly Board: {
             readonly items: readonly components["schemas"]["BoardCard"][];
@@ -1641,6 +1840,38 @@ export interface components {
             readonly "needs-you": number;
             readonly "not-done": number;
             readonly done: number;
+        };
+        readonly BroadcastRequest: {
+            readonly text: string;
+            /** @description Names of members, agents, clusters or sectors, or class/A to class/F */
+            readonly members?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
+            /** @description The value of the label capability, or the name of a contract */
+            readonly capability?: string;
+            /** @enum {unknown} */
+            readonly priority?: 0 | 1 | 2 | 3;
+            readonly timeoutMs?: number;
+            readonly quorum?: number | {
+                readonly count: number;
+            };
+            /** @description The target time, in milliseconds since the epoch */
+            readonly at?: number;
+        };
+        readonly BroadcastResponse: {
+            readonly id: string;
+            readonly reached: boolean;
+            readonly invited: number;
+            readonly failures: readonly components["schemas"]["MemberFailure"][];
+            readonly unanswered: readonly string[];
+            readonly durationMs: number;
+            readonly received: number;
+            readonly acknowledged: number;
+            /** @description The members that do not take broadcasts */
+            readonly unsupported: readonly string[];
+            /** @description The members that are quarantined or behind a breaker */
+            readonly unavailable: readonly string[];
         };
         /** CanaryTally */
         readonly CanaryTally: {
@@ -1767,6 +1998,23 @@ export interface components {
             /** @constant */
             readonly received: true;
         };
+        readonly CreateMemberTokenRequest: {
+            /** @description Names, or prefixes such as sensor-* */
+            readonly members: readonly string[];
+            readonly contracts?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
+            /** @description At most 366 days. Default: a day */
+            readonly ttlMs?: number;
+            /** @description 1,000 to 60,000. Default: 5,000 */
+            readonly leaseMs?: number;
+        };
+        readonly CreateMemberTokenResponse: {
+            readonly token: string;
+            /** @description In milliseconds since the epoch */
+            readonly expiresAt: number;
+        };
         readonly CreateUserTokenRequest: {
             readonly user: string;
             readonly contracts: readonly string[];
@@ -1843,6 +2091,41 @@ export interface components {
             }[];
             /** @description The sources that could not be read, and why */
             readonly unreadable: readonly string[];
+        };
+        readonly DecideQuestionRequest: {
+            /** @description The answer */
+            readonly value?: unknown;
+            /** @description The reason, which may be empty */
+            readonly decline?: string;
+        };
+        readonly DecideQuestionResponse: {
+            readonly id: string;
+            readonly by: string;
+            readonly declined: boolean;
+        };
+        readonly DelegateRequest: {
+            readonly text: string;
+            /** @description Names of members, agents, clusters or sectors, or class/A to class/F */
+            readonly members?: readonly string[];
+            readonly labels?: {
+                readonly [key: string]: string;
+            };
+            /** @description The value of the label capability, or the name of a contract */
+            readonly capability?: string;
+            /** @enum {unknown} */
+            readonly priority?: 0 | 1 | 2 | 3;
+            readonly timeoutMs?: number;
+        };
+        readonly DelegateResponse: {
+            readonly id: string;
+            /** @enum {string} */
+            readonly outcome: "done" | "failed" | "timeout" | "unknown";
+            readonly member: string;
+            readonly node: string | null;
+            readonly value?: unknown;
+            readonly error?: string;
+            readonly failures: readonly components["schemas"]["MemberFailure"][];
+            readonly durationMs: number | null;
         };
         readonly DescribeMessageResponse: {
             readonly id: string;
@@ -2413,6 +2696,7 @@ export interface components {
                 readonly alert: number;
                 readonly halt: number;
                 readonly approval: number;
+                readonly request: number;
                 readonly question: number;
                 readonly change: number;
                 readonly "dead-letter": number;
@@ -2450,6 +2734,13 @@ export interface components {
             readonly id: string;
             readonly since: string | null;
             readonly item: components["schemas"]["Approval"];
+        } | {
+            /** @constant */
+            readonly kind: "request";
+            /** @description Unique within its kind */
+            readonly id: string;
+            readonly since: string | null;
+            readonly item: components["schemas"]["MemberQuestion"];
         } | {
             /** @constant */
             readonly kind: "question";
@@ -2637,6 +2928,12 @@ export interface components {
             /** @description The entries that were searched. A page may be empty and still have a `next` */
             readonly scanned: number;
         };
+        readonly ListQuestionsResponse: {
+            readonly items: readonly components["schemas"]["MemberQuestion"][];
+            readonly next: string | null;
+            /** @description The sources that could not be read, and why */
+            readonly unreadable: readonly string[];
+        };
         readonly ListRunsResponse: {
             readonly items: readonly components["schemas"]["RunRow"][];
             readonly next: string | null;
@@ -2650,10 +2947,11 @@ export interface components {
         readonly Member: {
             readonly name: string;
             /** @enum {string} */
-            readonly kind: "agent" | "joined";
+            readonly kind: "agent" | "joined" | "person";
             readonly node: string | null;
             /** @enum {string} */
             readonly state: "up" | "quarantined";
+            readonly key?: string;
             readonly reason?: string;
             readonly sector?: string;
             readonly cluster?: string;
@@ -2671,6 +2969,37 @@ export interface components {
             readonly class: string | null;
             readonly clockOffsetMs: number | null;
             readonly clockBoundMs: number | null;
+            readonly roundTripMs?: number;
+        };
+        /** MemberFailure */
+        readonly MemberFailure: {
+            readonly member: string;
+            readonly node: string | null;
+            readonly error: string;
+        };
+        /** MemberQuestion */
+        readonly MemberQuestion: {
+            readonly fleet: string;
+            readonly member: string;
+            /** @description The id of its message */
+            readonly id: string;
+            readonly type: string;
+            /** @description The title or description of the contract's schema */
+            readonly title?: string;
+            /** @description A list leaves out the data of a large message */
+            readonly data?: unknown;
+            /** @description The JSON Schema of the answer */
+            readonly schema?: unknown;
+            /** @enum {string} */
+            readonly role: "operator" | "approver";
+            /** @description The only holders of the role who may answer */
+            readonly people?: readonly string[];
+            /** @description The end user of the message */
+            readonly user?: string;
+            readonly correlation: string;
+            readonly askedAt: string;
+            /** @description When it expires. Its caller may withdraw it earlier */
+            readonly until: string | null;
         };
         /** Memory */
         readonly Memory: {
@@ -3049,6 +3378,17 @@ export interface components {
             readonly kind: string;
             readonly detail: string;
         };
+        readonly RevokeKeysRequest: {
+            /** @description Names or public keys */
+            readonly targets: readonly string[];
+        };
+        readonly RevokeKeysResponse: {
+            readonly revoked: readonly {
+                readonly key: string;
+                readonly members: readonly string[];
+                readonly revokedAt: number;
+            }[];
+        };
         /** Run */
         readonly Run: {
             readonly run: string;
@@ -3330,6 +3670,8 @@ export interface components {
             readonly filesTotal: number;
             /** @description The agent's last message */
             readonly said: string;
+            /** @description The decisions that the agent stated, with their reasons, one per line */
+            readonly decisions: readonly string[];
             readonly violations: readonly {
                 readonly rule: string;
                 readonly detail: string;
@@ -3528,8 +3870,8 @@ export interface operations {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
-                readonly kind?: "unreadable" | "alert" | "halt" | "approval" | "question" | "change" | "dead-letter" | "conflict";
-                readonly without?: "unreadable" | "alert" | "halt" | "approval" | "question" | "change" | "dead-letter" | "conflict";
+                readonly kind?: "unreadable" | "alert" | "halt" | "approval" | "request" | "question" | "change" | "dead-letter" | "conflict";
+                readonly without?: "unreadable" | "alert" | "halt" | "approval" | "request" | "question" | "change" | "dead-letter" | "conflict";
             };
             readonly header?: never;
             readonly path?: never;
@@ -3649,6 +3991,116 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["ApprovalDecision"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listQuestions: {
+        readonly parameters: {
+            readonly query?: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly fleet?: string;
+                readonly member?: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListQuestionsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListQuestionsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getQuestion: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly member: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["MemberQuestion"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly answerQuestion: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly member: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["AnswerQuestionRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["AnswerQuestionResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly decideQuestion: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly member: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["DecideQuestionRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DecideQuestionResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4808,11 +5260,41 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly createMemberToken: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["CreateMemberTokenRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["CreateMemberTokenResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly listMembers: {
         readonly parameters: {
             readonly query?: {
                 readonly cursor?: string;
                 readonly limit?: number;
+                readonly order?: "name" | "slowest";
+                readonly state?: "up" | "quarantined";
+                readonly q?: string;
             };
             readonly header?: never;
             readonly path: {
@@ -4913,6 +5395,33 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly revokeKeys: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["RevokeKeysRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RevokeKeysResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly act: {
         readonly parameters: {
             readonly query?: never;
@@ -4964,6 +5473,89 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["GatherResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly broadcast: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["BroadcastRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["BroadcastResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly ask: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["AskRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["AskResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly delegate: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: {
+                readonly "idempotency-key"?: string;
+            };
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["DelegateRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["DelegateResponse"];
                 };
             };
             readonly default: components["responses"]["Problem"];
