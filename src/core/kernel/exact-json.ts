@@ -1,7 +1,10 @@
 /** Parses a user's JSON, and rejects numbers that JavaScript cannot represent instead of silently changing them. */
 
-/** A reviver makes parsing several times slower, so it is used only if the text may contain such a number. */
-const SUSPECT = /\d{16}|\d[eE]\+?\d{3}/;
+/**
+ * A reviver makes parsing several times slower, so it is used only if the text may contain such a number. Long fractions do not
+ * match, and hexadecimal ids seldom do.
+ */
+const SUSPECT = /(?<![\w.])\d{16}|\d[eE]\+?\d{3,}(?![\w"-])/;
 
 /**
  * Throws a `RangeError` for an integer that would be stored or printed with other digits, such as a 64-bit id, and for a number

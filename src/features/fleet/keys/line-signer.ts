@@ -122,9 +122,11 @@ export class LineSigner {
       });
     }
     const ready = batch.filter((one) => 'json' in one);
-    const answers = await Promise.all(
-      ready.map(async ({ call, member, json }) => [call, member, await saltedHash(context.salt, json)] as const),
+    const distinct = [...new Set(ready.map(({ json }) => json))];
+    const hashes = new Map(
+      await Promise.all(distinct.map(async (json) => [json, await saltedHash(context.salt, json)] as const)),
     );
+    const answers = ready.map(({ call, member, json }) => [call, member, hashes.get(json)!] as const);
     const signed = await key.sign({ type: 'answers', ...context, answers });
     this.#connection.send({ type: 'signed', ...signed, values: ready.map(({ json }) => json) });
   }

@@ -60,8 +60,8 @@ export class Lease {
     if (performance.now() < this.until && this.#deferred.push(work) === 1) this.#requestPing();
   }
 
-  isValid(): boolean {
-    return Math.max(performance.now(), Date.now() - this.#wallOffsetMs) < this.until;
+  isValid(now: number = performance.now()): boolean {
+    return Math.max(now, Date.now() - this.#wallOffsetMs) < this.until;
   }
 
   end(): void {

@@ -1,13 +1,12 @@
 /** Runs a remote member's functions for the actions and gathers of one connection, as long as that connection's lease allows. */
 import type { Json } from '../../../core/kernel/index.ts';
 import { copyJson, PAYLOAD_BYTES_MAX } from '../../../core/kernel/copy.ts';
-import { CancelledError, errorMessage, PayloadTooLargeError, SkeinError } from '../../../core/kernel/errors.ts';
-import { checkArgument, is } from '../../../core/kernel/options.ts';
+import { CancelledError, errorMessage, PayloadTooLargeError } from '../../../core/kernel/errors.ts';
 import type { ActionContext } from '../../flow/actions.ts';
-import type { ConflictType } from '../../mesh/core/index.ts';
 import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/join-types.ts';
 import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
+import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
 import type { Lease } from './lease.ts';
 import type { SpendOutbox } from './spend-outbox.ts';
 import type { ConnectMemberOptions, MemberContract } from './types.ts';
@@ -15,7 +14,9 @@ import type { ConnectMemberOptions, MemberContract } from './types.ts';
 const COMMITTED_KEPT = 10_000;
 /** The reports of a large batch wait this long, so that they take no CPU from other connections that are still committing. */
 const [LARGE_BATCH_MIN, QUIET_MS] = [100, 100];
-const CONFLICT_TYPES = ['CONTEXT_DIVERGENCE', 'DATA_CONTRADICTION', 'TEMPORAL_PARADOX', 'CAPABILITY_MISMATCH', 'HASH_MISMATCH'];
+
+/** How many members the latest action has in this process. Many small connections together are a large batch too. */
+let latest = { id: '', members: 0 };
 
 /** What the connections of one `connectMember` call share. */
 export interface MemberState {
@@ -44,6 +45,15 @@ interface Part {
   prepared: unknown;
   readonly ctx: ActionContext;
   readonly controller: AbortController;
+}
+
+type Failure = { readonly error: unknown } | null;
+
+/** A call of `commit` that was made at `at`. Its `failure` never rejects. */
+interface CommitCall {
+  readonly part: Part;
+  readonly at: number;
+  readonly failure: Failure | Promise<Failure>;
 }
 
 export class Work {
@@ -106,22 +116,17 @@ export class Work {
       return;
     }
     this.#runs.set(run.run, run);
+    latest = { id, members: line.members.length + (latest.id === id ? latest.members : 0) };
     const payload = lazyPayload(options.actions, type, line.payload);
-    const spend: ActionContext['spend'] = (report) => spending.add(id, ticket, report);
-    const localTime = (): number | null => (run.at === null ? null : run.at - this.#lease.nodeTime() + Date.now());
+    const shared: ActOperation = {
+      type,
+      id,
+      spend: (report) => spending.add(id, ticket, report),
+      localTime: () => (run.at === null ? null : run.at - this.#lease.nodeTime() + Date.now()),
+    };
     for (const member of line.members) {
       const controller = new AbortController();
-      const ctx: ActionContext = {
-        member,
-        type,
-        idempotencyKey: id,
-        get at() {
-          return localTime();
-        },
-        conflict: throwConflict,
-        signal: controller.signal,
-        spend,
-      };
+      const ctx = new ActContext(member, shared, controller);
       const part: Part = { state: 'preparing', payload: undefined, prepared: undefined, ctx, controller };
       run.parts.set(member, part);
       this.#lease.run(() => part.state === 'preparing' && void this.#callPrepare(run, part, payload));
@@ -166,38 +171,35 @@ export class Work {
   #commitAll(run: Run, parts: readonly Part[]): void {
     const { options, committed } = this.#state;
     const offsetMs = this.#lease.nodeTime() - performance.now();
-    const calls: { readonly part: Part; readonly at: number; result?: unknown; failure?: { readonly error: unknown } }[] = [];
-    for (const [i, part] of parts.entries()) {
+    const calls: CommitCall[] = [];
+    for (const part of parts) {
       if (part.state !== 'armed') continue;
-      if (!this.#lease.isValid()) {
-        this.#lease.run(() => this.#commitAll(run, parts.slice(i)));
+      const now = performance.now();
+      if (!this.#lease.isValid(now)) {
+        this.#lease.run(() => this.#commitAll(run, parts)); // only the rest is still armed
         break;
       }
       part.state = 'committing';
-      const call: (typeof calls)[number] = { part, at: performance.now() + offsetMs };
-      calls.push(call);
+      const at = now + offsetMs;
       try {
-        call.result = options.commit!(part.payload, part.prepared, part.ctx);
+        const result: unknown = options.commit!(part.payload, part.prepared, part.ctx);
+        calls.push({ part, at, failure: typeof result === 'object' && result !== null ? settle(result) : null });
       } catch (error) {
-        call.failure = { error };
+        calls.push({ part, at, failure: { error } });
       }
     }
     if (calls.length === 0) return;
     if (committed.set(run.id, run.run).size > COMMITTED_KEPT) committed.delete(committed.keys().next().value!);
-    const quiet = calls.length < LARGE_BATCH_MIN ? null : new Promise((resolve) => setTimeout(resolve, QUIET_MS));
-    const reports = calls.map(async (call) => {
-      try {
-        await call.result;
-      } catch (error) {
-        call.failure = { error };
-      }
-      await quiet;
-      const { part, at, failure } = call;
-      const about = { run: run.run, member: part.ctx.member, at };
-      if (failure === undefined) this.#finish(run, part, { type: 'committed', ...about });
-      else this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(failure.error) });
-    });
-    this.#track(Promise.all(reports));
+    const isLarge = Math.max(calls.length, latest.id === run.id ? latest.members : 0) >= LARGE_BATCH_MIN;
+    const quiet = isLarge ? new Promise((resolve) => setTimeout(resolve, QUIET_MS)) : Promise.resolve(null);
+    this.#track(quiet.then(() => Promise.all(calls.map((call) => this.#reportCommit(run, call)))));
+  }
+
+  async #reportCommit(run: Run, { part, at, failure: outcome }: CommitCall): Promise<void> {
+    const failure = await outcome;
+    const about = { run: run.run, member: part.ctx.member, at };
+    if (failure === null) this.#finish(run, part, { type: 'committed', ...about });
+    else this.#finish(run, part, { type: 'failed', ...about, ...describeFailure(failure.error) });
   }
 
   /** Does nothing if the member has begun to commit. */
@@ -244,11 +246,11 @@ export class Work {
   #ask({ id, contract: type, payload: data, calls, ticket = '' }: AskLine): void {
     const { options, spending } = this.#state;
     const payload = lazyPayload(options.offers, type, data);
-    const spend: AnswerContext['spend'] = (report) => spending.add(id, ticket, report);
+    const shared: Operation = { type, id, spend: (report) => spending.add(id, ticket, report) };
     for (const { call, member } of calls) {
       const controller = new AbortController();
       this.#calls.set(call, controller);
-      const ctx = { member, type, idempotencyKey: id, signal: controller.signal, spend };
+      const ctx = new MemberContext(member, shared, controller);
       this.#lease.run(() => this.#calls.has(call) && void this.#callAnswer(call, payload, ctx));
     }
   }
@@ -271,6 +273,13 @@ export class Work {
     this.#calls.delete(call);
     controller?.abort(new CancelledError(reason));
   }
+}
+
+function settle(result: unknown): Promise<Failure> {
+  return Promise.resolve(result).then(
+    () => null,
+    (error: unknown) => ({ error }),
+  );
 }
 
 export function contractType(contract: MemberContract): string {
@@ -296,20 +305,4 @@ function acceptAnswer(answer: unknown, what: string): Json {
 function deepFreeze(value: unknown): unknown {
   if (typeof value === 'object' && value !== null) for (const part of Object.values(Object.freeze(value))) deepFreeze(part);
   return value;
-}
-
-/** The errors that `ctx.conflict` has thrown. */
-const conflicts = new WeakMap<object, ConflictType>();
-
-function throwConflict(detail: string, type: ConflictType = 'DATA_CONTRADICTION'): never {
-  checkArgument('conflict', 'detail', detail, is.text);
-  checkArgument('conflict', 'type', type, is.oneOf(...CONFLICT_TYPES));
-  const error = new SkeinError('conflict', detail);
-  conflicts.set(error, type);
-  throw error;
-}
-
-function describeFailure(error: unknown): { readonly error: string; readonly conflict?: ConflictType } {
-  const conflict = conflicts.get(error as object);
-  return { error: errorMessage(error), ...(conflict !== undefined && { conflict }) };
 }

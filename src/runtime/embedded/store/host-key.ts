@@ -13,7 +13,6 @@ import { sha256 } from '../crypto/sha256.ts';
 
 /** The DER prefixes that turn a raw Ed25519 seed or public key into a form that Node can import. */
 const SEED_TO_PKCS8 = Buffer.from('302e020100300506032b657004220420', 'hex');
-const KEY_TO_SPKI = Buffer.from('302a300506032b6570032100', 'hex');
 
 /**
  * Loads or creates the signing key beside the database at the path `store`, and returns a signer for checkpoints (signed
@@ -58,7 +57,9 @@ export function readPublicKeyFile(store: string): string {
 
 export function verifySignature(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   if (signature.length !== 64 || publicKey.length !== 32) return false;
-  return verify(null, bytes, { key: Buffer.concat([KEY_TO_SPKI, publicKey]), format: 'der', type: 'spki' }, signature);
+  // OpenSSL takes about as long to decode a key in DER as to verify with it.
+  const key = { kty: 'OKP', crv: 'Ed25519', x: Buffer.from(publicKey).toString('base64url') };
+  return verify(null, bytes, { key, format: 'jwk' }, signature);
 }
 
 function readSeed(file: string): Buffer | null {
