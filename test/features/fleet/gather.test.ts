@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { remoteTargets, Cleanups } from '../../../src/features/fleet/mesh/gather-client.ts';
+import { Cleanups } from '../../../src/features/fleet/mesh/gather-client.ts';
+import { remoteTargets } from '../../../src/features/fleet/mesh/gather-remote.ts';
 import { GatherSession } from '../../../src/features/fleet/mesh/gather-session.ts';
 import { agent, connectFleet, defineContract, fleet, joinMesh, openFlow, Type } from '../../../src/index.ts';
 import { main, processSurface } from '../../../src/surfaces/cli/index.ts';
@@ -180,7 +181,7 @@ describe("a fleet's gather", () => {
       await session.answer(request);
       return session.answer(request);
     };
-    const remote = await remoteTargets(exchange, { id: '1', type: 'vote', data: null }, false, ended.signal, new Cleanups());
+    const remote = await remoteTargets(exchange, { id: '1', type: 'vote', data: null }, null, ended.signal, new Cleanups());
     const call = (i) => remote[i].call(new AbortController().signal);
     expect([await Promise.all([call(2), call(0)]), await call(1), calls]).toEqual([['c', 'a'], 'b', ['c', 'a', 'b']]);
     ended.abort();

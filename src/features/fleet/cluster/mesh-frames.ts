@@ -1,9 +1,9 @@
 /**
- * Compresses the frames that nodes exchange about the mesh (a fleet's coordinated agents). Only frames that list members are
- * compressed; they are most of the traffic of a large mesh.
+ * Compresses the frames that nodes exchange about the mesh (a fleet's coordinated agents). Only frames that list members or
+ * clusters are compressed; they are most of the traffic of a large mesh.
  */
 import { deflateRawSync, inflateRawSync } from 'node:zlib';
-import type { Frame } from '../../mesh/core/index.ts';
+import type { Frame, SurveyAnswer } from '../../mesh/core/index.ts';
 
 const MEMBERS_MIN = 10;
 
@@ -12,8 +12,9 @@ const MEMBERS_MIN = 10;
  * compressed: it may be large enough to stall the node, and its compressed size would leak its content.
  */
 export function packFrame(frame: Frame): Frame | string {
-  const { members } = (frame.message ?? {}) as { readonly members?: unknown };
-  return Array.isArray(members) && members.length >= MEMBERS_MIN
+  const { members, sectors = [] } = (frame.message ?? {}) as { readonly members?: unknown } & Pick<SurveyAnswer, 'sectors'>;
+  const isLong = (list: unknown): boolean => Array.isArray(list) && list.length >= MEMBERS_MIN;
+  return isLong(members) || sectors.some(({ clusterSummaries }) => isLong(clusterSummaries))
     ? deflateRawSync(JSON.stringify(frame)).toString('base64')
     : frame;
 }

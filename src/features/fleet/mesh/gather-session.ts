@@ -2,13 +2,17 @@
  * The serving side of a gather (a scatter-gather request) that runs in another process. A session calls the local members on its
  * behalf, and buffers the outcomes until the caller polls for them. `gather-wire.ts` defines the protocol.
  */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, errorMessage } from '../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../../platform/gather-types.ts';
 import { takeBatch } from '../partition/requests.ts';
-import type { CallOutcome, SessionRequest } from './gather-wire.ts';
+import { fromRuns, packOutcomes, UNPACKED_MAX } from './gather-packing.ts';
+import type { CallOutcome, PackedOutcome, SessionRequest } from './gather-wire.ts';
 
 /** How long a poll waits for an outcome. It is short, because the polls of one client share a few connections. */
 const POLL_MS = 250;
+/** While many calls are open, a poll of a packed session waits this long for more outcomes. */
+const LINGER_MS = 10;
 /** A session closes if its caller sends nothing for this long. */
 const EXPIRY_MS = 30_000;
 
@@ -31,14 +35,14 @@ export class GatherSession {
     this.#ended = ended;
   }
 
-  async answer(request: SessionRequest): Promise<readonly CallOutcome[] | null> {
+  async answer(request: SessionRequest): Promise<readonly (CallOutcome | PackedOutcome)[] | null> {
     this.#expiry.refresh();
-    if (request.do === 'read') return this.#outcomesAfter(request.after);
+    if (request.do === 'read') return this.#outcomesAfter(request.after, request.isPacked === true);
     if (request.do === 'close') {
       for (const member of request.invalid ?? []) this.#targets[member]?.onInvalid?.();
       this.close();
     } else {
-      for (const [i, member] of request.calls.entries())
+      for (const [i, member] of ('runs' in request ? fromRuns(request.runs) : request.calls).entries())
         if (request.first + i >= this.#nextCallNumber) this.#call(request.first + i, member);
       for (const call of request.aborts) {
         this.#openCalls.get(call)?.abort(this.#cancelReason);
@@ -71,7 +75,7 @@ export class GatherSession {
     );
   }
 
-  async #outcomesAfter(after: number): Promise<readonly CallOutcome[]> {
+  async #outcomesAfter(after: number, isPacked: boolean): Promise<readonly (CallOutcome | PackedOutcome)[]> {
     this.#acknowledgedCount += this.#outcomes.splice(0, after - this.#acknowledgedCount).length;
     if (this.#outcomes.length === 0) {
       const { promise, resolve } = Promise.withResolvers<void>();
@@ -80,6 +84,7 @@ export class GatherSession {
       await promise;
       clearTimeout(timer);
     }
-    return takeBatch(this.#outcomes);
+    if (isPacked && this.#openCalls.size > UNPACKED_MAX) await sleep(LINGER_MS);
+    return isPacked ? packOutcomes(this.#outcomes) : takeBatch(this.#outcomes);
   }
 }

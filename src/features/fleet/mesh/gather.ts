@@ -16,7 +16,7 @@ import { decodeError, type FleetAnswer } from '../client/wire.ts';
 import type { Answerers } from './answerers.ts';
 import type { AgentCalls, DurableGather } from './gather-agents.ts';
 import type { ChoiceSource } from './gather-choice.ts';
-import { Cleanups, remoteTargets } from './gather-client.ts';
+import { Cleanups } from './gather-client.ts';
 import { acceptAnswer, type ChoosingGather, gatherFrom } from './gather-method.ts';
 import type { GatherSession } from './gather-session.ts';
 import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
@@ -64,7 +64,8 @@ export class FleetGathers {
           key,
           this.#open(request.request, request.isLocal).finally(() => this.#opening.delete(key)),
         );
-      return this.#opening.get(key);
+      const opened = await this.#opening.get(key)!;
+      return (await import('./gather-packing.ts')).packSession(opened, request.packing);
     }
     // A client of a cluster may switch nodes at any time, so forward the request to the node that has the session.
     if (cluster !== undefined && request.node !== null && request.node !== cluster.name)
@@ -212,8 +213,9 @@ export class FleetGathers {
     setMaxListeners(0, ended);
     const live = async (): Promise<string[]> =>
       (await cluster.nodes()).filter(({ name, state }) => name !== cluster.name && state !== 'dead').map(({ name }) => name);
+    const { remoteTargets } = await import('./gather-remote.ts');
     const lists = (await live()).map((node) =>
-      remoteTargets((asked, signal) => this.#askNode(node, asked, signal), request, true, ended, this.#cleanups).catch(
+      remoteTargets((asked, signal) => this.#askNode(node, asked, signal), request, node, ended, this.#cleanups).catch(
         async (error: unknown) => {
           // Skip a node only if it serves no members or has died. A quorum can be a share of all members, so silently leaving out
           // a live node's members would lower it.

@@ -20,6 +20,12 @@ import type { RemoteSession } from './remote-session.ts';
 import type { AttachedHost, HostLink, Sector } from './sector.ts';
 import { VetoWatch } from './veto-watch.ts';
 
+/**
+ * A remote connection with at most this many members shares clusters with others. That is less than the fifth of a full cluster
+ * whose faults open its breaker.
+ */
+const POOLED_MEMBERS_MAX = 5;
+
 /** The state of one execution of a coordinated action. `vetoes` maps a member's name to the reason why it may not act. */
 interface Run {
   /** The last step that the client was instructed to take, for each member that has not finished. */
@@ -55,9 +61,15 @@ export class LineHost {
     this.#send = send;
     // `commitLeadMs` is how long before the target time the commit effect is emitted. With `Infinity`, the client gets the commit
     // decision at once, and waits for the target time on its own clock.
-    const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity });
+    const isDirect = remote !== null; // the session measures a remote client's delay and clock
+    const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity, isDirect });
     this.#driver = new Driver(machine, sector.clock, (effect) => this.#perform(effect));
-    this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped, holder: signing });
+    this.#link = sector.attach({
+      receive: (frame) => this.#driver.handle({ type: 'frame', frame }),
+      dropped,
+      holder: signing,
+      isDirect,
+    });
     remote?.reportPathTo((path) => this.#link.measured(path));
     this.#watch = new VetoWatch(sector.guard, sector.clock, (run, names, reason) => this.#veto(run, names, reason));
   }
@@ -65,7 +77,10 @@ export class LineHost {
   join({ members, actions = [], offers = [], labels, idempotent = false }: JoinLine): void {
     // A remote member may be on another node after a reconnect, so the node's labels do not describe it.
     const inherited = this.#remote === null ? this.#sector.labels : {};
-    const spec = { actions, labels: { ...inherited, ...labels, ...offerLabels(this.#id, offers, idempotent) } };
+    // The lead probes for its cluster, so only members with the same contracts share one.
+    const isPooled = this.#remote !== null && this.#names.size + members.length <= POOLED_MEMBERS_MAX;
+    const pool = isPooled && { pool: JSON.stringify([actions.toSorted(), offers.toSorted()]) };
+    const spec = { actions, labels: { ...inherited, ...labels, ...offerLabels(this.#id, offers, idempotent) }, ...pool };
     const reserved = new Set(reservedAmong(members, this.#sector.agents));
     const rejectedNames: string[] = [];
     for (const name of members)

@@ -4,6 +4,7 @@
  */
 import type { Agent } from '../../flow/index.ts';
 import type { MemberInfo } from '../../mesh/core/index.ts';
+import { impedance } from '../../mesh/core/members/listing.ts';
 import type { MeshMember } from './types.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -17,7 +18,14 @@ export function offerLabels(host: string, offers: readonly string[], idempotent:
   return offers.length === 0 ? {} : { [HOST_LABEL]: host, $offers: offers.join(' '), $idempotent: String(idempotent) };
 }
 
-export function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
+/** Returns the member and its peers. */
+export function publicMembers(info: MemberInfo, isCluster: boolean): MeshMember[] {
+  const first = publicMember(info, isCluster);
+  const peers = (info.peers ?? []).map(([name, prepareMs]) => ({ ...first, name, ...impedance(info.delayMs, prepareMs) }));
+  return [first, ...peers];
+}
+
+function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {
   const { name, labels, actions, impedanceMs, clockOffsetMs, clockBoundMs } = info;
   return {
     name,

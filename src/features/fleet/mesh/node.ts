@@ -34,7 +34,7 @@ import { Driver } from './driver.ts';
 import { type MemberTask, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
-import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
+import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMembers } from './member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import { type CheckMemberToken, RemoteMembers } from './remote-members.ts';
@@ -54,7 +54,7 @@ export interface MeshNodeOptions {
   readonly checkMemberToken: CheckMemberToken;
 }
 
-type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health' | 'claimedBy'>>;
+type SurveyMode = Partial<Pick<protocol.SurveyRequest, 'heal' | 'quarantine' | 'health' | 'summaries' | 'grouped' | 'claimedBy'>>;
 
 /** An action in progress. `digest` is the hash of its contract type and payload. */
 interface OpenAct extends PromiseWithResolvers<ActResult> {
@@ -139,9 +139,10 @@ export class MeshNode implements Sector {
 
   attach(attached: AttachedHost): HostLink {
     const host = String(++this.#lastId);
+    const { isDirect = false } = attached;
     this.#hosts.set(host, attached);
     return {
-      send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame })),
+      send: (frame) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-frame', host, frame, isDirect })),
       measured: (path) => void (this.#hosts.has(host) && this.#driver.handle({ type: 'host-measured', host, path })),
       detach: () => void (this.#hosts.delete(host) && this.#driver.handle({ type: 'host-closed', host })),
     };
@@ -217,7 +218,7 @@ export class MeshNode implements Sector {
   async members(): Promise<MeshMember[]> {
     const { definition, link } = this.#options;
     const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
-    const others = (await this.#survey({})).members.map((info) => publicMember(info, link !== undefined));
+    const others = (await this.#survey({}, { grouped: true })).members.flatMap((info) => publicMembers(info, link !== undefined));
     await this.keys.registry.refresh().catch(() => {}); // the members can be listed during an outage of the database
     const { state } = this.keys.registry;
     const withKey = (member: MeshMember): MeshMember => {
@@ -245,8 +246,9 @@ export class MeshNode implements Sector {
     return [...changed.filter((name) => !shared.has(name)), ...shared].toSorted();
   }
 
-  async status(): Promise<protocol.MeshHealth> {
-    const { members, sectors: reported = [] } = await this.#survey({}, { health: true });
+  /** `summaries` adds the health of each cluster. */
+  async status(summaries = true): Promise<protocol.MeshHealth> {
+    const { members, sectors: reported = [] } = await this.#survey({}, { health: true, summaries });
     // A quarantine in the key registry belongs to no sector, so the members that are not connected are listed under this one.
     const shared = this.keys.registry.quarantined();
     const connected = new Set(shared.length === 0 ? [] : await this.keys.findConnected(shared));
@@ -273,13 +275,13 @@ export class MeshNode implements Sector {
     list: async (type, selector) => {
       const connections = new Map([...this.#connections].map((one) => [one.id, one]));
       return this.#coordinator
-        .members(selector, this.clock())
+        .groups(selector, this.clock())
         .flatMap((info) => {
           // Only joined members that answer gathers have this label. Its value is the id of their connection.
           if (info.labels[HOST_LABEL] === undefined) return [];
-          const member = publicMember(info, this.#options.link !== undefined);
-          this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
-          return member.offers.includes(type) ? [member] : [];
+          const members = publicMembers(info, this.#options.link !== undefined);
+          for (const member of members) this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
+          return members[0]!.offers.includes(type) ? members : [];
         })
         .toSorted(byName);
     },

@@ -26,6 +26,8 @@ export interface Sector {
 export interface AttachedHost {
   /** Present if the members are in another process. */
   readonly holder?: KeyHolder;
+  /** Whether the host's link is direct. It must match the host's own option. */
+  readonly isDirect?: boolean;
   receive(frame: Frame): void;
   /** Called when the coordinator has removed the host because it sent an invalid frame. */
   dropped(reason: string): void;

@@ -66,7 +66,7 @@ export class MeshService implements HandlerMesh {
       cluster: options.cluster,
       accounts: () => this.#openAccounts(),
       createVeto: async (task) => (await this.#ensureStarted()).guard.createVeto(task),
-      health: async () => (await this.#ensureStarted()).status(),
+      health: async () => (await this.#ensureStarted()).status(false),
       joined: {
         judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),

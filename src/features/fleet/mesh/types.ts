@@ -59,7 +59,7 @@ export interface FleetMesh extends MeshTextMethods {
    * @throws SkeinError with the code `not-found` if a name has no key. Nothing is revoked then.
    */
   revoke(targets: readonly string[]): Promise<readonly RevokedKey[]>;
-  /** The operating mode of the mesh, the health of each sector, and the unresolved conflicts that members have reported. */
+  /** The operating mode of the mesh, the health of each sector and cluster, and the unresolved conflicts that members have reported. */
   status(): Promise<MeshHealth>;
 }
 

@@ -55,6 +55,7 @@ export { Coordinator } from './members/coordinator.ts';
 export { admissionRefusal, meshHealth } from './members/health.ts';
 export { MemberHost } from './members/host.ts';
 export { oneWayDelays } from './members/link.ts';
+export { impedance } from './members/listing.ts';
 export type * from './members/machines.ts';
 export type { Frame, MeshFailure, SectorToHost } from './members/messages.ts';
 export { Root } from './members/root.ts';

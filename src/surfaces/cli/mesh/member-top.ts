@@ -1,4 +1,4 @@
-/** `skein top` for a running fleet. It reads the totals of each sector and agent, so its cost does not grow with the members. */
+/** `skein top` for a running fleet. It reads the totals of each sector, cluster and agent, and lists no members. */
 import type { FleetConnection } from '../../../features/fleet/index.ts';
 import type { FlowStatus } from '../../../features/flow/index.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -6,7 +6,7 @@ import { emit, type ExitCode, streamStyle, type Surface } from '../../shared/sur
 import { clean, plural, type Style, table } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { Painter } from '../run/progress.ts';
-import { healthLines, type MeshHealth } from './members.ts';
+import { clusterLines, healthLines, type MeshHealth } from './members.ts';
 
 const REFRESH_MS = 1_000;
 
@@ -77,6 +77,10 @@ function snapshotLines({ fleet, health, agents, budget }: Snapshot, style: Style
     ...section(
       ['agent', 'queued', 'running', 'waiting', 'completed', 'failed'],
       agents.map((one) => [one.name, one.waiting, one.running, one.suspended, one.done, one.given_up]),
+    ),
+    ...clusterLines(
+      health.sectors.flatMap(({ clusterSummaries = [] }) => clusterSummaries),
+      style,
     ),
   ];
 }

@@ -19,7 +19,9 @@ import { contractShortName, withFleet } from '../fleet/running-fleet.ts';
 
 export type MeshHealth = Awaited<ReturnType<FleetMesh['status']>>;
 
-const ROWS_MAX = 50;
+type ClusterSummary = NonNullable<MeshHealth['sectors'][number]['clusterSummaries']>[number];
+
+const [ROWS_MAX, CLUSTERS_MAX] = [50, 10];
 
 /** Whether `SKEIN_STORE` names a cluster's database, or a fleet runs in the state directory. */
 export async function hasFleet(flags: Parsed, surface: Surface): Promise<boolean> {
@@ -132,6 +134,32 @@ export function healthLines({ mode, members, active, breaker, sectors, conflicts
   return lines.length > ROWS_MAX ? [...lines.slice(0, ROWS_MAX), `and ${lines.length - ROWS_MAX} more; --json lists all`] : lines;
 }
 
+/** A table of the clusters with more than one member. Those with inactive members come first, and then the slowest. */
+export function clusterLines(clusters: readonly ClusterSummary[], style: Style): string[] {
+  const isWhole = ({ active, members }: ClusterSummary): number => Number(active === members);
+  const sorted = clusters
+    .filter(({ members }) => members > 1)
+    .toSorted((a, b) => isWhole(a) - isWhole(b) || b.p95ImpedanceMs - a.p95ImpedanceMs);
+  const rows = sorted
+    .slice(0, CLUSTERS_MAX)
+    .map((one) => [
+      one.name,
+      `${one.active} of ${one.members}`,
+      formatDuration(one.medianImpedanceMs),
+      formatDuration(one.p95ImpedanceMs),
+      one.slowest,
+      one.lead ?? '-',
+      one.breaker,
+    ]);
+  const cells = [['cluster', 'active', 'median', 'p95', 'slowest', 'lead', 'breaker'], ...rows].map((row, i) =>
+    row.map((text) => ({ text: clean(text), tone: i === 0 ? 'dim' : 'plain' }) as const),
+  );
+  return [
+    ...(rows.length === 0 ? [] : table(style, cells, [4, 5])),
+    ...(sorted.length > rows.length ? [`  and ${plural(sorted.length - rows.length, 'more cluster')}; --json lists all`] : []),
+  ];
+}
+
 function memberLines(fleet: string, members: readonly MeshMember[], health: MeshHealth, style: Style): string[] {
   const quarantined = members.filter(({ state }) => state === 'quarantined');
   const shown = [...quarantined, ...members.filter(({ state }) => state !== 'quarantined')].slice(0, ROWS_MAX);
@@ -144,6 +172,8 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
     member.clockOffsetMs === null ? '-' : `${member.clockOffsetMs.toFixed(1)} +/- ${member.clockBoundMs?.toFixed(1) ?? '?'} ms`,
     [...member.actions, ...member.offers].map(contractShortName).join(', '),
   ]);
+  const names = new Set(members.map(({ cluster }) => cluster));
+  const clusters = health.sectors.flatMap(({ clusterSummaries = [] }) => clusterSummaries).filter(({ name }) => names.has(name));
   const header = ['member', 'node', 'state', 'impedance', 'class', 'clock offset', 'contracts'];
   const cells = [header, ...rows].map((row, i) =>
     row.map((text) => ({ text: clean(text), tone: i === 0 ? 'dim' : row[2] === 'up' ? 'plain' : 'alarm' }) as const),
@@ -153,6 +183,7 @@ function memberLines(fleet: string, members: readonly MeshMember[], health: Mesh
     ...healthLines(health).map((line) => style.paint('alarm', clean(line))),
     ...(rows.length === 0 ? [] : table(style, cells, [6])),
     ...(members.length > shown.length ? [`  and ${members.length - shown.length} more; --json lists all`] : []),
+    ...clusterLines(clusters, style),
     ...(quarantined.length === 0 ? [] : [`${style.paint('dim', 'next:')}  skein heal ${clean(quarantined[0]!.name)}`]),
   ];
 }

@@ -131,6 +131,20 @@ export const MEMBER_ROUTES: readonly Route[] = [
           clusters: Count,
           breaker: CircuitState,
           trippedClusters: Names,
+          clusterSummaries: Type.Optional(
+            Type.Array(
+              Type.Object({
+                name: Type.String(),
+                members: Count,
+                active: Count,
+                medianImpedanceMs: Type.Number(),
+                p95ImpedanceMs: Type.Number(),
+                slowest: Type.String(),
+                lead: Type.Union([Type.String(), Type.Null()]),
+                breaker: CircuitState,
+              }),
+            ),
+          ),
           // The quarantined members that are not connected.
           absent: Type.Optional(Names),
           storeError: Type.Optional(Type.String()),

@@ -13,6 +13,7 @@ import { createClient } from '../../../../src/client.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { connectFleet, fleet } from '../../../../src/index.ts';
 import { connectMember } from '../../../../src/member.ts';
+import { main, processSurface } from '../../../../src/surfaces/cli/index.ts';
 import { openAccess } from '../../../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
@@ -425,4 +426,24 @@ test.each([
     timeoutMs: 0,
   };
   await expect(connectMember({ ...options, ...wrong })).rejects.toThrow(message);
+});
+
+test('separately connected members share a cluster, whose lead is replaced when it leaves or is quarantined', async () => {
+  const { api, app, url, token } = await start();
+  const connect = (members, action = Switch.type) => remote({ url, token, members, actions: [action], commit() {} });
+  const first = await connect(['a']);
+  await connect(['b']);
+  await connect(['c', 'd']);
+  await connect(['other'], 'edge.intent.reboot.v1');
+  await connect(Array.from({ length: 6 }, (_, i) => `gateway-${i}`));
+  const summaries = async () => (await api.request('GET', '/fleets/edge/mesh')).body.sectors[0].clusterSummaries;
+  expect(await summaries()).toMatchObject([{ members: 4, lead: 'a' }, { members: 1 }, { members: 6 }]);
+  await first.joined.leave();
+  await soon(async () => expect((await summaries())[0]).toMatchObject({ name: 'cluster/local/1', members: 3, lead: 'b' }));
+  await app.mesh.quarantine(['b']);
+  expect((await summaries())[0]).toMatchObject({ members: 3, active: 2, lead: 'c' });
+  let out = '';
+  const stdout = { write: (text) => (out += text), isTTY: true, columns: 120, rows: 24, colors: 1 };
+  await main(['mesh', 'status', '--home', app.home], { ...processSurface(), stdout });
+  expect(out).toMatch(/cluster\/local\/1 +2 of 3 .* c +closed/);
 });

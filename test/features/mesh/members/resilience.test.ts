@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { publicMembers } from '../../../../src/features/fleet/mesh/member-info.ts';
 import { meshHealth } from '../../../../src/features/mesh/core/index.ts';
 import { World } from './world.ts';
 
@@ -132,4 +133,70 @@ it('with only the exceptions listed, the counts stay exact and the traffic to th
     return bytes;
   });
   expect(many).toBeLessThan(1.2 * few);
+});
+
+function survey(world, mode) {
+  const before = world.bytesToRoot;
+  world.nodes.get('a').input({ type: 'survey', query: 0, selection: {}, heal: false, ...mode });
+  return { ...world.answer(({ type }) => type === 'members'), bytes: world.bytesToRoot - before };
+}
+
+/** Each member has a host of its own. */
+function pooled(size: number) {
+  const world = new World();
+  world.startRoot();
+  world.startNode('a');
+  const members = Array.from({ length: size }, (_, i) => ({ name: `m${i}`, pool: 'devices', takesMs: 100 * i, does: {} }));
+  const hosts = members.map((member, i) => (world.run(10), world.startHost('a', [member], { delayMs: 0.1 + i / 100 })));
+  world.run(3_000);
+  const summaries = () => survey(world, { health: true, summaries: true }).sectors[0].clusterSummaries;
+  const close = (i: number) => world.nodes.get('a').input({ type: 'host-closed', host: hosts[i].key });
+  return { world, members, summaries, close };
+}
+
+it('a cluster of separate hosts reports its impedances, and has a new lead as soon as one is lost', () => {
+  const { world, summaries, close } = pooled(31);
+  world.act('a');
+  const [full, rest] = summaries();
+  expect(full).toMatchObject({ members: 30, active: 30, lead: 'm0', slowest: 'm29', breaker: 'closed' });
+  expect([full.medianImpedanceMs, full.p95ImpedanceMs].map((ms) => Math.round(ms / 100))).toEqual([14, 28]);
+  expect(rest).toMatchObject({ members: 1, lead: 'm30' });
+  close(0);
+  expect(summaries()[0]).toMatchObject({ name: full.name, members: 29, lead: 'm1' });
+});
+
+it('a new member of a pool avoids a tripped cluster, and one that left it returns to it', () => {
+  const { world, members, summaries, close } = pooled(10);
+  set(members.slice(0, 4), { commit: 'throw' });
+  world.act('a');
+  world.startHost('a', [{ name: 'new', pool: 'devices' }]);
+  close(9);
+  world.run(5_000); // the closed host connects again
+  expect(summaries()).toMatchObject([
+    { members: 10, active: 0, breaker: 'open' },
+    { members: 1, active: 1, breaker: 'closed' },
+  ]);
+});
+
+it('the bytes of a health survey follow the clusters, and a grouped list adds little more than the names', () => {
+  const bytes = (size: number, mode) => survey(mesh({ a: size }).world, mode).bytes;
+  const health = { health: true, summaries: true };
+  expect(bytes(30, health) - bytes(2, health)).toBeLessThan(20);
+  expect((bytes(600, health) - bytes(30, health)) / 19).toBeLessThan(200);
+  expect(bytes(600, { grouped: true })).toBeLessThan(bytes(600, {}) / 5);
+});
+
+it('a grouped list expands to the same members', () => {
+  const { world, members } = mesh({ a: 70 });
+  set(members.a.slice(0, 2), { commit: 'throw' });
+  world.startHost('a', ['x', 'y', { name: 'z', labels: { zone: 'z' } }, { name: 'slow', labels: { zone: 'z' }, takesMs: 900 }]);
+  world.run(10_000);
+  world.act('a');
+  survey(world, { selection: { members: ['a40'] }, quarantine: true });
+  const list = (mode) =>
+    survey(world, mode)
+      .members.flatMap((info) => publicMembers(info, true))
+      .map((member) => ({ ...member, clockBoundMs: 0, impedanceMs: Math.round(member.impedanceMs) }));
+  expect(list({ grouped: true })).toHaveLength(74);
+  expect(list({ grouped: true })).toEqual(list({}));
 });

@@ -103,8 +103,8 @@ export class World {
         for (const name of effect.names ?? []) this.#call(host, effect, specs.get(name));
     });
     this.nodes.get(node).hosts.set(key, Object.assign(host, { key, node, delayMs, taken: [] }));
-    for (const { name, actions = ['switch'], labels, prepareMs } of specs.values())
-      host.input({ type: 'join', member: { name, actions, labels, prepareMs } });
+    for (const { name, actions = ['switch'], labels, prepareMs, pool } of specs.values())
+      host.input({ type: 'join', member: { name, actions, labels, prepareMs, pool } });
     return host;
   }
 

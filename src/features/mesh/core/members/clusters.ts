@@ -1,7 +1,7 @@
 /**
  * Groups the mesh members of one node (a "sector") into clusters, elects each cluster's lead member, and keeps a circuit breaker
- * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together.
- * `CLUSTER` and `SECTOR` are the thresholds and timings of the two kinds of breaker.
+ * for each cluster and for the sector. A cluster holds members of one host process, because those tend to fail together, or
+ * of several small hosts that name the same pool. `CLUSTER` and `SECTOR` are the thresholds and timings of the breakers.
  */
 import { type BreakerState, CircuitBreaker } from '../../../../core/structures/index.ts';
 import { CLUSTER, recordOutcomes, SECTOR } from '../breakers.ts';
@@ -63,19 +63,29 @@ export class FailureDomain {
 
 export class Cluster extends FailureDomain {
   readonly members: ClusterMember[] = [];
+  /** Identifies the host or the pool whose members it holds. */
+  readonly owner: string;
+
+  constructor(name: string, owner: string) {
+    super(name, CLUSTER);
+    this.owner = owner;
+  }
 }
 
 /** Returns the member with the fewest recent faults that is not quarantined. The first one wins a tie. */
 export function electLead<T extends ClusterMember>(members: readonly T[]): T | undefined {
   let lead: T | undefined;
-  for (const member of members) if (member.quarantine === null && member.faults < (lead?.faults ?? Infinity)) lead = member;
+  for (const member of members) {
+    if (member.quarantine === null && member.faults < (lead?.faults ?? Infinity)) lead = member;
+    if (lead?.faults === 0) break;
+  }
   return lead;
 }
 
 export class Clusters {
   readonly sector: FailureDomain;
   readonly #node: string;
-  readonly #byHost = new Map<string, Cluster[]>();
+  readonly #byOwner = new Map<string, Cluster[]>();
   #serial = 0;
 
   constructor(node: string) {
@@ -84,23 +94,29 @@ export class Clusters {
   }
 
   all(): Cluster[] {
-    return [...this.#byHost.values()].flat();
+    return [...this.#byOwner.values()].flat();
   }
 
-  /** Returns the cluster that the host's next member joins, opening a new one if the last is full. */
-  clusterForNewMember(host: string): Cluster {
-    const clusters = this.#byHost.get(host) ?? [];
-    this.#byHost.set(host, clusters);
-    if ((clusters.at(-1)?.members.length ?? Infinity) >= SHAPE.agentsPerCluster)
-      clusters.push(new Cluster(`cluster/${this.#node}/${++this.#serial}`, CLUSTER));
-    return clusters.at(-1)!;
+  /**
+   * Returns the cluster that a new member joins, opening one if necessary. `openUntil` is that of the tripped breaker that the
+   * member left. In a pool it must match, so that a member neither inherits the breaker of others nor imposes its own on them.
+   */
+  clusterForNewMember(host: string, pool: string | undefined, openUntil: number | null): Cluster {
+    const owner = pool === undefined ? `host ${host}` : `pool ${pool}`;
+    const clusters = this.#byOwner.get(owner) ?? [];
+    this.#byOwner.set(owner, clusters);
+    const candidates = pool === undefined ? clusters.slice(-1) : clusters.filter((one) => one.openUntil === openUntil);
+    const found = candidates.find(({ members }) => members.length < SHAPE.agentsPerCluster);
+    if (found === undefined) clusters.push(new Cluster(`cluster/${this.#node}/${++this.#serial}`, owner));
+    return found ?? clusters.at(-1)!;
   }
 
-  remove(host: string, member: ClusterMember): void {
-    const [{ members }, clusters] = [member.cluster, this.#byHost.get(host)!];
+  remove(member: ClusterMember): void {
+    const { members, owner } = member.cluster;
+    const clusters = this.#byOwner.get(owner)!;
     members.splice(members.indexOf(member), 1);
     if (members.length === 0) clusters.splice(clusters.indexOf(member.cluster), 1);
-    if (clusters.length === 0) this.#byHost.delete(host);
+    if (clusters.length === 0) this.#byOwner.delete(owner);
   }
 
   /** Returns the stricter of the states of the cluster's breaker and the sector's. */
@@ -124,7 +140,7 @@ export class Clusters {
   }
 }
 
-function groupByCluster<T extends { readonly cluster: Cluster }>(items: readonly T[]): Map<Cluster, T[]> {
+export function groupByCluster<T extends { readonly cluster: Cluster }>(items: readonly T[]): Map<Cluster, T[]> {
   const groups = new Map<Cluster, T[]>();
   for (const item of items) {
     if (!groups.has(item.cluster)) groups.set(item.cluster, []);

@@ -59,8 +59,8 @@ export class Uplink<Out, In> {
   }
 
   #open(): Link<Out> {
-    const { incarnation, linkTimeoutMs = LINK_TIMEOUT_MS } = this.#options;
-    return new Link(`${incarnation}.${this.#sessions++}`, undefined, linkTimeoutMs);
+    const { incarnation, linkTimeoutMs = LINK_TIMEOUT_MS, isDirect } = this.#options;
+    return new Link(`${incarnation}.${this.#sessions++}`, undefined, linkTimeoutMs, isDirect);
   }
 }
 
@@ -92,7 +92,7 @@ export class Downlinks<Out> {
     this.links.get(peer)?.send(message);
   }
 
-  receive(peer: string, frame: Frame, now: number): void {
+  receive(peer: string, frame: Frame, now: number, isDirect = false): void {
     const { session, accepted } = frame;
     let link = [this.links.get(peer), this.#opening.get(peer)].find(
       (each) => each?.session === session && (accepted === undefined || accepted === each.accepted),
@@ -101,7 +101,7 @@ export class Downlinks<Out> {
       // Unknown ids get a `reset`. A frame without `accepted` starts a new handshake.
       if (accepted !== undefined) return void this.#resets.push([peer, { session, accepted, reset: true }]);
       const { incarnation, linkTimeoutMs = LINK_TIMEOUT_MS } = this.#options;
-      link = new Link(session, `${incarnation}.${this.#sessions++}`, linkTimeoutMs);
+      link = new Link(session, `${incarnation}.${this.#sessions++}`, linkTimeoutMs, isDirect);
       this.#opening.set(peer, link);
     }
     const messages = link.receive(frame, now);

@@ -12,15 +12,14 @@
  * A coordinator can use two roots. `#remote` is the connection to the fleet's root. `#local` connects to a root that is embedded
  * in this coordinator, and runs the operations that are limited to this sector.
  */
-import { classifyImpedance } from '../classes.ts';
-import { electLead } from './clusters.ts';
 import { Downlinks, earliest, Uplink } from './connections.ts';
 import { chunks } from './link.ts';
+import { Listing } from './listing.ts';
 import type { CoordinatorEffect, CoordinatorInput, CoordinatorOptions, Machine } from './machines.ts';
 import type { RootToSector, SectorSizes } from './messages.ts';
 import { Requests } from './requests.ts';
 import { Root } from './root.ts';
-import { isQuarantined, type Member, Roster } from './roster.ts';
+import { Roster } from './roster.ts';
 import { type RootLink, type Sector, SectorRun } from './sector-run.ts';
 import { SectorStore } from './sector-store.ts';
 import type { MemberInfo, MemberSelection, SurveyAnswer, SurveyRequest } from './types.ts';
@@ -83,7 +82,12 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
    * Lists the selected members of this sector. Without a link to the root, delays and clock offsets are relative to this node.
    */
   members(selection: MemberSelection, now: number): MemberInfo[] {
-    return this.#sector.roster.select(selection).map((member) => this.#describe(member, now));
+    return this.#listing(now).members(this.#sector.roster.select(selection));
+  }
+
+  /** Like `members`, but lists similar members as `peers`. */
+  groups(selection: MemberSelection, now: number): MemberInfo[] {
+    return this.#listing(now).groups(this.#sector.roster.select(selection));
   }
 
   /** Whether this sector takes part in the run, and has not concluded it yet. */
@@ -99,7 +103,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
   handle(input: CoordinatorInput, now: number): void {
     switch (input.type) {
       case 'host-frame':
-        if (isFrame(input.frame)) return this.#sector.hosts.receive(input.host, input.frame, now);
+        if (isFrame(input.frame)) return this.#sector.hosts.receive(input.host, input.frame, now, input.isDirect);
         return this.#dropHost(input.host, 'it sent an invalid frame', now);
       case 'host-measured':
         return void this.#sector.remotePaths.set(input.host, input.path);
@@ -308,10 +312,15 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     }
     const selected = heal ? roster.heal(selection) : quarantine ? roster.quarantine(selection) : roster.select(selection);
     const listed = health ? selected.filter((member) => member.quarantine?.conflict !== undefined) : selected;
-    const members = listed.map((member) => this.#describe(member, now));
+    const listing = this.#listing(now);
+    const members = request.grouped === true ? listing.groups(listed) : listing.members(listed);
     if (!heal && !quarantine && !health) return reply({ type: 'members', query, members });
     // `absent` names quarantined members that are not connected: all of them for a health query, and the healed ones for a heal.
-    const sector = { ...roster.health(now), absent: heal ? roster.healAbsent(selection) : quarantine ? [] : roster.absent() };
+    const sector = {
+      ...roster.health(now),
+      absent: heal ? roster.healAbsent(selection) : quarantine ? [] : roster.absent(),
+      ...(request.summaries === true && { clusterSummaries: listing.summaries() }),
+    };
     const answer = (): void =>
       reply({
         type: 'members',
@@ -324,34 +333,7 @@ export class Coordinator implements Machine<CoordinatorInput, CoordinatorEffect>
     this.#pendingReplies.push(answer);
   }
 
-  #describe(member: Member, now: number): MemberInfo {
-    const hostLink = this.#sector.hosts.links.get(member.host)!;
-    const path = this.#sector.remotePaths.get(member.host);
-    const rootLink = this.#remote?.uplink.link;
-    const [host, root] = [path ?? hostLink.clock(now), rootLink?.clock(now)];
-    const measured = member.measuredMs.filter((ms) => !Number.isNaN(ms));
-    // A remote member's prepare time is measured on the node, so it includes a round trip.
-    const roundTripMs = 2 * (path?.delayMs ?? 0);
-    const prepareMs = measured.length === 0 ? null : Math.max(0, Math.max(...measured) - roundTripMs);
-    const delayMs = (path ?? hostLink).delayMs + (rootLink?.delayMs ?? 0);
-    const impedanceMs = delayMs + (prepareMs ?? 0);
-    return {
-      name: member.name,
-      node: this.#sector.node,
-      actions: [...member.actions],
-      labels: { ...member.labels },
-      state: isQuarantined(member) ? 'quarantined' : 'active',
-      ...member.quarantine,
-      cluster: member.cluster.name,
-      role: electLead(member.cluster.members) === member ? 'lead' : 'member',
-      breaker: this.#sector.roster.clusters.breaker(member.cluster, now),
-      delayMs,
-      prepareMs,
-      impedanceMs,
-      class: classifyImpedance(impedanceMs),
-      clockOffsetMs: host.offsetMs - (root?.offsetMs ?? 0),
-      clockBoundMs: host.boundMs + (root?.boundMs ?? 0),
-      ...(path !== undefined && { roundTripMs }),
-    };
+  #listing(now: number): Listing {
+    return new Listing(this.#sector, this.#remote?.uplink.link, now);
   }
 }

@@ -55,6 +55,7 @@ export class Link<Out> {
    */
   slowDelayMs = 0;
   readonly #timeoutMs: number;
+  readonly #isDirect: boolean;
   readonly #clock = new ClockBound();
   /** The recent round-trip times in milliseconds. */
   readonly #roundTripsMs: number[] = [];
@@ -76,7 +77,12 @@ export class Link<Out> {
    */
   #silentMs = 0;
 
-  constructor(session: string, accepted: string | undefined, timeoutMs: number) {
+  /**
+   * Both ends of a direct link are in one process and use one clock. It loses no frames, so it stops pinging after the handshake
+   * and never retransmits. Otherwise, each idle link would wake the coordinator, which then visits all of its links.
+   */
+  constructor(session: string, accepted: string | undefined, timeoutMs: number, isDirect = false) {
+    this.#isDirect = isDirect;
     this.session = session;
     this.accepted = accepted;
     this.#timeoutMs = timeoutMs;
@@ -136,7 +142,7 @@ export class Link<Out> {
     this.#pongs = [];
     if (now >= this.#pingAt) {
       const intervalMs = Math.min(this.#timeoutMs / 10, this.#roundTripsMs.length < PINGS_KEPT ? PING_MS / 4 : PING_MS);
-      this.#pingAt = now + intervalMs;
+      this.#pingAt = this.#isDirect ? Infinity : now + intervalMs;
       this.#silentMs += intervalMs;
       frames.push({ ...head, ping: now });
     }
@@ -148,7 +154,7 @@ export class Link<Out> {
     for (let seq = this.#transmitted; seq < end; seq++) frames.push(messageFrame(seq));
     this.#transmitted = end;
     if (isRetry) this.#retries = Math.min(this.#retries + 1, 8);
-    if (isRetry || (this.#retransmitAt === Infinity && end > this.#acknowledged)) {
+    if (isRetry || this.#needsRetransmitTimer()) {
       const waitMs = backoffMs(this.#retries, RETRANSMIT_MS_MIN, RETRANSMIT_MS_MAX);
       this.#retransmitAt = now + this.delayMs + this.slowDelayMs + waitMs;
     }
@@ -160,8 +166,12 @@ export class Link<Out> {
   wakeAt(): number {
     const inFlight = this.#transmitted - this.#acknowledged;
     const hasOutput = this.#owesAck || this.#pongs.length > 0 || this.#unacknowledged.length > inFlight;
-    if (hasOutput || (inFlight > 0 && this.#retransmitAt === Infinity)) return -Infinity;
+    if (hasOutput || this.#needsRetransmitTimer()) return -Infinity;
     return Math.min(this.#pingAt, this.#retransmitAt);
+  }
+
+  #needsRetransmitTimer(): boolean {
+    return !this.#isDirect && this.#retransmitAt === Infinity && this.#transmitted > this.#acknowledged;
   }
 
   /**
@@ -169,6 +179,7 @@ export class Link<Out> {
    * `answered` on the peer's.
    */
   #measure([sent, received, answered]: readonly [number, number, number], now: number): void {
+    if (this.#isDirect) return void (this.#roundTripsMs[0] = 0);
     // The round trip, without the time that the peer held the ping. Clock drift can make that negative for a very short trip, so
     // it is clamped at zero.
     const tripMs = Math.max(0, now - sent - (answered - received));

@@ -37,6 +37,8 @@ export interface MachineOptions {
   readonly incarnation: string;
   /** How long a link may be silent before it counts as lost. Default 10,000. */
   readonly linkTimeoutMs?: number;
+  /** Whether its link to the tier above is direct; see `Link`. That tier must be told so with each frame. */
+  readonly isDirect?: boolean;
 }
 
 /**
@@ -143,7 +145,7 @@ export interface CoordinatorOptions extends MachineOptions {
 
 export type CoordinatorInput =
   /** A frame from a member host, which the coordinator validates. `host` is the driver's name for the connection. */
-  | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown }
+  | { readonly type: 'host-frame'; readonly host: string; readonly frame: unknown; readonly isDirect?: boolean }
   | { readonly type: 'host-closed'; readonly host: string }
   /** The host's members are remote. Repeated when the measurements change. */
   | { readonly type: 'host-measured'; readonly host: string; readonly path: RemotePath }

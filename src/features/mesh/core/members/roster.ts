@@ -114,11 +114,11 @@ export class Roster {
   }
 
   /** Adds a member. Returns false if the name is taken. */
-  join(host: string, { name, actions, labels = NO_LABELS, prepareMs }: MemberSpec): boolean {
+  join(host: string, { name, actions, labels = NO_LABELS, prepareMs, pool }: MemberSpec): boolean {
     if (this.#members.has(name)) return false;
     const measuredMs = actions.map(() => Number.NaN);
-    const cluster = this.clusters.clusterForNewMember(host);
     const [quarantine = null, openUntil] = [this.#quarantines.get(name), this.#tripped.get(name)];
+    const cluster = this.clusters.clusterForNewMember(host, pool, openUntil ?? null);
     if (this.#tripped.delete(name)) cluster.restore(openUntil!);
     const member = { name, host, actions, labels, measuredMs, declaredMs: prepareMs, faults: 0, cluster, quarantine };
     cluster.members.push(member);
@@ -132,13 +132,14 @@ export class Roster {
     const member = this.#members.get(name);
     if (member?.host !== host) return false;
     if (member.cluster.openUntil !== null) this.#tripped.set(name, member.cluster.openUntil);
-    this.clusters.remove(host, member);
+    this.clusters.remove(member);
     return this.#members.delete(name);
   }
 
   removeHost(host: string, now: number): void {
     this.#expireLost(now);
-    for (const name of this.#members.keys()) if (this.leave(host, name)) this.#lost.set(name, now);
+    for (const member of this.#members.values())
+      if (member.host === host && this.leave(host, member.name)) this.#lost.set(member.name, now);
   }
 
   /** Closes the breakers of the selected members and ends their quarantines. Returns the members that were quarantined. */

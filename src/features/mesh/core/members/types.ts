@@ -21,6 +21,8 @@ export interface MemberSpec {
   readonly labels?: Readonly<Record<string, string>>;
   /** An estimate of how long `prepare` takes, used until it has been measured. */
   readonly prepareMs?: number;
+  /** Members that name the same pool share clusters, although they have different hosts. */
+  readonly pool?: string;
 }
 
 /** Selects members. A member must match every field that is given. */
@@ -69,6 +71,28 @@ export interface MemberInfo {
   readonly clockBoundMs: number;
   /** For a remote member, the usual round trip to its node. */
   readonly roundTripMs?: number;
+  /** In a `grouped` survey: further members that differ from this one only in their name and what follows from `prepareMs`. */
+  readonly peers?: readonly (readonly [name: string, prepareMs: number | null])[];
+}
+
+/** The health of one cluster. Impedances are those of all its members, in milliseconds. */
+export interface ClusterSummary {
+  /** Such as `cluster/node1/4`. */
+  readonly name: string;
+  /** Its connected members. */
+  readonly members: number;
+  /** Members that are neither quarantined nor behind an open breaker. */
+  readonly active: number;
+  /** The median impedance. */
+  readonly medianImpedanceMs: number;
+  /** The 95th percentile of the impedances. */
+  readonly p95ImpedanceMs: number;
+  /** The member with the highest impedance. */
+  readonly slowest: string;
+  /** Its lead; null if every member is quarantined. */
+  readonly lead: string | null;
+  /** The stricter of its own breaker and its sector's. */
+  readonly breaker: 'closed' | 'open' | 'half-open';
 }
 
 /** A member's report that an action contradicts its own state. */
@@ -109,6 +133,8 @@ export interface SectorHealthReport {
   readonly breaker: 'closed' | 'open' | 'half-open';
   /** The clusters whose breaker is open or half-open. */
   readonly trippedClusters: readonly string[];
+  /** The health of each cluster. Absent if the node is unreachable or runs version 0.3.0. */
+  readonly clusterSummaries?: readonly ClusterSummary[];
   /**
    * The quarantined members that are not connected. Their quarantine still applies if they join again, unless they are healed
    * first.
@@ -166,6 +192,10 @@ export interface SurveyRequest {
   readonly quarantine?: boolean;
   /** Adds the sectors' health, and lists only the members with a conflict. */
   readonly health?: boolean;
+  /** With `health`, also adds `clusterSummaries`. */
+  readonly summaries?: boolean;
+  /** Allows the answer to list similar members as `peers`. */
+  readonly grouped?: boolean;
   /** The node that the selected remote members are joining. Every other node disconnects them, and none lists them. */
   readonly claimedBy?: string;
 }

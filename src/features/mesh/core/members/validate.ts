@@ -53,6 +53,7 @@ const SPEC = shape({
   actions: list(text),
   labels: optional((value) => isPlainObject(value) && Object.values(value).every(text)),
   prepareMs: optional(duration),
+  pool: optional(text),
 });
 
 const RESULT = shape({
