@@ -1,0 +1,62 @@
+/** One process of members in the `remote-members` benchmark. Each member logs when it commits. */
+import type * as Member from '../../src/member.ts';
+import { load, machineMs, serveOrders, SWITCH, VOTE } from './workload.ts';
+
+const { connectMember } = await load<typeof Member>('member');
+
+/** One member in this many fails in each gather. */
+const FAILING_ONE_IN = 20;
+const JOINING_MAX = 25;
+/** `performance.now()` is on the machine's monotonic clock too, and is cheaper to read. */
+const ORIGIN_MS = -performance.now() + machineMs();
+
+interface Joining {
+  readonly urls: readonly string[];
+  readonly token: string;
+  /** The number of this process's first member. */
+  readonly first: number;
+  /** The number of members on each connection. */
+  readonly sizes: readonly number[];
+}
+
+let committedAt = new Float64Array(0);
+
+function answer(member: number, round: number): boolean | Promise<boolean> {
+  const turn = (member + round) % (2 * FAILING_ONE_IN);
+  if (turn === 0) throw new Error('out of order');
+  return turn === FAILING_ONE_IN ? new Promise(() => {}) : true;
+}
+
+const ORDERS = {
+  async join({ urls, token, first, sizes }: Joining): Promise<void> {
+    const number = (name: string): number => Number(name.slice(1));
+    let count = 0;
+    const connections = sizes.map((length) => Array.from({ length }, () => `m${first + count++}`)).entries();
+    committedAt = new Float64Array(count).fill(NaN);
+    const connect = async (): Promise<void> => {
+      for (const [index, members] of connections)
+        await connectMember({
+          url: urls.map((_, i) => urls[(index + i) % urls.length]!),
+          token,
+          members,
+          actions: [SWITCH],
+          prepare: (_payload, { member }) => number(member) - first,
+          commit(_payload, slot) {
+            committedAt[slot] = Number.isNaN(committedAt[slot]) ? performance.now() + ORIGIN_MS : Infinity;
+          },
+          offers: [VOTE],
+          answer: (payload, { member }) => answer(number(member), (payload as { round: number }).round),
+          onError() {},
+        });
+    };
+    await Promise.all(Array.from({ length: JOINING_MAX }, connect));
+  },
+  /** NaN for a member that has not committed since the last call, and Infinity for one that has committed twice. */
+  takeLog(): Float64Array {
+    const log = committedAt.slice();
+    committedAt.fill(NaN);
+    return log;
+  },
+};
+export type MemberOrders = typeof ORDERS;
+serveOrders(ORDERS);
