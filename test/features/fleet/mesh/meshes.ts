@@ -39,9 +39,12 @@ export async function joined({ home, name }, options) {
 /** Each one adds listeners to the process's streams. */
 let surface;
 
-export async function command(home: string, ...args: string[]): Promise<{ code: number; out: string }> {
+export const command = (home: string, ...args: string[]) => runCommand(false, home, args);
+export const terminalCommand = (home: string, ...args: string[]) => runCommand(true, home, args);
+
+async function runCommand(isTTY: boolean, home: string, args: string[]): Promise<{ code: number; out: string }> {
   let out = '';
-  const stdout = { write: (text) => (out += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
+  const stdout = { write: (text) => (out += text), isTTY, columns: 80, rows: 24, colors: 1 };
   return { code: await main([...args, '--home', home], { ...(surface ??= processSurface()), stdout }), out };
 }
 

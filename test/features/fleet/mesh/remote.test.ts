@@ -13,12 +13,11 @@ import { createClient } from '../../../../src/client.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { connectFleet, fleet } from '../../../../src/index.ts';
 import { connectMember } from '../../../../src/member.ts';
-import { main, processSurface } from '../../../../src/surfaces/cli/index.ts';
 import { openAccess } from '../../../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
-import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
+import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';
 import { LONG_LEASE, rawClient, remote, startLink } from './remote-members.ts';
 
 const ENTRY = join(import.meta.dirname, '../../../../src/member.ts');
@@ -442,8 +441,5 @@ test('separately connected members share a cluster, whose lead is replaced when 
   await soon(async () => expect((await summaries())[0]).toMatchObject({ name: 'cluster/local/1', members: 3, lead: 'b' }));
   await app.mesh.quarantine(['b']);
   expect((await summaries())[0]).toMatchObject({ members: 3, active: 2, lead: 'c' });
-  let out = '';
-  const stdout = { write: (text) => (out += text), isTTY: true, columns: 120, rows: 24, colors: 1 };
-  await main(['mesh', 'status', '--home', app.home], { ...processSurface(), stdout });
-  expect(out).toMatch(/cluster\/local\/1 +2 of 3 .* c +closed/);
+  expect((await terminalCommand(app.home, 'mesh', 'status')).out).toMatch(/cluster\/local\/1 +2 of 3 .* c +closed/);
 });
