@@ -5,7 +5,7 @@
 import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import { ANSWER_PREFIX, FLOW_ACTOR } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
 import { decodeValue } from '../../flow/values.ts';
@@ -13,6 +13,7 @@ import { listContracts } from '../catalog/contract-list.ts';
 import { REQUEST_ENDED, unlessAborted } from './abort.ts';
 import type { SendWithChosenId } from '../backlog/send.ts';
 import { answerFlags } from '../flags/control.ts';
+import { findShardSupport } from '../compose.ts';
 import type { FlagStore } from '../flags/store.ts';
 import type { MeshService } from '../mesh/service.ts';
 import { AccessServer } from './remote-access.ts';
@@ -115,7 +116,11 @@ export class CommandServer {
         return this.#send(flow, request);
       case 'result':
         return flow.result(request.id, { signal: untilAnswered() });
+      case 'answer':
+        return (await import('../mesh/person-answers.ts')).deliverAnswer(this.#definition.agents, flow.access, request);
       case 'signal':
+        if (request.name.startsWith(ANSWER_PREFIX))
+          throw new SkeinError('denied', "a person's answer cannot be sent as a signal: answer in the console's inbox");
         return withSignalContract(
           flow,
           request.name,
@@ -210,8 +215,9 @@ export class CommandServer {
       traceparent = '',
       tracestate,
     } = request;
-    const { name, inputs, offers } = this.#definition;
-    const contract = [...inputs, ...offers].find((one) => one.type === type);
+    const { name, inputs, offers, agents } = this.#definition;
+    const commands = isUserFixed === true ? [] : findShardSupport(agents).flatMap((shard) => shard.commands);
+    const contract = [...inputs, ...offers, ...commands].find((one) => one.type === type);
     if (contract === undefined)
       throw new InvalidOptionError(
         `${type} is not an input of the fleet ${name}, which accepts ${this.#summary().accepts.join(', ')}`,

@@ -121,6 +121,8 @@ class WaitReader {
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
       if (kind === 'call') return { kind, name, reason: `Waits for another message: ${name}` };
+      if (name.startsWith(flow.ANSWER_PREFIX))
+        return { kind: 'signal', name, until, reason: "Waits for a person's answer in the console's inbox" };
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;
       return { kind: 'signal', name, until, reason: `Waits for ${what}${until === null ? ', without a deadline' : ''}` };
     });
@@ -200,6 +202,7 @@ class WaitReader {
   async #perKeyLimitCause({ record: { agent, limitKey, wanted } }: OpenItem, others: readonly OpenItem[]): Promise<Cause> {
     const { key = 'user', budget, rateLimit, concurrency = budget === undefined ? null : 1 } = this.#limits(agent).perKey ?? {};
     const behind = others.filter(({ record }) => record.limitKey === limitKey && record.permit === 'granted');
+    if (limitKey === agent) return { kind: 'concurrency', behind, reason: `Waits for a slot on an instance of ${agent}` };
     if (behind.length >= (concurrency ?? Infinity))
       return {
         kind: 'concurrency',

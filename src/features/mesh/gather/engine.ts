@@ -2,15 +2,8 @@
  * Runs one scatter-gather: it finds the members that offer a contract, calls them all, counts their answers until a quorum is
  * reached, and aborts the calls that are still open. A "hedge" is a second call to a slow member.
  */
-import {
-  CancelledError,
-  canonicalJson,
-  copyJson,
-  errorMessage,
-  InvalidDataError,
-  TimeoutError,
-  TIMER_MS_MAX,
-} from '../../../core/kernel/index.ts';
+import { CancelledError, canonicalJson, copyJson, errorMessage, TimeoutError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { isViolation } from '../../../core/protocol/validator.ts';
 import { checkGatherOptions, invite, ruleFor } from './options.ts';
 import { Tally } from './tally.ts';
 import type {
@@ -25,6 +18,7 @@ import type {
 } from '../../../platform/gather-types.ts';
 
 const TIMEOUT_MS = 60_000;
+const PERSON_TIMEOUT_MS = 3_600_000;
 
 export interface GatherPlan<R> {
   /** Builds the request. If it throws, the gather rejects. */
@@ -98,7 +92,8 @@ class GatherRun<R> {
 
   async #start(): Promise<void> {
     checkGatherOptions(this.#options);
-    const request = this.#plan.request();
+    const personTimeoutMs = this.#options.timeoutMs ?? PERSON_TIMEOUT_MS;
+    const request = { ...this.#plan.request(), personTimeoutMs };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -122,6 +117,11 @@ class GatherRun<R> {
     );
     if (ended.aborted) return;
     this.#targets = invite(request.type, availableMembers, this.#options);
+    if (personTimeoutMs > timeoutMs && this.#targets.some(({ isPerson }) => isPerson)) {
+      clearTimeout(this.#deadlineTimer);
+      this.#deadline += personTimeoutMs - timeoutMs;
+      this.#deadlineTimer = setTimeout(() => this.#finish('timeout'), this.#deadline - performance.now());
+    }
     const rule = ruleFor(this.#targets, this.#options);
     this.#needed = rule.needed;
     this.#tally = new Tally(rule);
@@ -140,7 +140,7 @@ class GatherRun<R> {
       try {
         return this.#plan.accept(value, target.name);
       } catch (error) {
-        if (error instanceof InvalidDataError) target.onInvalid?.();
+        if (isViolation(error)) target.onInvalid?.();
         throw error;
       }
     };

@@ -22,18 +22,20 @@ import { HALT_ROUTES } from './halts.ts';
 import { Alert, ALERTS } from './inbox-alerts.ts';
 import { Conflict, CONFLICT_ROUTES, CONFLICTS } from './inbox-conflicts.ts';
 import { CachedSource } from './inbox-sources.ts';
+import { MemberQuestion, QUESTION_ROUTES, QUESTIONS } from './questions.ts';
 import { HeldChange, Question } from './runs-schemas.ts';
 
 /**
  * The kinds of item, in order of urgency.
  * - `unreadable` reports a source that could not be read.
+ * - `request` is a question, task or broadcast for a member that is a person.
  * - `question` comes from a coding agent.
  * - `change` is a code change that awaits review.
  * - `conflict` is a contradiction in a memory.
  *
  * As an exception, alerts of the low severity `ticket` are sorted last.
  */
-const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'question', 'change', 'dead-letter', 'conflict'] as const;
+const KINDS = ['unreadable', 'alert', 'halt', 'approval', 'request', 'question', 'change', 'dead-letter', 'conflict'] as const;
 const LETTER_RANK = KINDS.indexOf('dead-letter');
 
 function itemSchema<K extends (typeof KINDS)[number], T extends TSchema>(kind: K, item: T) {
@@ -47,6 +49,7 @@ const InboxItem = Type.Union(
     itemSchema('alert', Alert),
     itemSchema('halt', Halt),
     itemSchema('approval', Approval),
+    itemSchema('request', MemberQuestion),
     itemSchema('question', Question),
     itemSchema('change', HeldChange),
     itemSchema('dead-letter', LetterSummary),
@@ -131,6 +134,7 @@ export const INBOX_ROUTES: readonly Route[] = [
     },
   }),
   ...APPROVAL_ROUTES,
+  ...QUESTION_ROUTES,
   ...DEAD_LETTER_ROUTES,
   ...CONFLICT_ROUTES,
   ...HALT_ROUTES,
@@ -155,11 +159,12 @@ async function readInbox(context: ApiContext): Promise<{ others: ListedItem[]; l
     ALERTS.read(context),
     HALTS.read(context),
     APPROVALS.read(context),
+    QUESTIONS.read(context),
     TASKS.read(context),
     DEAD_LETTERS.read(context),
     CONFLICTS.read(context),
   ]);
-  const [alerts, halts, approvals, tasks, letters, conflicts] = readings;
+  const [alerts, halts, approvals, requests, tasks, letters, conflicts] = readings;
   const others: ListedItem[] = [
     ...alerts.items.map((item): InboxItem => ({ kind: 'alert', id: `${item.subject} ${item.detail}`, since: null, item })),
     ...halts.items.map((item): InboxItem => ({
@@ -169,6 +174,12 @@ async function readInbox(context: ApiContext): Promise<{ others: ListedItem[]; l
       item,
     })),
     ...approvals.items.map((item): InboxItem => ({ kind: 'approval', id: item.id, since: item.requestedAt, item })),
+    ...requests.items.map((item): InboxItem => ({
+      kind: 'request',
+      id: `${item.fleet} ${item.member} ${item.id}`,
+      since: item.askedAt,
+      item,
+    })),
     ...tasks.items,
     ...conflicts.items.map((item): InboxItem => ({
       kind: 'conflict',
