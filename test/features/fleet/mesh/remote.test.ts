@@ -17,7 +17,7 @@ import { openAccess } from '../../../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { newHome } from '../running-fleets.ts';
-import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, Vote } from './meshes.ts';
+import { command, idle, outcomes, PATIENT, recorder, SAFE, Switch, terminalCommand, Vote } from './meshes.ts';
 import { LONG_LEASE, rawClient, remote, startLink } from './remote-members.ts';
 
 const ENTRY = join(import.meta.dirname, '../../../../src/member.ts');
@@ -428,4 +428,21 @@ test.each([
     timeoutMs: 0,
   };
   await expect(connectMember({ ...options, ...wrong })).rejects.toThrow(message);
+});
+
+test('separately connected members share a cluster, whose lead is replaced when it leaves or is quarantined', async () => {
+  const { api, app, url, token } = await start();
+  const connect = (members, action = Switch.type) => remote({ url, token, members, actions: [action], commit() {} });
+  const first = await connect(['a']);
+  await connect(['b']);
+  await connect(['c', 'd']);
+  await connect(['other'], 'edge.intent.reboot.v1');
+  await connect(Array.from({ length: 6 }, (_, i) => `gateway-${i}`));
+  const summaries = async () => (await api.request('GET', '/fleets/edge/mesh')).body.sectors[0].clusterSummaries;
+  expect(await summaries()).toMatchObject([{ members: 4, lead: 'a' }, { members: 1 }, { members: 6 }]);
+  await first.joined.leave();
+  await soon(async () => expect((await summaries())[0]).toMatchObject({ name: 'cluster/local/1', members: 3, lead: 'b' }));
+  await app.mesh.quarantine(['b']);
+  expect((await summaries())[0]).toMatchObject({ members: 3, active: 2, lead: 'c' });
+  expect((await terminalCommand(app.home, 'mesh', 'status')).out).toMatch(/cluster\/local\/1 +2 of 3 .* c +closed/);
 });
