@@ -62,7 +62,7 @@ export interface LetterPosition {
 
 export interface LetterTally {
   readonly count: number;
-  /** Changes when a letter is added, removed, failed again or marked for a retry. */
+  /** Changes with the count, and with most other changes. It misses some, such as an encrypted letter that has failed again. */
   readonly version: string;
 }
 

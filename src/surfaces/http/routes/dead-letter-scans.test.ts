@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { LetterScans } from './dead-letter-scans.ts';
 import { readEntries } from './dead-letters.ts';
 
@@ -12,6 +12,16 @@ it('searches many letters again only after they have changed', async () => {
   expect([await read(), await read()]).toEqual([3, 3]);
   count = 10;
   expect([await read(), await read()]).toEqual([4, 5]);
+});
+
+it('searches again after a minute, because a version may miss a change', async () => {
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+  onTestFinished(() => clock.mockRestore());
+  const [scans, context] = [new LetterScans(), {}];
+  let searches = 0;
+  const stores = [{ host: 'a', tally: async () => ({ count: 5000, version: 'same' }) }];
+  const readAt = (time) => (clock.mockReturnValue(time), scans.read(context, stores, {}, async () => (searches += 1)));
+  expect([await readAt(0), await readAt(59_000), await readAt(61_000), await readAt(62_000)]).toEqual([1, 1, 2, 2]);
 });
 
 it('asks each store for one page after the cursor, also if letters have the same time', async () => {

@@ -1,6 +1,6 @@
 /**
  * Shares the results of the searches that must read every dead letter, such as their groups. Clients poll these, so with many
- * letters a result is reused until the letters change.
+ * letters a result is reused until the letters change, or for a minute.
  */
 import type { LetterStore } from '../../../operations/index.ts';
 import type { ApiContext } from '../context.ts';
@@ -10,6 +10,8 @@ const FEW_LETTERS = 1000;
 /** While letters are only added, the pause after a search is this multiple of its duration. */
 const PAUSE_PER_SCAN = 20;
 const PAUSE_MS_MAX = 60_000;
+/** A store's version misses some changes, so a result expires this long after its pause. */
+const REUSE_MS_MAX = 60_000;
 const SEARCHES_MAX = 16;
 
 interface Scan<T> {
@@ -35,7 +37,8 @@ export class LetterScans<T> {
     this.#scans.set(context, scans);
     const [name, version] = [JSON.stringify([search, stores.map(({ host }) => host)]), JSON.stringify(tallies)];
     const [last, startedAt] = [scans.get(name), performance.now()];
-    if (last !== undefined && (last.version === version || (startedAt < last.dueAt && count > last.count))) return last.result;
+    if (last?.version === version && startedAt < last.dueAt + REUSE_MS_MAX) return last.result;
+    if (last !== undefined && startedAt < last.dueAt && count > last.count) return last.result;
     // One search at a time, however fast the letters change.
     if (last?.dueAt === Infinity) return last.result;
     const next: Scan<T> = { result: scan(), version, count, dueAt: Infinity };
