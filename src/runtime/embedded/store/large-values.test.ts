@@ -1,4 +1,4 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -7,6 +7,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { ownIdentity } from '../process-identity.ts';
 import { transaction } from '../transaction.ts';
 import { decodeReads } from './encryption.ts';
+import { sqliteErasable } from './erasable.ts';
 import { archiveRows } from './history-archive.ts';
 import { journalRowsAfter } from './journal-rows.ts';
 import { readOldestLetters } from './letter-order.ts';
@@ -114,6 +115,32 @@ it('reads whole values after the file was rebuilt', () => {
   store.commit([{ writes: [write('a', value)] }]);
   store.partition.scrub();
   expect(store.partition.read([{ room: 'flow', table: 't', keys: ['a'] }])).toEqual([[write('a', value)]]);
+});
+
+it('erases a value with its last row, also from another connection, and not before', async () => {
+  const store = newStore();
+  const full = JSON.stringify({ inputs: [], seed: '00'.repeat(16) });
+  store.commit(['a', 'b'].map((key) => ({ full, writes: [write(key, JSON.stringify([PLAIN]))] })));
+  store.commit([{ writes: [write('a', null), write('b', null)] }]);
+  const eraseCommit = (sequence) => sqliteErasable(store.path, {} as never).eraseParts([[1, sequence, 0, 0]]);
+  await eraseCommit(1);
+  await eraseCommit(1);
+  const [other] = journalRowsAfter(store.database, { incarnation: 1, sequence: 1 });
+  expect(unpackWrites(other!.writes)).toEqual([write('b', JSON.stringify([PLAIN]))]);
+  await eraseCommit(2);
+  expect([store.count('large_value'), store.count('large_value_count')]).toEqual([0, 0]);
+  store.partition.scrub();
+  expect(readFileSync(store.path).includes(PLAIN.slice(0, 100))).toBe(false);
+});
+
+it('keeps the values and their counts when a commit fails', () => {
+  const [store, value] = [newStore(), JSON.stringify([PLAIN])];
+  store.commit([{ writes: [write('a', value)] }]);
+  // This is checked last in a commit, after the counts were applied.
+  store.database.exec(`UPDATE host SET instance = 'other'`);
+  expect(() => store.commit([{ writes: [write('a', JSON.stringify([PROSE]))] }])).toThrow(/taken over/);
+  expect(readStore(store.path).records).toEqual([write('a', value)]);
+  expect([store.count('large_value'), store.count('large_value_count WHERE refs = 1')]).toEqual([1, 1]);
 });
 
 it('reports a lost value instead of returning a record without it', () => {
