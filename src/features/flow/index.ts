@@ -191,4 +191,4 @@ export { capturedValues, isInspectorAvailable } from './captured-values.ts';
 export type { StartedOperation } from './execution-types.ts';
 export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
-export type { FlowServices, RunIo } from './run-services.ts';
+export type { FlowStatus } from './core/index.ts';

@@ -63,7 +63,7 @@ export function shard<
 export function shard(
   name: string,
   options: FleetShardOptions,
-  handler: Handler<Contracts, unknown, Contracts, Contracts>,
+  handler: ShardHandler<Contracts, unknown, Contracts, Contracts, never>,
   release?: AgentRelease<typeof handler>,
 ): Agent {
   checkArgument('shard', 'name', name, is.text);
@@ -74,7 +74,9 @@ export function shard(
   const problem = findProblem(options);
   if (problem !== null) throw new InvalidOptionError(`${owner}: ${problem}`);
   const placed = kind === 'geographic' && { placement: { ...others.placement, region: scope['region']! } };
-  const base = agent(name, { ...others, ...placed }, handler, release);
+  // `withInstance` adds `ctx.instance` to the context of a plain agent.
+  type Plain = Handler<Contracts, unknown, Contracts, Contracts>;
+  const base = agent(name, { ...others, ...placed }, handler as Plain, release as AgentRelease<Plain> | undefined);
   const scaling = instances && defineScaling(name, base.plan.atOnce, instances);
   const { min = 1, max = 1 } = instances ?? {};
   // `terms` holds the options for bidding. `shard` holds the functions that `fleet()` calls to set up bidding, such as `broker`,
