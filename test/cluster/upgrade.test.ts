@@ -11,6 +11,8 @@ import {
   migrateStore,
   readOldestLetters,
 } from '../../src/runtime/postgres/index.ts';
+import { Ask, fleet, person } from '../../src/index.ts';
+import { shard } from '../../src/shards.ts';
 import { shop, Tell } from '../features/fleet/erasure.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
@@ -49,6 +51,20 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { ti
     await removeNode(database, 'shop', 's');
     await expect(writeOld(undefined)).rejects.toThrow(REFUSED);
     expect(enabled(await cluster.join('shop'))).toEqual(FEATURES);
+  });
+
+  it('refuses a node with instances or a person until the last earlier node has left', async () => {
+    const { cluster, database, writeOld } = await setUp();
+    await writeOld(undefined);
+    const agents = [shard('fix', { offers: [Tell], instances: { max: 2 } }, () => null), person('desk', { offers: [Ask] })];
+    for (const one of agents)
+      await expect(cluster.open(fleet({ name: 'shop', agents: [one] }))).rejects.toThrow(
+        new RegExp(`${one.plan.name} .*: upgrade every node first`),
+      );
+    expect(await database.query("SELECT name FROM skein.cluster_node WHERE fleet = 'shop'")).toEqual([{ name: 'old' }]);
+    await removeNode(database, 'shop', 's');
+    const app = await cluster.open(fleet({ name: 'shop', agents }));
+    expect((await app.mesh.members()).map(({ name }) => name)).toContain('desk');
   });
 
   it('lists the dead letters that any node writes, warns before the cap of 0.3.0, and reports its evictions', async () => {

@@ -4,6 +4,7 @@
  * release checks nothing.
  */
 import { COMPRESSED_HISTORY, type Database, migrate, migrateHistory, type Queryable } from '../../../runtime/postgres/index.ts';
+import type { FlowAgent } from '../../flow/core/index.ts';
 import { everyNodeSupports, FEATURES } from './roster.ts';
 import type { ClusterView } from './types.ts';
 
@@ -70,6 +71,16 @@ export async function refuseEarlierCommands(database: Database): Promise<boolean
   const raise = `UPDATE skein.schema_version SET version = $1
     WHERE component = 'history' AND version < $1 AND NOT EXISTS (${earlierFleets}) RETURNING 1`;
   return (await database.query(raise, [COMPRESSED_HISTORY])).length > 0;
+}
+
+/** Returns why a node cannot run these agents while the fleet has nodes of an earlier release, or null if it can. */
+export function findUnsupportedAgent(view: ClusterView, agents: readonly { readonly plan: FlowAgent }[]): string | null {
+  for (const { name, person, profile } of agents.map(({ plan }) => plan)) {
+    if (person !== undefined && !everyNodeSupports(view, 'people')) return `${name} is a person()`;
+    if (profile?.instances !== undefined && !everyNodeSupports(view, 'shard-instances'))
+      return `the shard ${name} has "instances"`;
+  }
+  return null;
 }
 
 export function hasAllFeatures(view: ClusterView): boolean {

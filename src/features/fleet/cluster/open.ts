@@ -9,6 +9,7 @@
  * - users: erases end users' data
  */
 import { dirname } from 'node:path';
+import { SkeinError } from '../../../core/kernel/index.ts';
 import { formatPrometheus } from '../../../runtime/embedded/index.ts';
 import type { BackendContext, FleetBackend } from '../backend.ts';
 import { fileBacklog } from '../backlog/file.ts';
@@ -26,6 +27,7 @@ import { applicationMethods, serveTokens, tokenMethods } from '../users/methods.
 import { connectCluster } from './client.ts';
 import { startControl } from './control/start.ts';
 import { refuseEmbeddedFleet } from './embedded-fleet.ts';
+import { findUnsupportedAgent } from './feature-switch.ts';
 import { startHistory } from './history.ts';
 import { recordPath } from './node-record.ts';
 import { limitedMemoryOptions } from '../memory/fleet-memory.ts';
@@ -62,6 +64,14 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
     onEvent: context.report,
     onFailed: failure.resolve,
   });
+  const unsupported = findUnsupportedAgent(node.view, definition.agents);
+  if (unsupported !== null) {
+    await node.close();
+    throw new SkeinError(
+      'unsupported',
+      `${unsupported}, but the fleet ${name} still has a node with an earlier version of Skein: upgrade every node first, and then deploy this change`,
+    );
+  }
   const plugins: NodePlugin[] = [];
   const addPlugin = <T extends NodePlugin>(plugin: T): T => (plugins.push(plugin), plugin);
   const link = new ClusterMeshLink(node, clock, definition.retention);

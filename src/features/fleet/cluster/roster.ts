@@ -20,6 +20,8 @@ const DEAD_NODE_RETENTION = "interval '1 hour'";
  * - `shared-values`: step results that refer to a large value of an earlier step.
  * - `source-positions`: sources continue at the position that the fleet stores, not at the broker's.
  * - `refused-outputs`: messages of the agent `skein-sink`, and Kafka's own partitioner for new sinks.
+ * - `shard-instances`: the table `instances`, permits that name an instance, and the messages of scalers.
+ * - `people`: the questions of a `person`, whose answers an earlier node would accept as a signal from any operator.
  */
 export const FEATURES = [
   'user-addresses',
@@ -32,6 +34,8 @@ export const FEATURES = [
   'shared-values',
   'source-positions',
   'refused-outputs',
+  'shard-instances',
+  'people',
 ] as const;
 
 /** The fields of its row that a node writes itself. */
