@@ -9,7 +9,8 @@ import type { InstancePool, PoolHost, PoolTurn } from '../../flow/core/index.ts'
 import type { InstanceRecord, PoolRecord, ScaleOutcome, ScaleRequest } from './instance-types.ts';
 import { type Advice, adviseScaling, neededInstances, type ScalingRules } from './scaling.ts';
 
-const UNANSWERED_MS = 60_000; // the pause after a check that never completed, as when a policy has denied it
+// The pause after a check that never completed, as when a policy has denied it. It doubles, because each leaves a dead letter.
+const [UNANSWERED_MS, UNANSWERED_MS_MAX] = [60_000, 86_400_000];
 const INCIDENTS_MAX = 1_024; // bounds the record; far more than it takes to reach any `max`
 
 export class Pool implements InstancePool {
@@ -25,6 +26,7 @@ export class Pool implements InstancePool {
   /** The reason of the current advice, and since when it has held. */
   #trend: { readonly reason: string; readonly since: Millis } | null = null;
   #nextCheckAt = 0;
+  #unansweredMs = UNANSWERED_MS;
   #wakesAt: Millis | null = null;
 
   constructor(shard: string, rules: ScalingRules, host: PoolHost) {
@@ -76,7 +78,8 @@ export class Pool implements InstancePool {
     let outcome: ScaleOutcome | null = null;
     if (request.do === 'spawn' || request.do === 'retire') outcome = this.#command(request.do, request.reason, turn);
     else if (request.do === 'incident') this.#trackIncident(request.incident, request.isOpen, turn);
-    else this.#nextCheckAt = 0;
+    this.#nextCheckAt = 0;
+    this.#unansweredMs = UNANSWERED_MS;
     for (let due = this.#due(turn); due !== null && due.at <= turn.context.now; due = this.#due(turn))
       this.#change(due.action, due.reason, turn);
     return outcome;
@@ -87,7 +90,8 @@ export class Pool implements InstancePool {
     const due = this.#due(turn);
     let at = due === null || this.#host.isScalerBusy() ? null : Math.max(due.at, this.#nextCheckAt);
     if (at !== null && at <= now) {
-      this.#nextCheckAt = now + UNANSWERED_MS;
+      this.#nextCheckAt = now + this.#unansweredMs;
+      this.#unansweredMs = Math.min(2 * this.#unansweredMs, UNANSWERED_MS_MAX);
       this.#host.notify({ do: 'check' }, turn);
       at = null;
     }

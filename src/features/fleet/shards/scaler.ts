@@ -25,11 +25,14 @@ const resourcesByNode = new WeakMap<object, Map<string, Resources>>();
 export function defineScaling(shard: string, concurrency: number, options: InstanceOptions): Scaling {
   const { min = 1, max, growAfterMs = GROW_AFTER_MS, retireAfterMs = RETIRE_AFTER_MS } = options;
   const rules: ScalingRules = { min, max, concurrency, growAfterMs, retireAfterMs };
+  return { rules, hooks: { ...options }, ...scalerAddress(shard) };
+}
+
+/** Depends only on the shard's name, so that code with and without `instances` agrees on it. */
+function scalerAddress(shard: string): Pick<Scaling, 'scaler' | 'command' | 'notice'> {
   const hash = sha256Hex(shard).slice(0, 8);
   const command = Type.Object({ do: Type.Enum(['spawn', 'retire']), reason: Type.String({ maxLength: REASON_CHARS_MAX }) });
   return {
-    rules,
-    hooks: { ...options },
     scaler: `skein-scale-${shard.slice(0, 40)}-${hash}`,
     command: defineContract(`skein.intent.scale-${hash}.v1`, command),
     notice: defineContract(`skein.event.scale-${hash}.v1`, Type.Object({ do: Type.String() }, { additionalProperties: true })),
@@ -39,7 +42,9 @@ export function defineScaling(shard: string, concurrency: number, options: Insta
 /** Returns the fleet's agents as one partition runs them. The scalers come last, so that a notice starts in the same turn. */
 export function attachInstances(fleet: string, agents: readonly Agent[], services: FleetServices): readonly Agent[] {
   const scaled = agents.filter((one): one is ScaledShard => (one as Partial<ShardAgent>).scaling !== undefined);
-  if (scaled.length === 0) return agents;
+  const inactive = agents
+    .filter(({ plan }) => plan.isShard === true && plan.profile?.instances === undefined)
+    .map(inactiveScaler);
   const node = services.shards ?? services;
   if (!resourcesByNode.has(node))
     resourcesByNode.set(
@@ -58,7 +63,17 @@ export function attachInstances(fleet: string, agents: readonly Agent[], service
     const outputs = swat.map(({ scaling }) => scaling.notice);
     return one.plan.name === INCIDENT_AGENT && swat.length > 0 ? incidentAgent(outputs, notices) : one;
   });
-  return [...attached, ...scaled.map((shard) => scalerAgent(fleet, shard, resources(shard)))];
+  return [...attached, ...scaled.map((shard) => scalerAgent(fleet, shard, resources(shard))), ...inactive];
+}
+
+/**
+ * The scaler of a shard without `instances`. It completes the messages that code with `instances` has left or still sends, which
+ * would otherwise keep a partition from loading, or block the transfers to it.
+ */
+function inactiveScaler({ plan }: Agent): Agent {
+  const { scaler, command, notice } = scalerAddress(plan.name);
+  const options = { inputs: [notice], offers: [command], order: 'all', breaker: false } as const;
+  return agent(scaler, options, () => ({ refusal: 'the code of its node has no "instances" option' }));
 }
 
 function pooledShard(shard: ScaledShard, resources: Resources): Agent {

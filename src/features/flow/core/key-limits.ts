@@ -97,7 +97,11 @@ export class KeyLimits {
   }
 
   load(table: string, key: string, value: Json, now: Millis, out: Effects): void {
-    if (table === INSTANCE_TABLE) return this.pools.get(key)?.load(value);
+    if (table === INSTANCE_TABLE) {
+      const pool = this.pools.get(key);
+      // Code without `instances` does not notice that an incident is resolved, so it would stay open if the option came back.
+      return pool === undefined ? out.put(table, key, { ...(value as Record<string, Json>), incidents: [] }) : pool.load(value);
+    }
     const permit = table === PERMIT_TABLE ? { ...(value as unknown as Permit) } : null;
     if (permit !== null) this.#add(permit);
     else if (table === KEY_RATE_TABLE) this.#getOrCreateGroup(key).arrivalAt = value as number;

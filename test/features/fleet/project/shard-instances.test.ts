@@ -111,6 +111,44 @@ describe('the instances of a shard', () => {
     expect((await instances()).active).toEqual(['fix-1']);
   });
 
+  it('do not grow for an incident while the budget is exhausted, and do once it is raised', async () => {
+    const [{ definition, log, release }, raised] = [1, 10].map((usd) => held({ max: 3 }, { kind: 'swat', budget: { usd } }));
+    const app = await open([definition]);
+    release();
+    await app.call(IncidentStatus, { incident: 'a', status: 'open' });
+    await until(() => log.includes('start fix-2'));
+    await app.call(Fix, { incident: 'a' });
+    await app.call(IncidentStatus, { incident: 'b', status: 'open' });
+    // The scaler takes its messages in order, so it has seen the incident when it answers.
+    expect((await skein('shards', 'spawn', 'fix')).output).toContain('is exhausted');
+    expect((await instances()).active).toEqual(['fix-1', 'fix-2']);
+    await opened.pop().close();
+    await open([raised.definition]);
+    await until(() => raised.log.includes('start fix-3'));
+  });
+
+  it('can be removed while runs and changes wait, and added again', async () => {
+    const { definition, running, release } = held({ max: 3, growAfterMs: 600_000, retireAfterMs: 600_000 }, { kind: 'swat' });
+    const app = await open([definition]);
+    await app.call(IncidentStatus, { incident: 'a', status: 'open' });
+    const sent = await Promise.all([1, 2, 3].map(() => app.send(Fix, { incident: 'a' })));
+    await until(() => running.length === 2);
+    await skein('halt', 'agent/fix', '--reason', 'drill');
+    await app.call(IncidentStatus, { incident: 'b', status: 'open' }); // its notice stays queued for the scaler
+    release();
+    await opened.pop().close();
+    const without = held({}, { kind: 'swat', instances: undefined });
+    without.release();
+    const fixed = await open([without.definition]);
+    await skein('resume', 'halt/1', '--yes');
+    for (const { id } of sent) await fixed.result(id);
+    for (const incident of ['a', 'b']) await fixed.call(IncidentStatus, { incident, status: 'resolved' });
+    expect(await fixed.deadLetters()).toEqual([]);
+    await opened.pop().close();
+    await open([definition]);
+    expect((await skein('shards', 'retire', 'fix')).output).toContain('has 1 instance');
+  });
+
   it('start a resource again after a failed start, and after it was lost', async () => {
     let [starts, lose] = [0, () => {}];
     const start = ({ lost }) => {
