@@ -163,6 +163,7 @@ export class CommandServer {
         return answerFlags(this.#definition.flags, this.#flags, request);
       case 'mesh':
       case 'gather':
+      case 'assignment':
         return this.#mesh.answer(request);
       case 'delegate':
         return unlessAborted(this.#mesh.answer(request), untilAnswered());

@@ -19,7 +19,7 @@ import type { AccessRequest } from '../../flow/message-access.ts';
 import type { OnBehalf, SendOptions } from '../../flow/send-options.ts';
 import type { FlagRequest } from '../flags/control.ts';
 import type { MeshRequest } from '../mesh/api.ts';
-import type { DelegateRequest } from '../mesh/delegations.ts';
+import type { AssignmentRequest, DelegateRequest } from '../mesh/delegations.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/person-answers.ts';
 import type { UserRequest } from '../users/jobs.ts';
@@ -43,6 +43,7 @@ export type FleetRequest =
   | TokenRequest
   | MeshRequest
   | DelegateRequest
+  | AssignmentRequest
   | AnswerRequest
   | FlagRequest
   | GatherWireRequest

@@ -31,6 +31,12 @@ export interface DelegateRequest extends JobRequest {
   readonly task: Task;
 }
 
+/** Asks who got the task with this key. The answer is null until a member is chosen. */
+export interface AssignmentRequest {
+  readonly op: 'assignment';
+  readonly key: string;
+}
+
 interface Task {
   readonly key: string;
   readonly text: string;
@@ -42,9 +48,10 @@ interface Task {
 }
 
 /** Who got a task first. `session` is that of the node which runs the task, and null in an embedded fleet. */
-interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | 'node'> {
+export interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | 'node'> {
   readonly session: string | null;
   readonly deadline: number;
+  readonly isPerson?: true;
 }
 
 /**
@@ -86,6 +93,10 @@ export class Delegations {
     });
   }
 
+  async assignment(key: string): Promise<Assignment | null> {
+    return (await this.#store({ key }, {})).begin?.assignment ?? null;
+  }
+
   /** Aborts the call of the task with this operation id. Returns false if this process is not calling a member for it. */
   cancel(id: string): boolean {
     const runs = [...this.#running].filter(([, one]) => one.id === id);
@@ -117,7 +128,8 @@ export class Delegations {
       const id = randomUUID();
       const state: { target?: GatherTarget; isTaken?: true } = {};
       const assign = async (target: GatherTarget): Promise<void> => {
-        if (attempt === 1 && !(await this.#begin(task, run, { id, member: target.name, node: target.node ?? null, deadline }))) {
+        const chosen = { id, member: target.name, node: target.node ?? null, deadline };
+        if (attempt === 1 && !(await this.#begin(task, run, target.isPerson === true ? { ...chosen, isPerson: true } : chosen))) {
           state.isTaken = true;
           throw new SkeinError('conflict', 'another request has begun the task');
         }
@@ -206,7 +218,7 @@ export class Delegations {
     return { own, live: nodes.filter(({ state }) => state !== 'dead').map(({ session }) => session) };
   }
 
-  #store({ key }: Task, records: TaskRecords): Promise<TaskRecords> {
+  #store({ key }: Pick<Task, 'key'>, records: TaskRecords): Promise<TaskRecords> {
     return this.#options.store(operationId(key), records);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
-import { gatherFrom, type ChoosingGather } from './gather-method.ts';
+import { gatherFrom, type ChoosingGather, type PeopleListener } from './gather-method.ts';
 import type { CallOutcome, GatherExchange, OpenedSession, SessionAddress, SessionRequest } from './gather-wire.ts';
 
 const CLEANUP_MS = 5_000;
@@ -13,12 +13,17 @@ const CLEANUP_MS = 5_000;
  * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all finished gathers have been
  * closed.
  */
-export function gatherThrough(connection: { request: GatherExchange }): ChoosingGather & { idle(): Promise<void> } {
+export function gatherThrough(
+  connection: { request: GatherExchange },
+  onPeople?: PeopleListener,
+): ChoosingGather & { idle(): Promise<void> } {
   const cleanups = new Cleanups();
   const exchange: GatherExchange = (request, signal) => connection.request(request, signal);
   const gather = gatherFrom(
     (request, ended) => remoteTargets(exchange, request, false, ended, cleanups),
     () => cleanups.idle(),
+    undefined,
+    onPeople,
   );
   return Object.assign(gather, { idle: () => cleanups.idle() });
 }

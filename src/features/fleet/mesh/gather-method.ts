@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { checkArgument } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
-import { startGather } from '../../mesh/gather/engine.ts';
+import { type GatherPlan, startGather } from '../../mesh/gather/engine.ts';
 import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../../platform/gather-types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 
@@ -31,7 +31,14 @@ type RequestFields = Partial<Pick<GatherRequest, 'id' | 'from' | 'choice'>>;
 export type ChoosingGather = GatherMethod &
   ((contract: Contract, payload: unknown, options: GatherOptions, fields: RequestFields) => Gather);
 
-export function gatherFrom(source: GatherSource, recorded: () => Promise<void>, closed?: AbortSignal): ChoosingGather {
+export type PeopleListener = NonNullable<GatherPlan<unknown>['onPeople']>;
+
+export function gatherFrom(
+  source: GatherSource,
+  recorded: () => Promise<void>,
+  closed?: AbortSignal,
+  onPeople?: PeopleListener,
+): ChoosingGather {
   return (given: Contract | string, payload: unknown, options?: GatherOptions<never>, fields?: RequestFields): Gather<never> => {
     const contract = typeof given === 'string' ? undefined : given;
     const request = (): GatherRequest => {
@@ -40,7 +47,7 @@ export function gatherFrom(source: GatherSource, recorded: () => Promise<void>, 
       return { id: randomUUID(), type, data: acceptPayload(payload, type, contract), trace: activeTrace(), ...fields };
     };
     const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
-    return startGather<never>({ request, source, accept, closed, recorded }, options);
+    return startGather<never>({ request, source, accept, closed, recorded, onPeople }, options);
   };
 }
 

@@ -35,5 +35,5 @@ export async function deliverAnswer(
   const part = (await access.parts(id)).find(({ agent }) => agent === member);
   if (part === undefined) return false;
   const address = { id, agent: member, partition: part.partition };
-  return access.deliver(address, ANSWER_PREFIX + id, encodeValue(reply, 'the answer'), token, reply.by);
+  return access.deliver(address, `${ANSWER_PREFIX}${member}.${id}`, encodeValue(reply, 'the answer'), token, reply.by);
 }

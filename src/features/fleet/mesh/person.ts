@@ -76,7 +76,7 @@ async function awaitAnswer(
   // Read the time even without a deadline, so that a replay makes the same operations without the attribute.
   const now = await ctx.currentTime();
   const limit = typeof deadline === 'number' ? { timeoutMs: Math.max(1, deadline - now) } : {};
-  const reply = (await ctx.waitForSignal(ANSWER_PREFIX + ctx.message.id, limit)) as PersonReply | null;
+  const reply = (await ctx.waitForSignal(`${ANSWER_PREFIX}${name}.${ctx.message.id}`, limit)) as PersonReply | null;
   if (reply === null) throw unanswered('ExpiredError', `${name} did not answer in time`);
   if ('value' in reply) return reply.value;
   throw unanswered('DeclinedError', `${reply.by} declined${reply.declined === '' ? '' : `: ${reply.declined}`}`);

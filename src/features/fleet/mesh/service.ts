@@ -17,7 +17,7 @@ import {
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
 import { type MeshRequest, meshFromTransport } from './api.ts';
-import type { DelegateRequest, Delegations } from './delegations.ts';
+import type { AssignmentRequest, DelegateRequest, Delegations } from './delegations.ts';
 import { FleetGathers, type FleetGathersOptions } from './gather.ts';
 import type { GatherWireRequest } from './gather-wire.ts';
 import { writeLine } from './lines.ts';
@@ -103,8 +103,12 @@ export class MeshService implements HandlerMesh {
   }
 
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
-  async answer(incoming: MeshRequest | GatherWireRequest | DelegateRequest, isHandler = false): Promise<unknown> {
+  async answer(
+    incoming: MeshRequest | GatherWireRequest | DelegateRequest | AssignmentRequest,
+    isHandler = false,
+  ): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
+    if (incoming.op === 'assignment') return (await this.#openDelegations()).assignment(incoming.key);
     if (incoming.op === 'delegate') return (await this.#openDelegations()).answer(incoming);
     if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX))
       return (await this.#openDelegations()).cancel(incoming.id);

@@ -9,7 +9,7 @@ export interface MeshTextOptions extends Pick<GatherOptions, 'priority' | 'appro
   readonly labels?: Readonly<Record<string, string>>;
   /** Only members whose label `capability` has this value, or that offer or act on a contract of this name or type. */
   readonly capability?: string;
-  /** The time limit in milliseconds. Default: 60,000, an hour if `ask` invites a person, and 300,000 for `delegate`. */
+  /** The time limit in milliseconds. Default: 60,000, an hour if `ask` has a person in `members`, and 300,000 for `delegate`. */
   readonly timeoutMs?: number;
   /** Who asks. The members and the ledger get this name, which is not verified. Default: the user of this process. */
   readonly from?: string;

@@ -28,7 +28,7 @@ export const SIGNAL_TABLE = 'signal';
 
 /** The prefix of the signals of `ctx.callback`. They only reach a wait that has begun, and are never buffered. */
 export const CALLBACK_PREFIX = 'skein.callback.';
-/** The signal with a person's answer is named by this prefix and the id of the message. It is delivered like a callback. */
+/** A person's answer is a signal named `<prefix><member>.<message id>`, as several people may have one message. It is a callback. */
 export const ANSWER_PREFIX = 'skein.callback.answer.';
 
 const WAIT_TIMER = '#wait ';

@@ -31,6 +31,8 @@ export interface GatherPlan<R> {
   readonly closed?: AbortSignal | undefined;
   /** Called once the gather has ended, to record it. The result is not delivered until this resolves. */
   readonly recorded?: (() => Promise<void>) | undefined;
+  /** Called if people are invited, with the time limit in milliseconds since the epoch, and the contract's type. */
+  readonly onPeople?: ((names: readonly string[], until: number, type: string) => void) | undefined;
 }
 
 /**
@@ -92,8 +94,11 @@ class GatherRun<R> {
 
   async #start(): Promise<void> {
     checkGatherOptions(this.#options);
-    const personTimeoutMs = this.#options.timeoutMs ?? PERSON_TIMEOUT_MS;
-    const request = { ...this.#plan.request(), personTimeoutMs };
+    const planned = this.#plan.request();
+    // A person who merely falls into a sample must not hold up the answers of the others.
+    const isSample = planned.choice !== undefined && planned.choice.members === undefined;
+    const personTimeoutMs = this.#options.timeoutMs ?? (isSample ? TIMEOUT_MS : PERSON_TIMEOUT_MS);
+    const request = { ...planned, personTimeoutMs };
     this.#id = request.id;
     const { timeoutMs = TIMEOUT_MS, signal: own } = this.#options;
     const { signal: ended } = this.#ended;
@@ -117,7 +122,8 @@ class GatherRun<R> {
     );
     if (ended.aborted) return;
     this.#targets = invite(request.type, availableMembers, this.#options);
-    if (personTimeoutMs > timeoutMs && this.#targets.some(({ isPerson }) => isPerson)) {
+    const people = this.#targets.flatMap(({ name, isPerson }) => (isPerson === true ? [name] : []));
+    if (personTimeoutMs > timeoutMs && people.length > 0) {
       clearTimeout(this.#deadlineTimer);
       this.#deadline += personTimeoutMs - timeoutMs;
       this.#deadlineTimer = setTimeout(() => this.#finish('timeout'), this.#deadline - performance.now());
@@ -125,6 +131,7 @@ class GatherRun<R> {
     const rule = ruleFor(this.#targets, this.#options);
     this.#needed = rule.needed;
     this.#tally = new Tally(rule);
+    if (people.length > 0) this.#plan.onPeople?.(people, Date.now() + this.#deadline - performance.now(), request.type);
     this.#startedAt = performance.now();
     this.#advance();
     for (const member of this.#targets.keys()) this.#call(member, false);

@@ -85,7 +85,7 @@ export const MEMBER_DELIVERY: Flags = {
     accepts: TIMEOUT,
     excludes: { flags: ['minutes'] },
     help: 'Fleet: time limit, such as `30s` or `2m`',
-    default: '1m; 1h for a question to a person; 5m for a task',
+    default: '1m; 1h for a question --to a person; 5m for a task',
   },
   ...FLEET,
 };

@@ -20,6 +20,7 @@ import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { jsonArgument, typeNamed, withFleet } from '../fleet/running-fleet.ts';
 import { actOptions, gatherOptions } from './member-flags.ts';
 import type { CascadeResult } from '../../../features/flow/mesh-types.ts';
+import { announcePeople } from './people-notice.ts';
 
 const SHOWN_MAX = 10;
 /**
@@ -78,7 +79,8 @@ export function act(flags: Parsed, surface: Surface): Promise<ExitCode> {
 
 export function gather(flags: Parsed, surface: Surface): Promise<ExitCode> {
   return withCall('gather', gatherOptions(flags), flags, surface, async ({ connection, type, data, options, json }) => {
-    const method = gatherThrough(connection);
+    // With redirected JSON, standard error has one JSON document on each line.
+    const method = gatherThrough(connection, json && !surface.stderr.isTTY ? undefined : announcePeople(surface));
     try {
       const running = method(type, data, options);
       running.catch(() => {}); // avoids an unhandled rejection; the loop below throws the same error

@@ -17,6 +17,7 @@ import { clean } from '../../shared/terminal.ts';
 import { readClusterAddress } from '../cluster/address.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { runVerb } from './member-texts.ts';
+import { announcePeople } from './people-notice.ts';
 
 const REMEMBERED_MS = 300_000;
 
@@ -32,7 +33,7 @@ export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surf
     if ((flags.text('model') ?? 'none') !== 'none')
       throw failure('usage', '--model works only in a numbered mesh', 'skein help mesh');
     createStateDirectory(home);
-    const gather = gatherThrough(connection);
+    const gather = gatherThrough(connection, announcePeople(surface));
     const mesh = createMeshClient(connection, gather);
     const exits: ExitCode[] = [];
     const { says, ...after } = await answerSentence(mesh, text, before, async ({ method, text: sent, names, sample }) => {

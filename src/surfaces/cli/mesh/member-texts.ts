@@ -21,6 +21,7 @@ import { emit, type ExitCode, type Surface } from '../../shared/surface.ts';
 import { clean, plural } from '../../shared/terminal.ts';
 import { withFleet } from '../fleet/running-fleet.ts';
 import { MEMBER_VETO } from './member-calls.ts';
+import { announceAssignee, announcePeople } from './people-notice.ts';
 
 type Verb = keyof MeshTextMethods;
 type Options = MeshAskOptions & MeshBroadcastOptions & MeshDelegateOptions;
@@ -48,7 +49,8 @@ export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<E
   return withFleet(verb, flags, surface, async (connection, json) => {
     const interrupted = new AbortController();
     const stopListening = surface.onSignal(() => interrupted.abort());
-    const gather = gatherThrough(connection);
+    const gather = gatherThrough(connection, announcePeople(surface));
+    const stopAsking = verb === 'delegate' ? announceAssignee(surface, connection, options.idempotencyKey!) : null;
     try {
       const mesh = createMeshClient(connection, gather);
       const { result, exit, lines } = await runVerb(mesh, verb, text, { ...options, signal: interrupted.signal });
@@ -73,6 +75,7 @@ export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<E
       return { kind: 'refused', what: `${cause}: the task may still be running`, details, next };
     } finally {
       stopListening();
+      stopAsking?.();
       await gather.idle();
     }
   });

@@ -39,10 +39,14 @@ export async function joined({ home, name }, options) {
 /** Each one adds listeners to the process's streams. */
 let surface;
 
-export async function command(home: string, ...args: string[]): Promise<{ code: number; out: string }> {
+export function command(home: string, ...args: string[]): Promise<{ code: number; out: string }> {
+  return commandWith({}, home, ...args);
+}
+
+export async function commandWith(overrides, home: string, ...args: string[]): Promise<{ code: number; out: string }> {
   let out = '';
   const stdout = { write: (text) => (out += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
-  return { code: await main([...args, '--home', home], { ...(surface ??= processSurface()), stdout }), out };
+  return { code: await main([...args, '--home', home], { ...(surface ??= processSurface()), stdout, ...overrides }), out };
 }
 
 export function lineClient({ home, name }) {

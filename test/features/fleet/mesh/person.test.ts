@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { Ask, person } from '../../../../src/index.ts';
+import { agent, Ask, defineContract, person, Type } from '../../../../src/index.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { ledgerOf } from '../../../surfaces/http/inbox-fixture.ts';
 import { filesWith } from '../erasure.ts';
-import { command } from './meshes.ts';
+import { command, commandWith, PATIENT } from './meshes.ts';
 import { Decide, office, Price, questions, Quote, reply, Vote } from './people.ts';
 
 const REFUND = { who: 'ann', note: 'a kettle' };
@@ -25,7 +25,9 @@ it('only a named holder of the role answers, once, and an invalid answer can be 
     await reply(api, question, { value }, 'operator'),
     await api.post(`${path}/answer`, { value }, { as: 'operator' }),
     await api.post(`${path}/decide`, { value }), // the server's token has every role, but another name
-    await api.post(`/fleets/office/messages/${question.id}/signals/skein.callback.answer.${question.id}`, { data: { value } }),
+    await api.post(`/fleets/office/messages/${question.id}/signals/skein.callback.answer.buyer.${question.id}`, {
+      data: { value },
+    }),
   ];
   expect(refused.map(({ status }) => status)).toEqual([403, 403, 403, 403]);
   expect((await reply(api, question, {})).status).toBe(422);
@@ -67,12 +69,53 @@ it('a person holds up nothing that does not need them, and gets an hour otherwis
   await reply(api, (await questions(api))[0], { value: true });
 
   const abort = new AbortController();
-  const asking = app.mesh.ask('why?', { signal: abort.signal }).catch(() => 'aborted');
+  const asking = app.mesh.ask('why?', { members: ['desk'], signal: abort.signal }).catch(() => 'aborted');
   const [{ askedAt, until }] = await questions(api);
   expect((Date.parse(until) - Date.parse(askedAt)) / 60_000).toBeCloseTo(60, -1);
   abort.abort();
   expect(await asking).toBe('aborted');
   await questions(api, 0);
+});
+
+it.for([
+  [['ask', 'why?'], 1],
+  [['ask', 'why?', '--to', 'desk'], 60],
+  [['delegate', 'do it', '--to', 'desk'], 5],
+])('skein %j says whom it waits for, for %i minutes', async ([args, minutes]) => {
+  const { api } = await start();
+  let errors = '';
+  const stderr = { write: (text) => (errors += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
+  const ended = commandWith({ stderr }, api.home, ...args);
+  const [question] = await questions(api);
+  await expect.poll(() => errors, PATIENT).toMatch(/^waiting for desk .* until \S+Z /);
+  for (const until of [/until (\S+)/.exec(errors)[1], question.until])
+    expect((Date.parse(until) - Date.parse(question.askedAt)) / 60_000).toBeCloseTo(minutes, 0);
+  await reply(api, question, { value: 'yes' });
+  expect((await ended).code).toBe(0);
+});
+
+it('an answer counts only for its own person if several have the same message', async () => {
+  const Start = defineContract('start', Type.Object({}));
+  const sender = agent('sender', { inputs: [Start], outputs: [Vote] }, (_, ctx) => ctx.emit(Vote, REFUND));
+  const people = ['a', 'b', 'c'].map((name) => person(name, { offers: [Vote], role: name === 'b' ? 'operator' : 'approver' }));
+  const { api, app } = await start({ agents: [sender, ...people] });
+  await app.send(Start, {});
+  const own = (await questions(api, 3)).find(({ member }) => member === 'b');
+  expect((await reply(api, own, { value: true })).status).toBe(200);
+  expect((await questions(api, 2)).map(({ member }) => member)).toEqual(['a', 'c']);
+});
+
+it("erasing a user erases the answers and refusals to that user's questions", async () => {
+  const Note = defineContract('note', Vote.schema, { result: Type.String(), user: 'who' });
+  const { api, app } = await start({ agents: [person('desk', { offers: [Note] })] });
+  for (const body of [{ value: 'Zanzubar' }, { decline: 'Zanzubar' }]) {
+    const asked = app.call(Note, REFUND).catch(({ message }) => message);
+    await reply(api, (await questions(api))[0], body);
+    expect(await asked).toContain('Zanzubar');
+    await questions(api, 0);
+  }
+  await app.forgetUser('ann');
+  expect(filesWith(api.home, 'Zanzubar')).toEqual([]);
 });
 
 it('a question whose gather was lost expires by itself', async () => {
