@@ -3,7 +3,7 @@ import { agent, Ask, defineContract, person, Type } from '../../../../src/index.
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { ledgerOf } from '../../../surfaces/http/inbox-fixture.ts';
 import { filesWith } from '../erasure.ts';
-import { command, commandWith, PATIENT } from './meshes.ts';
+import { command, PATIENT, runCommand } from './meshes.ts';
 import { Decide, office, Price, questions, Quote, reply, Vote } from './people.ts';
 
 const REFUND = { who: 'ann', note: 'a kettle' };
@@ -85,7 +85,7 @@ it.for([
   const { api } = await start();
   let errors = '';
   const stderr = { write: (text) => (errors += text), isTTY: false, columns: 80, rows: 24, colors: 1 };
-  const ended = commandWith({ stderr }, api.home, ...args);
+  const ended = runCommand(false, api.home, args, { stderr });
   const [question] = await questions(api);
   await expect.poll(() => errors, PATIENT).toMatch(/^waiting for desk .* until \S+Z /);
   for (const until of [/until (\S+)/.exec(errors)[1], question.until])
