@@ -70,6 +70,8 @@ export { runJob } from './users/jobs.ts';
 export type { FleetTask } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather-client.ts';
+export type { PeopleListener } from './mesh/gather-method.ts';
+export type { Assignment } from './mesh/delegations.ts';
 export { isFinal } from './inspect/rows.ts';
 export { findMessages, matchLetters } from './search/messages.ts';
 export type { MessageFilter } from './search/filter.ts';

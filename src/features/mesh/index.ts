@@ -14,7 +14,7 @@ export { restoreBackup } from './backup.ts';
 export type { Calibration } from './core/mesh-actor.ts';
 export { type SentenceModel, translateSentence } from './natural-language/model.ts';
 export { type SimulatedOperation, simulateMesh } from './simulate.ts';
-export { startGather } from './gather/engine.ts';
+export { type GatherPlan, startGather } from './gather/engine.ts';
 export { amountToCount } from './gather/tally.ts';
 export { GATHER_RULES, invite } from './gather/options.ts';
 export { parseSentence, type Reading } from './natural-language/grammar.ts';
