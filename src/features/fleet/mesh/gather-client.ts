@@ -1,5 +1,5 @@
 /** `mesh.gather` for the client of a fleet. `gather-remote.ts` makes the calls. */
-import { gatherFrom, type ChoosingGather } from './gather-method.ts';
+import { gatherFrom, type ChoosingGather, type PeopleListener } from './gather-method.ts';
 import type { GatherExchange } from './gather-wire.ts';
 
 export const CLEANUP_MS = 5_000;
@@ -8,12 +8,17 @@ export const CLEANUP_MS = 5_000;
  * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all finished gathers have been
  * closed.
  */
-export function gatherThrough(connection: { request: GatherExchange }): ChoosingGather & { idle(): Promise<void> } {
+export function gatherThrough(
+  connection: { request: GatherExchange },
+  onPeople?: PeopleListener,
+): ChoosingGather & { idle(): Promise<void> } {
   const cleanups = new Cleanups();
   const exchange: GatherExchange = (request, signal) => connection.request(request, signal);
   const gather = gatherFrom(
     async (request, ended) => (await import('./gather-remote.ts')).remoteTargets(exchange, request, null, ended, cleanups),
     () => cleanups.idle(),
+    undefined,
+    onPeople,
   );
   return Object.assign(gather, { idle: () => cleanups.idle() });
 }

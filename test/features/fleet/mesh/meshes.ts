@@ -42,10 +42,15 @@ let surface;
 export const command = (home: string, ...args: string[]) => runCommand(false, home, args);
 export const terminalCommand = (home: string, ...args: string[]) => runCommand(true, home, args);
 
-async function runCommand(isTTY: boolean, home: string, args: string[]): Promise<{ code: number; out: string }> {
+export async function runCommand(
+  isTTY: boolean,
+  home: string,
+  args: string[],
+  overrides = {},
+): Promise<{ code: number; out: string }> {
   let out = '';
   const stdout = { write: (text) => (out += text), isTTY, columns: 80, rows: 24, colors: 1 };
-  return { code: await main([...args, '--home', home], { ...(surface ??= processSurface()), stdout }), out };
+  return { code: await main([...args, '--home', home], { ...(surface ??= processSurface()), stdout, ...overrides }), out };
 }
 
 export function lineClient({ home, name }) {
