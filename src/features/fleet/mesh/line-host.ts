@@ -10,6 +10,7 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
+import type { SignedConnection } from '../keys/signed-connection.ts';
 import { wallSkew } from './alarm.ts';
 import { Driver } from './driver.ts';
 import { offerLabels } from './member-info.ts';
@@ -35,6 +36,7 @@ export class LineHost {
   readonly #watch: VetoWatch;
   /** Set if the client is on another machine. */
   readonly #remote: RemoteSession | null;
+  readonly #signing: SignedConnection;
   readonly #names = new Set<string>();
   readonly #runs = new Map<string, Run>();
 
@@ -44,7 +46,9 @@ export class LineHost {
     send: (line: NodeLine) => void,
     dropped: AttachedHost['dropped'],
     remote: RemoteSession | null,
+    signing: SignedConnection,
   ) {
+    this.#signing = signing;
     this.#remote = remote;
     this.#sector = sector;
     this.#id = id;
@@ -53,7 +57,7 @@ export class LineHost {
     // decision at once, and waits for the target time on its own clock.
     const machine = new MemberHost({ incarnation: randomUUID(), commitLeadMs: Infinity });
     this.#driver = new Driver(machine, sector.clock, (effect) => this.#perform(effect));
-    this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped });
+    this.#link = sector.attach({ receive: (frame) => this.#driver.handle({ type: 'frame', frame }), dropped, holder: signing });
     remote?.reportPathTo((path) => this.#link.measured(path));
     this.#watch = new VetoWatch(sector.guard, sector.clock, (run, names, reason) => this.#veto(run, names, reason));
   }
@@ -125,6 +129,7 @@ export class LineHost {
     const skew = this.#skew();
     if (effect.type === 'finished') {
       this.#runs.delete(run);
+      this.#signing.endRun(run);
       // Stop watching for vetoes now.
       this.#watch.endAt(run, -Infinity);
     } else if (effect.type === 'abort') {
@@ -147,8 +152,8 @@ export class LineHost {
       const members = this.#watch.add(run, { id, type: contract, payload }, effect.names, Infinity);
       for (const name of members) told.set(name, 'prepare');
       const at = effect.at === null ? null : effect.at + skew;
-      if (members.length > 0)
-        this.#send({ type: 'prepare', run, id, contract, payload, members, at, ticket: this.#remote?.ticket(id) });
+      const line = { type: 'prepare', run, id, contract, payload, members, at } as const;
+      if (members.length > 0) this.#send({ ...line, ticket: this.#remote?.ticket(id), ...this.#signing.signPrepare(line) });
     }
   }
 

@@ -14,6 +14,7 @@ import {
 } from '../../../core/kernel/index.ts';
 import { someLabels } from '../../flow/member-rules.ts';
 import type { ConflictType, Frame } from '../../mesh/core/index.ts';
+import type { PresentedKey, RequestFields, SignedStatement } from '../keys/statement.ts';
 
 /** The version of the protocol between `joinMesh` and a fleet. */
 export const FRAMES_VERSION = 1;
@@ -55,6 +56,12 @@ export interface SpendLine {
   readonly usd?: number;
 }
 
+/** Presents the connection's key, in a `possession` statement. */
+export type KeyLine = PresentedKey & { readonly type: 'key' };
+
+/** Signed answers or commits. `values` has the JSON text of each answer. */
+export type SignedLine = SignedStatement & { readonly type: 'signed'; readonly values?: readonly string[] };
+
 /** A line from a client to the fleet. Only `joinMesh` sends `hello` and `frame`, which wraps an internal message of the mesh. */
 export type ClientLine =
   | JoinLine
@@ -64,11 +71,14 @@ export type ClientLine =
   | SpendLine
   | { readonly type: 'admit'; readonly token: string }
   | PingLine
+  | { readonly type: 'identify' }
+  | KeyLine
+  | SignedLine
   | { readonly type: 'hello'; readonly version: number; readonly host: string }
   | { readonly type: 'frame'; readonly frame: Frame };
 
 /** Asks members to answer the gather `id`. Each `answer` line repeats the `call` number. */
-export interface AskLine {
+export interface AskLine extends Partial<RequestFields> {
   readonly type: 'ask';
   readonly id: string;
   readonly contract: string;
@@ -88,9 +98,11 @@ export type NodeLine =
       readonly members?: Names;
       readonly key?: string | undefined;
     }
+  | { readonly type: 'challenge'; readonly fleet: string; readonly nonce: string }
+  | { readonly type: 'identified'; readonly key: string }
   | { readonly type: 'admitted'; readonly leaseMs: number }
   | { readonly type: 'pong'; readonly sent: number; readonly at: number; readonly leaseMs: number }
-  | {
+  | ({
       readonly type: 'prepare';
       readonly run: string;
       readonly id: string;
@@ -99,7 +111,7 @@ export type NodeLine =
       readonly members: Names;
       readonly at: number | null;
       readonly ticket?: string | undefined;
-    }
+    } & Partial<RequestFields>)
   | { readonly type: 'commit'; readonly run: string; readonly members: Names; readonly at: number }
   | { readonly type: 'abort' | 'veto'; readonly run: string; readonly members: Names; readonly reason: string }
   | AskLine
@@ -127,6 +139,8 @@ export const anyLabels: OptionRule = (value, name) =>
   isPlainObject(value) && Object.keys(value).length === 0 ? null : someLabels(value, name);
 
 const report = { run: is.required(is.text), member: is.required(is.text) };
+// These fields are validated with their signature.
+const signed = { key: is.anything, text: is.anything, signature: is.anything };
 const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   join: {
     members: is.required(someMemberNames),
@@ -149,6 +163,9 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
     tokens: is.integer(0, 1e15),
     usd: is.number(0, 1e15),
   },
+  identify: {},
+  key: { ...signed, rotations: is.anything, temporary: is.anything },
+  signed: { ...signed, values: is.listOf(is.string) },
   admit: { token: is.required(is.text) },
   ping: {
     sent: is.required(is.number(-1e15, 1e15)),
@@ -166,7 +183,7 @@ export function parseClientLine(text: string): ClientLine {
   const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
   if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
     throw new InvalidDataError(
-      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend or answer',
+      'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend, answer, identify, key or signed',
     );
   checkOptions(type, fields, RULES[type as ClientLine['type']]);
   return line as ClientLine;
@@ -179,5 +196,5 @@ export function reservedAmong(names: Names, agents: Names): string[] {
 
 export function nameTakenMessage(names: readonly string[]): string {
   const more = names.length > 1 ? ` (and ${names.length - 1} more)` : '';
-  return `the name ${names[0]}${more} is taken by an agent of the fleet or by another member of this node`;
+  return `the name ${names[0]}${more} is taken by an agent of the fleet or by another member of this node, or belongs to a key`;
 }

@@ -27,7 +27,10 @@ const [NOISE_MS, NOISE_SHARE] = [2, 0.1];
 export interface SessionConnection {
   send(line: NodeLine): void;
   /** Handles a line that has passed the checks. */
-  apply(line: ClientLine): void;
+  apply(line: ClientLine): void | Promise<void>;
+  onAdmitted(grant: MemberGrant): void;
+  /** Calls `join` with the names that the connection's key allows, unless the connection closes first. */
+  admitNames(names: readonly string[], join: (names: readonly string[]) => void): void | Promise<void>;
   /** Sends an error, closes the connection and calls `close`. */
   end(code: string, message: string): void;
 }
@@ -63,16 +66,17 @@ export class RemoteSession implements NameHolder {
   }
 
   /** Throws for a line that the protocol does not allow at this point. */
-  receive(line: ClientLine): void {
+  receive(line: ClientLine): void | Promise<void> {
     if (this.#admission === null || line.type === 'admit' || line.type === 'hello' || line.type === 'frame')
       throw new InvalidDataError(`a ${line.type} line is not expected on this connection`);
     const { grant } = this.#admission;
     if (line.type === 'ping') return this.#ping(line, grant);
     if (line.type === 'join') return this.#join(line, grant);
     if (line.type === 'spend') return this.#spend(line);
+    if (line.type === 'identify' || line.type === 'key') return this.#connection.apply(line);
     if (this.#path === null) throw new InvalidDataError(`a ${line.type} line is not expected before join`);
     if (line.type === 'leave') this.release(line.members);
-    this.#connection.apply(line);
+    return this.#connection.apply(line);
   }
 
   /** Calls `listener` with the measurements, now and whenever they change. */
@@ -133,6 +137,7 @@ export class RemoteSession implements NameHolder {
     if (this.#admission !== null) return;
     if (!this.#sector.guard.isInformed()) return this.#connection.end('unavailable', 'the node has no lease');
     this.#admission = check;
+    this.#connection.onAdmitted(check.grant);
     const { leaseMs } = check.grant;
     this.#leaseEnd.set(performance.now() + leaseMs);
     this.#connection.send({ type: 'admitted', leaseMs });
@@ -170,7 +175,7 @@ export class RemoteSession implements NameHolder {
     else this.#connection.end('lease-ended', 'the lease was not renewed in time');
   }
 
-  #join(line: JoinLine, grant: MemberGrant): void {
+  #join(line: JoinLine, grant: MemberGrant): void | Promise<void> {
     if (this.#path === null) throw new InvalidDataError('join must follow a ping that has "roundTripMs"');
     const { members, ...declaration } = line;
     this.#joinedCount += members.length;
@@ -180,13 +185,19 @@ export class RemoteSession implements NameHolder {
       return this.#connection.end('overloaded', `a node takes at most ${MEMBERS_MAX} remote members`);
     const excess = findExcess(line, grant);
     if (excess !== null) return this.#connection.end('forbidden', `the token does not allow ${excess}`);
+    // The key is checked first, because a claim disconnects the name's present holder.
+    return this.#connection.admitNames(members, (allowed) => this.#claim({ ...line, members: allowed }, grant));
+  }
+
+  #claim(line: JoinLine, grant: MemberGrant): void {
+    const { members } = line;
     const added = members.filter((name) => !this.#names.has(name) && this.#names.add(name));
     this.#members.claim(this, added).then(
       () => {
         // Names may have left in the meantime.
         const remaining = members.filter((name) => this.#names.has(name));
         if (remaining.length > 0)
-          this.#connection.apply({ ...line, members: remaining, labels: grant.labels ?? line.labels ?? {} });
+          void this.#connection.apply({ ...line, members: remaining, labels: grant.labels ?? line.labels ?? {} });
       },
       (error: unknown) => this.#connection.end('unavailable', errorMessage(error)),
     );
@@ -202,7 +213,7 @@ export class RemoteSession implements NameHolder {
     }
     if (++this.#openSpends > OPEN_SPENDS_MAX)
       return this.#connection.end('overloaded', `at most ${OPEN_SPENDS_MAX} spend lines may be unconfirmed`);
-    this.#connection.apply(line);
+    void this.#connection.apply(line);
   }
 }
 

@@ -28,12 +28,15 @@ import { operationCaller } from '../names.ts';
 import type { ServedTokens } from '../users/methods.ts';
 import type { MemberTokenCheck } from '../users/token-types.ts';
 import type { MeshAccounts } from './accounts.ts';
+import type { KeyRegistry, RegistryCluster } from '../keys/registry.ts';
+import type { ExternalResult } from '../keys/signed-results.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */
 const ABORT_MS = 2_000;
 
-export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'>, Pick<FleetGathersOptions, 'cluster'> {
+export interface MeshServiceOptions extends Omit<MeshNodeOptions, 'checkMemberToken'> {
+  readonly cluster?: (FleetGathersOptions['cluster'] & RegistryCluster) | undefined;
   readonly calls: FleetGathersOptions['flow'];
   /** Receives warnings. It must not throw. */
   readonly onEvent?: ((event: FleetEvent) => void) | undefined;
@@ -47,6 +50,7 @@ export class MeshService implements HandlerMesh {
   readonly #admitting = new Map<string, AbortController>();
   #node: Promise<MeshNode> | null = null;
   #accounts: Promise<MeshAccounts> | null = null;
+  #registry: Promise<KeyRegistry> | null = null;
   #stopListening: (() => void) | null = null;
   #answerToken: ServedTokens | null = null;
   #isDraining = false;
@@ -61,6 +65,7 @@ export class MeshService implements HandlerMesh {
       accounts: () => this.#openAccounts(),
       health: async () => (await this.#ensureStarted()).status(),
       joined: {
+        judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
         list: async (...args) => (await this.#node)?.answerers.list(...args) ?? [],
         call: async (...args) => (await this.#ensureStarted()).answerers.call(...args),
@@ -97,6 +102,11 @@ export class MeshService implements HandlerMesh {
   /** Handles one request. `isHandler` marks the request of a handler, which the flow has already checked against the budgets. */
   async answer(incoming: MeshRequest | GatherWireRequest, isHandler = false): Promise<unknown> {
     if (incoming.op === 'gather') return this.#gathers.answer(incoming);
+    if (incoming.do === 'revoke') {
+      const revoked = await (await this.#openRegistry()).revoke(incoming.targets);
+      await (await this.#openAccounts()).written();
+      return revoked;
+    }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
     if (incoming.do === 'members') return node.members();
     if (incoming.do === 'status') return node.status();
@@ -141,6 +151,15 @@ export class MeshService implements HandlerMesh {
     for (const one of kind === 'act' ? [id] : (await import('./cascade.ts')).phaseIds(id)) node.cancel(one);
   }
 
+  async acceptResult(result: ExternalResult): Promise<void> {
+    const [{ acceptResult }, registry, accounts] = await Promise.all([
+      import('../keys/signed-results.ts'),
+      this.#openRegistry(),
+      this.#openAccounts(),
+    ]);
+    return acceptResult(registry, accounts, this.#options.cluster?.name, result);
+  }
+
   /** Starts no more operations, and waits for those that were started here. */
   async drain(timeoutMs: number): Promise<void> {
     this.#isDraining = true;
@@ -162,6 +181,7 @@ export class MeshService implements HandlerMesh {
       const node = await this.#node?.catch(() => null);
       await waitAtMost(ABORT_MS, (await node?.close())?.aborted);
       await (await this.#accounts)?.written();
+      await (await this.#registry?.catch(() => null))?.close();
     })());
   }
 
@@ -185,6 +205,18 @@ export class MeshService implements HandlerMesh {
     return (this.#accounts ??= import('./accounts.ts').then(
       ({ MeshAccounts }) => new MeshAccounts(definition, calls, this.#warn, this.#options),
     ));
+  }
+
+  #openRegistry(): Promise<KeyRegistry> {
+    const open = async (): Promise<KeyRegistry> => {
+      const [{ KeyRegistry }, accounts] = await Promise.all([import('../keys/registry.ts'), this.#openAccounts()]);
+      if (this.#closing !== null) throw new ClosedError(`the fleet ${this.#options.definition.name} is closed`);
+      return KeyRegistry.open({ ...this.#options, record: accounts.record.bind(accounts) });
+    };
+    return (this.#registry ??= open().catch((error: unknown) => {
+      this.#registry = null;
+      throw error;
+    }));
   }
 
   readonly #warn = (detail: string): void => {
@@ -211,8 +243,8 @@ export class MeshService implements HandlerMesh {
     // Only a connection calls this, and `open` has set `#answerToken` before it accepts any.
     const checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
       (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
-    const options = { ...this.#options, attest: accounts.attest.bind(accounts), checkMemberToken };
-    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts);
+    const options = { ...this.#options, checkMemberToken };
+    const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts, await this.#openRegistry());
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {
       await node.start();

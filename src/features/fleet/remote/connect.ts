@@ -4,10 +4,11 @@
  */
 import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kernel/errors.ts';
 import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
-import type { JoinedMesh } from '../mesh/join-types.ts';
+import { MemberKey } from '../keys/member-key.ts';
+import { SigningKey } from '../keys/signing-key.ts';
 import { Session } from './session.ts';
 import { SpendOutbox } from './spend-outbox.ts';
-import type { ConnectMemberOptions, MemberContract } from './types.ts';
+import type { ConnectedMember, ConnectMemberOptions, MemberContract } from './types.ts';
 import type { MemberState } from './work.ts';
 
 const PATH = '/api/v1/members/connect';
@@ -16,7 +17,15 @@ const [RETRY_MS_MIN, RETRY_MS_MAX] = [250, 10_000];
 /** The backoff starts again only after a connection has lasted this long, so that two clients with one name do not spin. */
 const STABLE_MS = 10_000;
 /** The refusals that the first connection does not retry. */
-const PERMANENT: ReadonlySet<string> = new Set(['unauthenticated', 'token-expired', 'forbidden', 'name-taken', 'invalid-line']);
+const PERMANENT: ReadonlySet<string> = new Set([
+  'unauthenticated',
+  'token-expired',
+  'forbidden',
+  'name-taken',
+  'invalid-line',
+  'key-mismatch',
+  'key-revoked',
+]);
 
 const aContract = is.rule('a contract, or its type such as app.intent.switch.v1', (value) => {
   const type = typeof value === 'string' ? value : (value as { readonly type?: unknown } | null)?.type;
@@ -29,6 +38,7 @@ const RULES: OptionRules<ConnectMemberOptions> = {
     typeof value === 'string' || typeof value === 'function' ? null : `"${name}" must be a string or a function`,
   ),
   members: is.required(is.listOf(is.text, 1)),
+  key: is.anything, // `SigningKey.open` checks it
   labels: is.recordOf(is.string),
   actions: is.listOf(aContract),
   prepare: is.function,
@@ -45,7 +55,7 @@ const RULES: OptionRules<ConnectMemberOptions> = {
  * Makes this program one or many members of a fleet's mesh, over a WebSocket to any node. Resolves once they have joined. They
  * reconnect by themselves, and work only while a node renews their lease.
  *
- * @throws SkeinError with the code `unauthenticated`, `token-expired` or `forbidden` for the token, `name-taken`, or `not-running`
+ * @throws SkeinError with the code `unauthenticated`, `token-expired` or `forbidden` for the token, `name-taken`, `key-mismatch`, `key-revoked`, or `not-running`
  * if no node has admitted them within `timeoutMs`.
  * @example
  * const joined = await connectMember({ url, token, members: ['sensor-7'], actions: [Switch], commit: ({ version }) => use(version) });
@@ -54,7 +64,7 @@ export async function connectMember<
   const A extends readonly MemberContract[] = readonly [],
   const F extends readonly MemberContract[] = readonly [],
   P = undefined,
->(given: ConnectMemberOptions<A, F, P>): Promise<JoinedMesh> {
+>(given: ConnectMemberOptions<A, F, P>): Promise<ConnectedMember> {
   checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
   const { members, actions = [], offers = [], timeoutMs = TIMEOUT_MS } = options;
@@ -65,12 +75,12 @@ export async function connectMember<
   const seen = new Set<string>();
   const twice = members.find((name) => seen.size === seen.add(name).size);
   if (twice !== undefined) throw new InvalidOptionError(`connectMember: members has the name ${twice} twice`);
-  const member = new RemoteMember(options, [options.url].flat().map(endpointUrl));
+  const member = new RemoteMember(options, [options.url].flat().map(endpointUrl), await SigningKey.open(options.key));
   await member.start(timeoutMs);
   return member;
 }
 
-class RemoteMember implements JoinedMesh {
+class RemoteMember implements ConnectedMember {
   readonly #state: MemberState;
   readonly #urls: readonly string[];
   /** Includes disconnected sessions that still have work under their lease. */
@@ -83,7 +93,7 @@ class RemoteMember implements JoinedMesh {
   #attempts = 0;
   #failures = 0;
 
-  constructor(options: ConnectMemberOptions, urls: readonly string[]) {
+  constructor(options: ConnectMemberOptions, urls: readonly string[], key: SigningKey) {
     const report = (error: Error): void => {
       try {
         if (options.onError === undefined) console.warn(`skein: ${error.message}`);
@@ -92,12 +102,21 @@ class RemoteMember implements JoinedMesh {
         console.warn(`skein: onError failed: ${errorMessage(thrown)}`);
       }
     };
-    this.#state = { options, report, spending: new SpendOutbox(), committed: new Map() };
+    this.#state = { options, report, key: new MemberKey(key, report), spending: new SpendOutbox(), committed: new Map() };
     this.#urls = urls;
   }
 
   get isConnected(): boolean {
     return [...this.#sessions].some((session) => session.isJoined);
+  }
+
+  get publicKey(): string {
+    return this.#state.key.current.publicKey;
+  }
+
+  async rotateKey(): Promise<void> {
+    if (this.#hasLeft) throw new SkeinError('closed', 'rotateKey: the members have left');
+    await this.#state.key.rotate();
   }
 
   async start(timeoutMs: number): Promise<void> {
@@ -122,6 +141,7 @@ class RemoteMember implements JoinedMesh {
     this.#hasLeft = true;
     clearTimeout(this.#retryTimer);
     await Promise.all([...this.#sessions].map((session) => session.leave()));
+    this.#state.key.close();
     if (this.#state.spending.pending() !== null)
       this.#state.report(new SkeinError('lost', 'the members left before a node had confirmed what they spent'));
   }
@@ -141,6 +161,7 @@ class RemoteMember implements JoinedMesh {
     if (this.#hasLeft || error === null) return;
     if (!this.#hasJoined && PERMANENT.has(error.code)) return this.#firstJoin.reject(error);
     if (this.#hasJoined && error.message !== this.#lastError?.message) this.#state.report(error);
+    if (error.code === 'key-revoked') return this.leave();
     this.#lastError = error;
     if (performance.now() - joinedAt >= STABLE_MS) this.#failures = 0;
     // The delay grows once per round of all nodes.
@@ -158,6 +179,7 @@ class RemoteMember implements JoinedMesh {
   async #runSession(url: string, onJoined: () => void): Promise<SkeinError | null> {
     const { token: source } = this.#state.options;
     const token = typeof source === 'string' ? source : await source();
+    await this.#state.key.reload();
     if (this.#hasLeft) return null;
     const session = new Session(url, token, this.#state, onJoined);
     this.#sessions.add(session);

@@ -3,6 +3,7 @@
  * connection's lease, which may outlast the connection itself.
  */
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
+import { LineSigner } from '../keys/line-signer.ts';
 import type { ClientLine, NodeLine } from '../mesh/member-lines.ts';
 import { Lease } from './lease.ts';
 import { contractType, type MemberState, Work } from './work.ts';
@@ -30,6 +31,9 @@ export class Session {
   readonly #socket: WebSocket;
   readonly #lease = new Lease(() => this.#ping());
   readonly #work: Work;
+  readonly #signer: LineSigner;
+  /** The clock must be measured, and the key accepted. */
+  #stepsBeforeJoin = 2;
   #unjoined: number;
   #outgoing = '';
   #isOpen = true;
@@ -42,7 +46,12 @@ export class Session {
     this.#state = state;
     this.#onJoined = onJoined;
     this.#unjoined = state.options.members.length;
-    this.#work = new Work(state, this.#lease, (line) => this.#send(line));
+    this.#signer = new LineSigner(state.key, {
+      send: (line) => this.#send(line),
+      onIdentified: () => this.#joinWhenReady(),
+      fail: (error) => this.#end('unavailable', `signing failed: ${errorMessage(error)}`),
+    });
+    this.#work = new Work(state, this.#lease, (line) => this.#signer.send(line));
     const socket = (this.#socket = new WebSocket(url));
     this.#deadline = setTimeout(() => this.#end('unavailable', `no answer within ${ADMISSION_MS} ms`), ADMISSION_MS);
     let problem = 'it cannot be reached, its certificate is not trusted, or it refuses this origin';
@@ -63,7 +72,10 @@ export class Session {
     const { options, spending } = this.#state;
     const limit = Promise.withResolvers<void>();
     const timer = setTimeout(limit.resolve, LEAVE_MS);
-    await Promise.race([this.#work.stop('the member left').then(() => spending.pending()), limit.promise]);
+    await Promise.race([
+      this.#work.stop('the member left').then(() => Promise.all([spending.pending(), this.#signer.idle()])),
+      limit.promise,
+    ]);
     if (this.isJoined) this.#send({ type: 'leave', members: options.members });
     this.#end('closed', 'the member left');
     await Promise.race([this.#socketClosed.promise, limit.promise]);
@@ -79,8 +91,11 @@ export class Session {
   }
 
   #receive(line: NodeLine): void {
-    const { spending, report } = this.#state;
+    const { spending, report, key } = this.#state;
+    this.#signer.receive(line);
     if (line.type === 'admitted') {
+      key.onRotated = () => this.#signer.identify();
+      this.#signer.identify();
       this.#pingTimer = setInterval(() => this.#ping(), line.leaseMs / PINGS_PER_LEASE);
       this.#ping();
     } else if (line.type === 'pong') this.#renew(line);
@@ -106,10 +121,12 @@ export class Session {
       this.#deadline = setTimeout(() => this.#endLease(), lease.until - performance.now());
     }
     if (lease.samples <= SAMPLES_BEFORE_JOIN) this.#ping();
-    if (lease.samples === SAMPLES_BEFORE_JOIN) this.#join();
+    if (lease.samples === SAMPLES_BEFORE_JOIN) this.#joinWhenReady();
+    this.#state.key.rotateIfDue();
   }
 
-  #join(): void {
+  #joinWhenReady(): void {
+    if (--this.#stepsBeforeJoin > 0) return;
     const { members, actions = [], offers = [], labels = {}, idempotent = false } = this.#state.options;
     this.#state.spending.connect((line) => this.#send(line));
     this.#send({

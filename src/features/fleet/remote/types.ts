@@ -1,7 +1,8 @@
 /** The public types of `connectMember`. */
 import type { Contract, DataOf, ResultOf } from '../../../core/protocol/index.ts';
 import type { ActionContext } from '../../flow/actions.ts';
-import type { AnswerContext } from '../mesh/join-types.ts';
+import type { KeyStorage } from '../keys/key-storage.ts';
+import type { AnswerContext, JoinedMesh } from '../mesh/join-types.ts';
 
 /** A contract, or only its type, such as `edge.intent.switch.v1`. With a type, the member does not validate payloads. */
 export type MemberContract = Contract | string;
@@ -11,6 +12,14 @@ export type MemberPayload<C> = C extends Contract ? DataOf<C> : unknown;
 
 /** The answer to a `MemberContract`. It is `unknown` for a type. */
 export type MemberResult<C> = C extends Contract ? ResultOf<C> : unknown;
+
+/** The result of `connectMember`. */
+export interface ConnectedMember extends JoinedMesh {
+  /** The key that the members sign with, in base 64. */
+  readonly publicKey: string;
+  /** Replaces the key, as happens by itself every 30 days. Resolves once a node has registered the new one. */
+  rotateKey(): Promise<void>;
+}
 
 /** The options of `connectMember`. All members of one call share their functions, which tell them apart by `ctx.member`. */
 export interface ConnectMemberOptions<
@@ -22,8 +31,13 @@ export interface ConnectMemberOptions<
   readonly url: string | readonly string[];
   /** A token from `createMemberToken`, or a function that is asked for one before each connection. */
   readonly token: string | (() => string | Promise<string>);
-  /** The names of the members, which the token must allow. A newer connection with one of them replaces this one. */
+  /** The names of the members, which the token must allow. A newer connection with one of them and the same key replaces this one. */
   readonly members: readonly string[];
+  /**
+   * Where the members keep the key that they sign with: the path of a file, or an object like `localStorage`. Their names then
+   * belong to that key. Default: a temporary key, which anyone with a token can replace while they are not connected.
+   */
+  readonly key?: KeyStorage;
   /** Labels by which `act` and `gather` can choose them. */
   readonly labels?: Readonly<Record<string, string>>;
   /** The contracts of the actions that they take part in. Requires `commit`. */

@@ -51,6 +51,7 @@ export interface MemberGrant {
   readonly contracts?: readonly string[] | undefined;
   readonly labels?: Readonly<Record<string, string>> | undefined;
   readonly leaseMs: number;
+  readonly issuedAt: number;
   readonly expiresAt: number;
 }
 

@@ -95,7 +95,7 @@ export class UserTokens {
   async #createForMembers(options: MemberTokenOptions): Promise<UserToken> {
     const { ttlMs = MEMBER_TTL_MS, leaseMs = LEASE_MS, ...scope } = acceptMemberTokenOptions(options);
     checkArgument('createMemberToken', 'labels', scope.labels, is.optional(someLabels));
-    const grant: MemberGrant = { ...scope, leaseMs, expiresAt: Date.now() + ttlMs };
+    const grant: MemberGrant = { ...scope, leaseMs, issuedAt: Date.now(), expiresAt: Date.now() + ttlMs };
     return this.#seal('member', grant, await this.#secret());
   }
 

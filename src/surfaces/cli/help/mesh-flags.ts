@@ -161,6 +161,7 @@ const TOKEN: Flags = {
 /** The flags that each subcommand for a fleet's members accepts. */
 export const MEMBER_COMMAND_FLAGS: ReadonlyMap<string, readonly string[]> = new Map([
   ['members', Object.keys(FLEET)],
+  ['revoke', Object.keys(FLEET)],
   ['token', [...Object.keys({ ...FLEET, ...TOKEN }), 'label']],
   ['act', Object.keys({ ...FLEET, ...CALL, ...ACT, ...YES })],
   ['gather', Object.keys({ ...FLEET, ...CALL, ...GATHER, ...YES })],

@@ -14,6 +14,7 @@ import type {
   ActResult,
   MemberSpec,
   OperationRecords,
+  Quarantine,
   RemotePath,
   SectorRecord,
   SurveyAnswer,
@@ -136,6 +137,8 @@ export interface CoordinatorOptions extends MachineOptions {
    * returns the text to record instead, or null to keep the messages.
    */
   readonly redactReason?: (operation: string) => string | null;
+  /** Lets the driver refuse a member that joins, or give it a quarantine that the driver stores for all nodes. */
+  readonly screen?: (host: string, name: string) => Quarantine | 'refused' | null;
 }
 
 export type CoordinatorInput =
@@ -166,6 +169,10 @@ export type CoordinatorInput =
   | { readonly type: 'stop'; readonly id: string; readonly reason: string }
   /** The outcomes of a scatter-gather's calls, for the circuit breakers. */
   | { readonly type: 'answered'; readonly calls: readonly { readonly name: string; readonly isFault: boolean }[] }
+  /** Quarantines a name on this node until it is healed. */
+  | { readonly type: 'isolate'; readonly name: string; readonly reason: string }
+  /** Starts or ends the quarantine of a connected member that the driver stores for all nodes. */
+  | { readonly type: 'shared-quarantine'; readonly name: string; readonly quarantine: Quarantine | null }
   /** A member query. Without a root, it covers only this sector. */
   | SurveyRequest
   | StoreInput;
@@ -189,7 +196,7 @@ export type CoordinatorEffect =
   | { readonly type: 'claimed'; readonly names: readonly string[] }
   // These circuit breakers have just opened.
   | { readonly type: 'tripped'; readonly names: readonly string[] }
-  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string }
+  | { readonly type: 'quarantined'; readonly name: string; readonly reason: string; readonly conflict?: Quarantine['conflict'] }
   | StoreEffect;
 
 export type RootInput =
