@@ -16,7 +16,7 @@ tools_for() {
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
     llm) echo postgresql nats-server chromium llama chat_model ;;
     memory) echo postgresql nats-server redis-server llama models ;;
-    mesh) echo postgresql nats-server ;;
+    mesh) echo postgresql nats-server iproute2 openssl curl chromium python_tools ;;
     surfaces) echo postgresql nats-server openssl chromium zsh fish python3-pytest cargo go buildah debootstrap debian ;;
     *) return 1 ;;
   esac
@@ -33,7 +33,7 @@ debian_command() {
     python3-pytest) echo pytest-3 ;;
     python3-pip) echo pip3 ;;
     maven) echo mvn ;;
-    buildah | cargo | chromium | cmake | debootstrap | fish | git-crypt | git-lfs | nats-server | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
+    buildah | cargo | chromium | cmake | curl | debootstrap | fish | git-crypt | git-lfs | nats-server | openssl | pgbouncer | prometheus | redis-server | zsh) echo "$1" ;;
     *) return 1 ;;
   esac
 }
@@ -152,8 +152,10 @@ install_python_managers() {
   for command in poetry uv pdm pipenv; do ln -sf "$prefix/bin/$command" "$tools/only/$command" || return; done
 }
 
+# The checkers, and the Python package's optional dependencies, which mypy and the tests of Python members need.
 python_tools="$tools-python"
 install_python_tools() {
   [ -x "$python_tools/bin/python" ] || python3 -m venv --clear --without-pip "$python_tools" || return
-  python3 -m pip --python "$python_tools/bin/python" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0
+  python3 -m pip --python "$python_tools/bin/python" install --quiet --disable-pip-version-check ruff==0.17.8 mypy==2.5.0 \
+    websockets==17.4 cryptography==51.0.1
 }

@@ -24,6 +24,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # the rolling upgrade test runs the previous release
       - uses: ./.github/actions/machine
         with:
           cache: ${{ matrix.capability }}

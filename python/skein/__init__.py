@@ -1,4 +1,7 @@
-"""Agents for a Skein fleet (`serve`), and a client for its HTTP API (`Client`). See docs/reference/python.md."""
+"""Agents for a Skein fleet (`serve`), members of its mesh (`Member`), and a client for its HTTP API (`Client`).
+
+See docs/reference/python.md.
+"""
 
 from ._async_context import AsyncCallback, AsyncContext
 from ._client import Approval, Client, Description, Output
@@ -7,6 +10,7 @@ from ._errors import (
     ApiError,
     Cancelled,
     DeadlockError,
+    MemberError,
     MessageCancelledError,
     MessageFailedError,
     NonRetryableError,
@@ -19,15 +23,20 @@ from ._errors import (
     StepTimeoutError,
     UnavailableError,
 )
+from ._member import AsyncMember, Member
+from ._member_context import ActionContext, AnswerContext
 from ._stream import Chunk, Discard, End, Stream
 from ._values import Authorization, Backoff, Cost, Line
 from ._worker import serve
 
 __all__ = [
+    "ActionContext",
+    "AnswerContext",
     "ApiError",
     "Approval",
     "AsyncCallback",
     "AsyncContext",
+    "AsyncMember",
     "Authorization",
     "Backoff",
     "Callback",
@@ -41,6 +50,8 @@ __all__ = [
     "Discard",
     "End",
     "Line",
+    "Member",
+    "MemberError",
     "MessageCancelledError",
     "MessageFailedError",
     "NonRetryableError",

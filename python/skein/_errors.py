@@ -84,6 +84,14 @@ class ResultTimeoutError(SkeinError, TimeoutError):
         self.id = id
 
 
+class MemberError(SkeinError):
+    """A remote member was refused or has lost its connection, or its key cannot be used. Branch on `code`."""
+
+    def __init__(self, message: str, code: str) -> None:
+        super().__init__(message)
+        self.code = code
+
+
 def message_failed(request: int, message: str, reason: str | None) -> MessageFailedError:
     error = MessageFailedError(request, message, "message-failed")
     error.reason = reason

@@ -12,20 +12,27 @@ from typing import Any, TextIO
 from ._async_context import AsyncContext
 from ._attempt import Attempt
 from ._context import Context
+from ._keys import KeyPath, KeyStore, require_packages, sign_result
 from ._values import Line
 
 
-def serve(handler: Callable[[Any, Context], object] | Callable[[Any, AsyncContext], Awaitable[object]]) -> None:
+def serve(
+    handler: Callable[[Any, Context], object] | Callable[[Any, AsyncContext], Awaitable[object]], *, key: KeyPath | None = None
+) -> None:
     """Calls `handler(data, ctx)` for each message until the fleet closes. What it returns is the result.
 
-    A synchronous handler runs in a thread for each message, and an `async def` handler in a task.
+    A synchronous handler runs in a thread for each message, and an `async def` handler in a task. With `key`, the
+    results are signed with the key in that file, which is created on first use.
     """
-    _Worker(handler).serve()
+    if key is not None:
+        require_packages("signing results", "cryptography")
+    _Worker(handler, None if key is None else KeyStore(key)).serve()
 
 
 class _Worker:
-    def __init__(self, handler: Callable[[Any, Any], Any]) -> None:
+    def __init__(self, handler: Callable[[Any, Any], Any], keys: KeyStore | None) -> None:
         self._handler = handler
+        self._keys = keys
         self._output = _take_standard_output()
         self._lock = threading.Lock()
         self._running: dict[str, Attempt] = {}
@@ -43,11 +50,17 @@ class _Worker:
                 attempt._receive(line)
 
     def _start(self, line: Line) -> None:
+        def write(reply: Line) -> None:
+            # A simulation, or a fleet of an earlier version, asks for no signature.
+            if reply["type"] == "done" and self._keys is not None and "salt" in line:
+                reply = {"type": "done", "id": reply["id"], **sign_result(self._keys, line, reply["result"])}
+            self._write(reply)
+
         if self._loop is None:
-            ctx = self._running[line["id"]] = Context(line, self._write)
+            ctx = self._running[line["id"]] = Context(line, write)
             threading.Thread(target=ctx._handle, args=(self._handler, line["data"]), daemon=True).start()
         else:
-            async_ctx = self._running[line["id"]] = AsyncContext(line, self._write, self._loop)
+            async_ctx = self._running[line["id"]] = AsyncContext(line, write, self._loop)
             asyncio.run_coroutine_threadsafe(async_ctx._handle(self._handler, line["data"]), self._loop)
 
     def _write(self, line: Line) -> None:
