@@ -114,10 +114,10 @@ export class TestCluster {
   }
 
   /** A `skein up` process, once it has started. `events` are its JSON lines. */
-  async up(file, { node = this.#nextName(), home = this.homeOf(node), args = [], env = {} } = {}) {
+  async up(file, { node = this.#nextName(), home = this.homeOf(node), args = [], env = {}, cli = SKEIN } = {}) {
     const { leaseMs, partitions } = this.settings;
     const flags = ['--node', node, '--home', home, '--lease-seconds', `${leaseMs / 1000}`, '--partitions', `${partitions}`];
-    const child = spawn(process.execPath, [...SKEIN, 'up', file, ...flags, ...args], {
+    const child = spawn(process.execPath, [...cli, 'up', file, ...flags, ...args], {
       cwd: this.directory,
       env: this.#environment({ SKEIN_STORE: this.store, SKEIN_NATS: this.nats, ...env }),
       stdio: ['ignore', 'pipe', 'pipe'],

@@ -52,9 +52,9 @@ describe.skipIf(!hasPip)('the Python package (needs pip and its registry)', () =
     return { ...made, ...(await up()), up, start, scenario: (scenario, port) => reportOf(start(scenario, port)) };
   }
 
-  it('is typed and has no dependencies', async () => {
-    const code = `import importlib.metadata as m; print(m.requires("skein"), any(f.name == "py.typed" for f in m.files("skein")))`;
-    expect(await project({}).run(`python3 -c '${code}'`)).toMatchObject({ code: 0, stdout: 'None True\n' });
+  it('is typed and has only optional dependencies', async () => {
+    const code = `import importlib.metadata as m; print([r for r in m.requires("skein") if "extra ==" not in r], any(f.name == "py.typed" for f in m.files("skein")))`;
+    expect(await project({}).run(`python3 -c '${code}'`)).toMatchObject({ code: 0, stdout: '[] True\n' });
   });
 
   it('sends, signals and cancels, and raises an error of its own for each failure', async () => {

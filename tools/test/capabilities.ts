@@ -25,6 +25,7 @@ const PATTERNS = {
     '{src,test}/features/fleet/{mesh,shards}/**',
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
     'test/chaos/liars',
+    'test/real/python-member',
     'test/manual/{coordinated-actions,scatter-gather}',
     'examples/{incident,quorum-vote}/**',
   ],

@@ -24,9 +24,14 @@ export class World {
   readonly #answers = new Map();
   #orders = 0;
   #failure = null;
+  readonly #settings;
 
-  /** `nodeOptions` are options of Node itself, one list for each node. */
-  async start(nodeOptions) {
+  constructor({ fleet = join(import.meta.dirname, 'fleet.ts'), leaseMs = LEASE_MS, partitions = PARTITIONS, env = {} } = {}) {
+    this.#settings = { fleet, leaseMs, partitions, env };
+  }
+
+  /** Starts PostgreSQL and NATS, and adds the nodes' machines. `nodeOptions` are options of Node itself, one list for each node. */
+  async startServers(nodeOptions) {
     chmodSync(this.directory, 0o711); // PostgreSQL runs as another user
     await this.network.open();
     this.nats = { machine: await this.network.addMachine('nats') };
@@ -35,6 +40,10 @@ export class World {
       const name = `node${index + 1}`;
       this.nodes.push({ name, options, machine: await this.network.addMachine(name), home: join(this.directory, name) });
     }
+  }
+
+  async start(nodeOptions) {
+    await this.startServers(nodeOptions);
     await Promise.all(this.nodes.map((node) => this.startNode(node)));
     const stdio = ['ignore', 'pipe', 'pipe', 'ipc'];
     this.#client = this.#spawn('client', this.network.hub, [...NODE, join(import.meta.dirname, 'client.ts')], { stdio });
@@ -48,9 +57,10 @@ export class World {
   }
 
   async startNode(node) {
-    const { name, machine, home, options } = node;
-    const flags = ['--node', name, '--home', home, '--lease-seconds', `${LEASE_MS / 1000}`, '--partitions', `${PARTITIONS}`];
-    const child = this.#spawn(name, machine, [...NODE, ...options, SKEIN, 'up', join(import.meta.dirname, 'fleet.ts'), ...flags]);
+    const { name, machine, home, options, flags: more = [] } = node;
+    const { fleet, leaseMs, partitions } = this.#settings;
+    const flags = ['--node', name, '--home', home, '--lease-seconds', `${leaseMs / 1000}`, '--partitions', `${partitions}`];
+    const child = this.#spawn(name, machine, [...NODE, ...options, SKEIN, 'up', fleet, ...flags, ...more]);
     node.process = child;
     await this.until(`${name} has started`, () => child.output.includes('"event":"started"'));
   }
@@ -128,6 +138,6 @@ export class World {
     const { PATH, NODE_COMPILE_CACHE } = process.env;
     const servers = { SKEIN_STORE: this.databases.url, SKEIN_NATS: `nats://${this.nats.machine.address}:4222` };
     const own = { CHAOS_HISTORY: join(this.directory, 'history.log'), CHAOS_NODE: name };
-    return { PATH, NODE_COMPILE_CACHE, HOME: this.directory, TMPDIR: this.directory, ...servers, ...own };
+    return { PATH, NODE_COMPILE_CACHE, HOME: this.directory, TMPDIR: this.directory, ...servers, ...own, ...this.#settings.env };
   }
 }
