@@ -91,14 +91,9 @@ async function scenario(world) {
       return isSettled && Object.fromEntries(joined.map(({ name, node }) => [name, node]));
     });
   const act = async (id, marginMs = MARGIN_MS) => {
-    const at = targets.get(id) ?? Date.now() + marginMs;
-    targets.set(id, at);
-    const result = await api(
-      kept,
-      '/fleets/edge/actions',
-      { contract: Switch.type, data: { version: 1 }, at, windowMs: WINDOW_MS },
-      id,
-    );
+    const request = { contract: Switch.type, data: { version: 1 }, marginMs, windowMs: WINDOW_MS };
+    const result = await api(kept, '/fleets/edge/actions', request, id);
+    targets.set(id, result.at);
     noteBounds(result.members);
     return result;
   };
@@ -106,8 +101,9 @@ async function scenario(world) {
   const decide = async (id, marginMs) => {
     const result = act(id, marginMs);
     result.catch(() => {}); // it is awaited later
-    const decision = () => databases.query(`SELECT decision FROM skein.mesh_operation WHERE id = '${id}'`);
-    expect(await world.until(`${id} is decided`, decision)).toContain('commit');
+    await world.until(`all have prepared ${id}`, () => members.who('prepare', id).length >= ALL.length);
+    const open = 'SELECT key FROM skein.mesh_operation WHERE decision IS NOT NULL AND result IS NULL';
+    await world.until(`${id} is decided`, async () => (await sleep(250), databases.query(open)));
     await sleep(1000);
     return { result };
   };

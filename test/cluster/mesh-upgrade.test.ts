@@ -3,10 +3,13 @@
  * installed package to use instead.
  */
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Switch } from '../features/fleet/mesh/meshes.ts';
+import { connectFleet } from '../../src/index.ts';
+import { Switch, Vote } from '../features/fleet/mesh/meshes.ts';
 import { LONG_LEASE, remote } from '../features/fleet/mesh/remote-members.ts';
 import { hasCluster, until, useCluster } from './cluster.ts';
 
@@ -14,26 +17,33 @@ const RELEASE = '0a1ef3de7444';
 const CHECKOUT = join(import.meta.dirname, '../..');
 const INSTALLED = process.env.SKEIN_TEST_PREVIOUS;
 const hasRelease = INSTALLED !== undefined || spawnSync('git', ['cat-file', '-e', RELEASE], { cwd: CHECKOUT }).status === 0;
-const TOKEN = 'a-token-for-this-test';
-const VOTE = 'edge.intent.vote.v1';
 /** Long enough that a stall of the machine makes no member miss the target time. */
-const MARGIN_MS = 4000;
+const MARGIN_MS = 3000;
 
 const FLEET = `
 import { appendFileSync } from 'node:fs';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 export const Switch = defineContract('${Switch.type}', Type.Object({ version: Type.Integer() }));
-export const Vote = defineContract('${VOTE}', Type.Object({}), { result: Type.String() });
+export const Vote = defineContract('${Vote.type}', Type.Object({}), { result: Type.String() });
 export const commit = (_payload, _prepared, ctx) => appendFileSync('commits.log', ctx.idempotencyKey + ' ' + ctx.member + '\\n');
 export default fleet({
   name: 'edge',
   agents: [agent('gateway', { actions: [Switch] }, { commit }), agent('judge', { offers: [Vote] }, () => 'yes')],
 });`;
-const CACHES = `
+const OLD_PROGRAM = `
+import { connectFleet } from 'skein/fleet';
 import { joinMesh } from 'skein/mesh';
 import { commit, Switch, Vote } from './fleet.ts';
 for (const node of ['a', 'b', 'c'])
-  await joinMesh({ home: 'home-' + node, fleet: 'edge', members: ['cache-' + node], actions: [Switch], commit, offers: [Vote], answer: () => 'yes', onError() {} });`;
+  await joinMesh({ home: 'home-' + node, fleet: 'edge', members: ['cache-' + node], actions: [Switch], commit, offers: [Vote], answer: () => 'yes', onError() {} });
+const { mesh } = await connectFleet({ store: process.argv[2], nats: process.argv[3], home: 'old' });
+process.on('message', ({ number, name, payload, options }) =>
+  Promise.resolve(mesh[name](name === 'act' ? Switch : Vote, payload, options)).then(
+    (value) => process.send({ number, value }),
+    (error) => process.send({ number, error: error.message }),
+  ),
+);
+process.send({ number: 0 });`;
 
 /** A project `old/` in which `skein` is the release. Returns Node's options for it, and the arguments that run its CLI. */
 function installRelease({ directory }) {
@@ -53,12 +63,19 @@ function installRelease({ directory }) {
   };
 }
 
-async function api({ url }, path, body, key = crypto.randomUUID()) {
-  const headers = { authorization: `Bearer ${TOKEN}`, 'content-type': 'application/json', 'idempotency-key': key };
-  const request = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
-  const response = await fetch(`${url}/api/v1/fleets/edge/${path}`, { headers, ...request });
-  if (!response.ok) throw new Error(`${path}: ${await response.text()}`);
-  return response.json();
+/** Calls the mesh through the release's own client, in the process `child`. */
+function oldClient(child) {
+  const replies = new Map();
+  child.on('message', (reply) => replies.set(reply.number, reply));
+  let calls = 0;
+  const method = (name) => async (_contract, payload, options) => {
+    const number = (calls += 1);
+    child.send({ number, name, payload, options });
+    const { value, error } = await until(() => replies.get(number));
+    if (error !== undefined) throw new Error(error);
+    return value;
+  };
+  return { act: method('act'), gather: method('gather') };
 }
 
 describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git history, a mesh', () => {
@@ -73,60 +90,60 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
     const commitsOf = (id) => logged().filter((line) => line.startsWith(`${id} `));
     const nodes = {};
     const up = async (node, version) => {
-      const options = { node, args: ['--listen', '0'], env: { SKEIN_API_TOKEN: TOKEN } };
+      const options = { node, args: ['--listen', '0'] };
       const running = await cluster.up(files[version], { ...options, ...(version === 'old' && { cli: release.cli }) });
       nodes[node] = { running, url: await until(() => /http:\/\/127\.0\.0\.1:\d+/.exec(running.output)?.[0]) };
     };
-    await up('a', 'old');
+    await up('a', 'old'); // the first node becomes the root
     await Promise.all([up('b', 'old'), up('c', 'old')]);
-    // These members stay on 0.3.0, and rejoin their upgraded nodes.
-    const caches = spawn(process.execPath, [...release.options, cluster.write('old/caches.ts', CACHES)], {
-      cwd: cluster.directory,
-      stdio: ['ignore', 'inherit', 'inherit'],
-    });
-    onTestFinished(() => void caches.kill('SIGKILL'));
+    // This program stays on 0.3.0. Its members rejoin their upgraded nodes.
+    const args = [...release.options, cluster.write('old/program.ts', OLD_PROGRAM), cluster.store, cluster.nats];
+    const program = spawn(process.execPath, args, { cwd: cluster.directory, stdio: ['ignore', 'inherit', 'inherit', 'ipc'] });
+    onTestFinished(() => void program.kill('SIGKILL'));
+    await once(program, 'message');
+    const app = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.directory });
+    onTestFinished(() => app.close());
+    const callers = Object.entries({ old: oldClient(program), new: app.mesh });
     const { database } = await cluster.link();
     const root = async () =>
       (await database.query('SELECT name FROM skein.mesh_root JOIN skein.cluster_node USING (fleet, session)'))[0]?.name;
 
-    const act = (node, id, more = {}) =>
-      api(node, 'actions', { contract: Switch.type, data: { version: 1 }, at: Date.now() + MARGIN_MS, ...more }, id);
-    const gather = (node, more = {}) => api(node, 'gathers', { contract: VOTE, data: {}, ...more });
-    /** Through each node, every member commits once and answers. */
-    const check = async (stage, remoteMembers = 0) => {
-      await until(async () => (await api(nodes.c, 'members').catch(() => null))?.items.length === 7 + remoteMembers);
-      const through = Object.entries(nodes).map(async ([name, node]) => {
-        const id = `${stage}-${name}`;
-        expect((await act(node, id)).counts, id).toMatchObject({ invited: 6 + remoteMembers, committed: 6 + remoteMembers });
+    const act = (mesh, id, more = {}) => mesh.act(Switch, { version: 1 }, { idempotencyKey: id, marginMs: MARGIN_MS, ...more });
+    /** For a caller of either version, every member commits once and answers. */
+    const check = async (stage, remotes = 0) => {
+      await until(async () => (await sleep(200), await app.mesh.members().catch(() => [])).length === 7 + remotes);
+      const checks = callers.map(async ([version, mesh]) => {
+        const id = `${stage}-${version}`;
+        expect((await act(mesh, id)).counts, id).toMatchObject({ invited: 6 + remotes, committed: 6 + remotes });
         expect(commitsOf(id), id).toHaveLength(6);
-        expect(await gather(node), id).toMatchObject({ reached: true, answers: { length: 4 + remoteMembers } });
+        expect(await mesh.gather(Vote, {}), id).toMatchObject({ reached: true, answers: { length: 4 + remotes } });
       });
-      await Promise.all(through);
+      await Promise.all(checks);
     };
-    /** Replaces a node, while another one keeps acting and gathering with a quorum that does not need it. */
-    const upgrade = async (name, caller) => {
+    /** Replaces a node, while both callers keep acting and gathering with a quorum that does not need it. */
+    const upgrade = async (name) => {
       const progress = { isDone: false };
       const replace = async () => {
         expect(await nodes[name].running.kill()).toBe(0);
         await up(name, 'new');
       };
-      const keepActing = async () => {
+      const keepActing = async ([version, mesh]) => {
         for (let round = 0; !progress.isDone; round++) {
-          const id = `upgrading-${name}-${round}`;
-          const [acted, gathered] = await Promise.all([act(caller, id, { quorum: 0.5 }), gather(caller, { quorum: 0.5 })]);
+          const id = `upgrading-${name}-${version}-${round}`;
+          const [acted, gathered] = await Promise.all([act(mesh, id, { quorum: 0.5 }), mesh.gather(Vote, {}, { quorum: 0.5 })]);
           expect([acted.decision, gathered.reached], `${id}: ${acted.reason}`).toEqual(['commit', true]);
           expect(commitsOf(id).length, id).toBeGreaterThanOrEqual(Math.max(4, acted.counts.committed));
         }
       };
-      await Promise.all([keepActing(), replace().finally(() => (progress.isDone = true))]);
+      await Promise.all([...callers.map(keepActing), replace().finally(() => (progress.isDone = true))]);
     };
 
     await check('before');
-    await upgrade('b', nodes.c);
+    await upgrade('b');
     expect(await root()).toBe('a');
     await check('old-root');
 
-    await upgrade('a', nodes.b);
+    await upgrade('a');
     // The remaining nodes race for the root lease. If the old one has won, the lease is passed on.
     if ((await until(root)) === 'c')
       await database.query(
@@ -135,12 +152,12 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
     await check('new-root');
     expect(await root()).not.toBe('c');
 
-    await upgrade('c', nodes.a);
+    await upgrade('c');
     await check('after');
     // A key from before the upgrade still returns its first result.
-    expect((await act(nodes.c, 'before-a')).counts.committed).toBe(6);
+    expect((await act(app.mesh, 'before-old')).counts.committed).toBe(6);
 
-    const { token } = await until(() => api(nodes.a, 'members/tokens', { members: ['device'], ...LONG_LEASE }).catch(() => null));
+    const { token } = await until(() => app.createMemberToken({ members: ['device'], ...LONG_LEASE }).catch(() => null));
     const commits = [];
     const commit = (_payload, _prepared, { idempotencyKey }) => void commits.push(idempotencyKey);
     await remote({
@@ -149,11 +166,11 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
       members: ['device'],
       actions: [Switch],
       commit,
-      offers: [VOTE],
+      offers: [Vote],
       answer: () => 'yes',
     });
     await check('remote', 1);
-    expect(commits.toSorted()).toEqual(['remote-a', 'remote-b', 'remote-c']);
+    expect(commits.toSorted()).toEqual(['remote-new', 'remote-old']);
     expect(new Set(logged()).size, 'nobody commits twice').toBe(logged().length);
   });
 });

@@ -204,6 +204,7 @@ export const MEMBER_ROUTES: readonly Route[] = [
         quorum: Type.Optional(Share),
         at: Type.Optional(Type.Number({ description: 'The target time, in milliseconds since the epoch' })),
         windowMs: Type.Optional(Type.Number({ minimum: 0 })),
+        marginMs: Type.Optional(Type.Number({ minimum: 0, maximum: 300_000, description: 'Spare time before the target time' })),
         // With `exceptions`, members that followed the decision in time are only counted, not listed.
         outcomes: Type.Optional(Type.Enum(['all', 'exceptions'])),
       },
