@@ -1,7 +1,7 @@
 // The inbox, approvals, dead letters, memory conflicts and halts over HTTP, before a live fleet. The tests build on each other.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { haltsIn, operatorKey } from '../../../src/platform/index.ts';
 import { CachedSource } from '../../../src/surfaces/http/routes/inbox-sources.ts';
 import { type Api, startApi } from './fixture.ts';
@@ -139,6 +139,23 @@ test('with named operators, the server can halt, but no role lets it approve or 
     });
   expect((await api.get('/halts')).body.total).toBe(1);
   expect(state.handled).not.toContain('held');
+});
+
+test('dead letters are paged oldest first and counted, in their own list and in the inbox', async () => {
+  const broken = till();
+  broken.state.isBroken = true;
+  const own = await startApi({ fleets: [broken.definition] });
+  onTestFinished(() => own.close());
+  for (let cents = 0; cents < 7; cents++) await own.fleets[0].send(Order, { cents, note: 'fails' });
+  await own.fleets[0].settled();
+  const letters = (await own.fleets[0].deadLetters()).toSorted((a, b) => a.at - b.at).map(({ key }) => key);
+  expect((await own.get('/inbox?limit=1')).body.counts['dead-letter']).toBe(7);
+  for (const path of ['/dead-letters?limit=4', '/inbox?kind=dead-letter&limit=4']) {
+    const first = (await own.get(path)).body;
+    const second = (await own.get(`${path}&cursor=${first.next}`)).body;
+    expect([...first.items, ...second.items].map((one) => (one.item ?? one).key)).toEqual(letters);
+    expect(second.next).toBeNull();
+  }
 });
 
 test('many requests share one read of a source, an action causes another, and a failure is not an empty list', async () => {
