@@ -151,9 +151,8 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     void first.app.mesh.act(Switch, { version: 1 }, { marginMs: 5000, idempotencyKey: 'k' }).catch(() => {});
     await soon(() => expect(lines).toContain('decided'));
     link.cutClients();
-    await soon(() => expect(lines).toContain('commit'));
     await soon(async () => expect(await second.app.mesh.members()).toHaveLength(2));
-    const { members } = await second.app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'k' });
+    const { members } = await second.app.mesh.act(Switch, { version: 1 }, { marginMs: 5000, idempotencyKey: 'k' });
     expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining('already committed k') }]);
     expect(lines).toEqual(['joined', 'decided', 'commit']);
   });

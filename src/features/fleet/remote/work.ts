@@ -165,6 +165,11 @@ export class Work {
   /** The loop does as little as it can, because each step delays the members after it. */
   #commitAll(run: Run, parts: readonly Part[]): void {
     const { options, committed } = this.#state;
+    // An earlier connection may have committed the operation since this one prepared it.
+    if ((committed.get(run.id) ?? run.run) !== run.run) {
+      for (const part of parts) this.#abort(run, part, 'aborted', `it has already committed ${run.id}`);
+      return;
+    }
     const offsetMs = this.#lease.nodeTime() - performance.now();
     const calls: { readonly part: Part; readonly at: number; result?: unknown; failure?: { readonly error: unknown } }[] = [];
     for (const [i, part] of parts.entries()) {

@@ -272,6 +272,22 @@ test('a member does not repeat an action for a fleet that has forgotten it', asy
   expect(calls).toHaveLength(1);
 });
 
+test('a member commits once if a forgetful fleet repeats an action that it is still waiting to commit', async () => {
+  const [first, second] = [await start(), await start()];
+  const link = await startLink(first.url);
+  const contexts = [];
+  const { calls, handlers } = recorder((_payload, ctx) => void contexts.push(ctx));
+  const tokens = [first.token, second.token];
+  await remote({ url: [link.url, second.url], token: () => tokens.shift(), members: ['a'], actions: [Switch], ...handlers });
+  const act = ({ app }) => app.mesh.act(Switch, { version: 1 }, { marginMs: 3_000, idempotencyKey: 'once' });
+  void act(first).catch(() => {});
+  await soon(() => expect(contexts[0].at).not.toBeNull());
+  link.cutClients();
+  await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
+  expect((await act(second)).counts.committed).toBe(0);
+  expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1);
+});
+
 test('tokens come from the library, the API and the CLI, and allow only what they name', async () => {
   const { api, app, url, tokenFor, joinedMembers } = await start();
   const scope = { members: ['door', 'sensor-*'], contracts: ['vote'], labels: { site: 'a' } };
