@@ -11,7 +11,8 @@ new_key() { openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out 
 
 if [ ! -f ca.pem ]; then
   new_key ca.key
-  openssl req -x509 -key ca.key -out ca.pem -days 365 -subj "/CN=${TRUST_DOMAIN:-example.org} authority"
+  openssl req -x509 -key ca.key -out ca.pem -days 365 -subj "/CN=${TRUST_DOMAIN:-example.org} authority" \
+    -addext keyUsage=critical,keyCertSign,cRLSign # Python 3.13 refuses an authority without it
 fi
 for name; do
   names="URI:spiffe://${TRUST_DOMAIN:-example.org}/skein/$name"

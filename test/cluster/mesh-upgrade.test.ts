@@ -102,7 +102,6 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
     onTestFinished(() => void program.kill('SIGKILL'));
     await once(program, 'message');
     const app = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.directory });
-    onTestFinished(() => app.close());
     const callers = Object.entries({ old: oldClient(program), new: app.mesh });
     const { database } = await cluster.link();
     const root = async () =>
