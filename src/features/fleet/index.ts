@@ -15,7 +15,7 @@ export { type SecurityOptions, SECURITY_VARIABLES } from './cluster/security/opt
 export { fleet, openFlow } from './definition.ts';
 export { fleetProbes, type Readiness } from './monitoring/health.ts';
 export { clusterVitals, type ConnectorStatus, embeddedVitals, type FleetVitals } from './monitoring/vitals.ts';
-export { aFleetName, partitionDirectory } from './names.ts';
+export { aFleetName, partitionDirectory, TASK_PREFIX } from './names.ts';
 export { type Caller, fleetMemories } from './memory/context-methods.ts';
 export { ClockReport } from './schedules/schedules.ts';
 export { consume, type LoggedOutput } from './subscriptions.ts';
@@ -90,6 +90,7 @@ export { REQUEST_ENDED, withTimeLimit } from './client/abort.ts';
 export { type ClientReceipt, connectQueueing, type QueueingConnection } from './backlog/client.ts';
 export { remoteAccess } from './client/remote-access.ts';
 export { type MessageProof, proveMessage } from './inspect/proof.ts';
+export type { ScaleDecision, ScaleOutcome } from './shards/instance-types.ts';
 export { matchesAnswer, type SentMessage, withSignaturesOf } from './inspect/proof-senders.ts';
 export { proveShard } from './inspect/proof-shard.ts';
 export { readErasures } from './users/node-data.ts';
@@ -100,6 +101,7 @@ export { askEmbeddedFleet, embeddedOutlines, repeatStoppedErasures, withStoppedF
 export type { MemoryPage, UserGrant, UserToken } from './users/token-types.ts';
 export { fleetOfUserToken } from './users/tokens.ts';
 export { checkMessageProof } from './inspect/proof-check.ts';
-export { type AgentState, listStates } from './inspect/states.ts';
+export { type OpenQuestion, readQuestions } from './inspect/questions.ts';
+export { type AgentState, listStates, readInstances } from './inspect/states.ts';
 export { answerSentence, type MeshConversation } from './mesh/sentences.ts';
 export { countPlainValues } from './cluster/security/encrypt-stored.ts';

@@ -12,6 +12,7 @@ export {
   type HostInternals,
 } from './open.ts';
 export { type Handler, anAgent } from './agent.ts';
+export type { FlowServices, RunIo } from './run-services.ts';
 export { anAction, Ask, Broadcast, Delegate, someLabels } from './member-rules.ts';
 export type {
   AgentContext,
@@ -190,3 +191,4 @@ export { capturedValues, isInspectorAvailable } from './captured-values.ts';
 export type { StartedOperation } from './execution-types.ts';
 export { type CheckedRun, type ReplayObserver, type RunObserver, warnOnce } from './replay-check.ts';
 export { type SourceLocation, sourceText, withLocator } from './source-location.ts';
+export type { FlowServices, RunIo } from './run-services.ts';

@@ -95,7 +95,7 @@ export type { SharedLimits } from './agent-queue.ts';
 export type { PartitionOptions } from './partition.ts';
 export { burstSize, RATE_TABLE, type RateLimit } from './rate.ts';
 export { computeAllowance, KEY_BUDGET_TABLE, type KeyAccount } from './key-budget.ts';
-export { KEY_RATE_TABLE } from './key-limits.ts';
+export { INSTANCE_TABLE, KEY_RATE_TABLE } from './key-limits.ts';
 export {
   type Histogram,
   latencySketch,
@@ -176,7 +176,8 @@ export {
   type StreamWrite,
 } from './steps.ts';
 export type { FlowActorOptions } from './workload.ts';
-export { CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
+export type { PersonAccess } from './plan.ts';
+export { ANSWER_PREFIX, CALLBACK_PREFIX, type MessageWait, matchesSignal, type Wait as StoredWait, WAIT_TABLE } from './waits.ts';
 export { namesUsers } from './plan.ts';
 export { NAME_ATTRIBUTE } from './views.ts';
 export { namedUser } from './users.ts';
@@ -198,3 +199,4 @@ export {
   VIEW_TABLE,
 } from './views.ts';
 export type { Origin } from './input-options.ts';
+export type { InstancePool, PoolHost, PoolTurn } from './instances.ts';

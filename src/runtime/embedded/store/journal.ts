@@ -9,7 +9,8 @@
  * The journal is read back one incarnation at a time, each with a list of the gaps that dropping or pruning left.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { assert, type Id } from '../../../core/kernel/index.ts';
+import { assert } from '../../../core/kernel/assert.ts';
+import type { Id } from '../../../core/kernel/id.ts';
 import type {
   Commit,
   JournalClass,
@@ -136,7 +137,7 @@ export function noteOpening(database: DatabaseSync, before: HostRow): void {
       ? copyRecords(database)
       : { follows: [before.incarnation, before.commit_sequence] };
   database
-    .prepare(`INSERT INTO main.journal VALUES (?, ?, ?, 0, 0, ?, x'')`)
+    .prepare(`INSERT INTO main.journal VALUES (?, ?, ?, 0, 0, ?, x'', NULL, NULL)`)
     .run(before.realm, before.host, before.incarnation + 1, encryptTextForStore(database, JSON.stringify(opening)));
 }
 

@@ -3,11 +3,11 @@
  * them. In the table `saved_checkpoint`, the row with `is_upgrade` has the ledger's length when this version first opened it.
  */
 import { DatabaseSync } from 'node:sqlite';
-import { SkeinError } from '../../../core/kernel/index.ts';
+import { SkeinError } from '../../../core/kernel/errors.ts';
 import { StoreError } from '../../../core/ports/store.ts';
 import { transaction } from '../transaction.ts';
 import { type HostRow, storeError } from './database.ts';
-import { decryptReads } from './encryption.ts';
+import { decodeReads } from './encryption.ts';
 import { readFrom } from './reading.ts';
 import { Segments } from './segment.ts';
 import type { KeptSizes } from './subtree-roots.ts';
@@ -49,7 +49,7 @@ export function keepCheckpoint(path: string, size: number): void {
     const database = (opened = new DatabaseSync(path, { timeout: BUSY_MS }));
     database.exec('PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 0');
     transaction(database, () => {
-      decryptReads(database, path);
+      decodeReads(database, path);
       const owner = database.prepare('SELECT * FROM host').get() as unknown as HostRow;
       // The entries inside a collapsed subtree have no hash of their own.
       if (new Segments(database, owner).place(size - 1)?.leaf.length === 0)
