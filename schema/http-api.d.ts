@@ -1653,6 +1653,8 @@ export interface components {
             /** @description The target time, in milliseconds since the epoch */
             readonly at?: number;
             readonly windowMs?: number;
+            /** @description Spare time before the target time */
+            readonly marginMs?: number;
             /** @enum {string} */
             readonly outcomes?: "all" | "exceptions";
         };
@@ -2559,6 +2561,17 @@ export interface components {
                 /** @enum {string} */
                 readonly breaker: "closed" | "open" | "half-open";
                 readonly trippedClusters: readonly string[];
+                readonly clusterSummaries?: readonly {
+                    readonly name: string;
+                    readonly members: number;
+                    readonly active: number;
+                    readonly medianImpedanceMs: number;
+                    readonly p95ImpedanceMs: number;
+                    readonly slowest: string;
+                    readonly lead: string | null;
+                    /** @enum {string} */
+                    readonly breaker: "closed" | "open" | "half-open";
+                }[];
                 readonly absent?: readonly string[];
                 readonly storeError?: string;
             }[];

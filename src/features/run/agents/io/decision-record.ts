@@ -87,5 +87,8 @@ function parseEntries(block: string): work.Decision[] | null {
 /** Masks twice, because joining the lines can both break up and complete a secret. */
 function shortLine(text: string, mask: (text: string) => string): string {
   const line = mask(mask(text).replaceAll(/[\s\p{Cc}\p{Bidi_Control}]+/gu, ' ')).trim();
-  return (line.length <= TEXT_CHARS_MAX ? line : `${line.slice(0, TEXT_CHARS_MAX - CUT.length)}${CUT}`).toWellFormed();
+  return (line.length <= TEXT_CHARS_MAX ? line : `${line.slice(0, TEXT_CHARS_MAX - CUT.length)}${CUT}`).replaceAll(
+    /\p{Cs}/gu,
+    '\uFFFD',
+  );
 }
