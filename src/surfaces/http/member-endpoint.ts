@@ -31,7 +31,7 @@ export class MemberEndpoint {
   readonly #server: () => Server;
   readonly #onError: (error: unknown) => void;
   readonly #sockets = new Set<Duplex>();
-  /** The sockets that are not admitted yet. */
+  /** The sockets that are not admitted yet, oldest first. */
   readonly #waiting = new Set<Duplex>();
   #webSockets: Promise<WebSocketServer> | undefined;
   #incomingBytes = 0;
@@ -55,20 +55,26 @@ export class MemberEndpoint {
   handle(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     if (this.#access.guard.publicUrl === null && !isLoopback(request.socket.remoteAddress ?? ''))
       return refuseUpgrade(socket, 403, 'this server does not answer other machines in plain HTTP');
-    if (this.#isClosed || this.#waiting.size >= WAITING_MAX || this.#sockets.size >= CONNECTIONS_MAX)
+    if (this.#isClosed || this.#sockets.size - this.#waiting.size >= CONNECTIONS_MAX)
       return refuseUpgrade(socket, 503, 'this server takes no more members now');
+    // Refusing the new connection instead would let clients without a token keep every member out.
+    const [oldest] = this.#waiting;
+    if (this.#waiting.size >= WAITING_MAX || this.#sockets.size >= CONNECTIONS_MAX) this.#displace(oldest!);
+    let isAdmitted = false;
     const deadline = setTimeout(() => socket.destroy(), ADMISSION_MS);
     this.#sockets.add(socket);
     this.#waiting.add(socket);
     socket.once('close', () => {
       clearTimeout(deadline);
       this.#sockets.delete(socket);
-      if (!this.#waiting.delete(socket)) this.#server().maxConnections -= 1;
+      this.#waiting.delete(socket);
+      if (isAdmitted) this.#server().maxConnections -= 1;
     });
     const onAdmitted = (): void => {
       clearTimeout(deadline);
       // Members must not use up the connections of the API.
-      if (this.#waiting.delete(socket)) this.#server().maxConnections += 1;
+      isAdmitted = this.#waiting.delete(socket);
+      if (isAdmitted) this.#server().maxConnections += 1;
     };
     const relay = (client: WebSocket): void => {
       this.#limitIncoming(socket, client);
@@ -89,6 +95,13 @@ export class MemberEndpoint {
   close(): void {
     this.#isClosed = true;
     for (const socket of this.#sockets) socket.destroy();
+  }
+
+  /** Frees the socket's place at once, because its `close` event comes later. */
+  #displace(socket: Duplex): void {
+    this.#waiting.delete(socket);
+    this.#sockets.delete(socket);
+    socket.destroy();
   }
 
   /** Counts the bytes of the message that `ws` is assembling. Its own limit knows neither the admission nor other connections. */

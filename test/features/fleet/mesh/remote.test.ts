@@ -429,3 +429,19 @@ test.each([
   };
   await expect(connectMember({ ...options, ...wrong })).rejects.toThrow(message);
 });
+
+test('a new connection displaces the oldest of 1,024 that are not admitted, and never a member', async () => {
+  const { url, token, joinedMembers } = await start();
+  await (await rawClient(url)).join(token, { members: ['first'] });
+  // Without its timers, the endpoint closes no connection for waiting too long.
+  vi.useFakeTimers({ toFake: ['setTimeout'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const [oldest, second] = [await rawClient(url), await rawClient(url)];
+  for (let open = 2; open < 1024; open += 73) await Promise.all(Array.from({ length: 73 }, () => rawClient(url)));
+  const newest = await rawClient(url);
+  await oldest.closed;
+  vi.useRealTimers();
+  await newest.join(token, { members: ['newest'] });
+  await second.join(token, { members: ['second'] });
+  expect((await joinedMembers()).map(({ name }) => name)).toEqual(['first', 'newest', 'second']);
+});
