@@ -127,6 +127,8 @@ export interface GatherRequest {
   readonly admission?: Pick<GatherOptions, 'priority' | 'approvedBy' | 'members' | 'labels'>;
   /** The time limit that applies if a person is invited, in milliseconds. */
   readonly personTimeoutMs?: number;
+  /** `Contract.resultHash` of the contract with which the caller validates the answers. */
+  readonly resultHash?: string;
   /** Who asked, for the ledger. */
   readonly from?: string;
   /** If present, the nodes choose the members, and list only those. */

@@ -86,6 +86,8 @@ export interface Contract<T = unknown, R = unknown, I = never, N extends string 
   readonly version: number;
   /** SHA-256 of the schema and options, without annotations such as `description`, as 64 hexadecimal digits. */
   readonly hash: string;
+  /** @internal Identifies the type with its result schema, as 16 hexadecimal digits. Undefined if there is no such schema. */
+  readonly resultHash?: string | undefined;
   /** Validates the result, or null if the contract declares none. */
   readonly result: Validator<R> | null;
   /** The fields that a cluster stores only as ciphertext, if there are any. */
@@ -320,6 +322,7 @@ class LazyHash {
   readonly #schema: TSchema;
   readonly #terms: ContractTerms;
   #digest: string | null = null;
+  #resultDigest: string | null = null;
 
   constructor(type: string, schema: TSchema, terms: ContractTerms) {
     this.#type = type;
@@ -332,6 +335,15 @@ class LazyHash {
     const { minor, ...terms } = this.#terms; // Minor 0 is left out, so that a contract that never changed keeps its hash.
     const type = minor === 0 ? this.#type : `${this.#type}.${minor}`;
     return (this.#digest = sha256Hex(canonicalJson({ type, schema: normalizeSchema(this.#schema), terms })));
+  }
+
+  get resultHash(): string | undefined {
+    const { result } = this as Partial<Pick<Contract, 'result'>>;
+    if (result == null) return undefined;
+    return (this.#resultDigest ??= sha256Hex(canonicalJson({ type: this.#type, result: normalizeSchema(result.schema) })).slice(
+      0,
+      16,
+    ));
   }
 }
 

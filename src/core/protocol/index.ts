@@ -34,7 +34,7 @@ export {
 } from './contract.ts';
 export type { StandardSchema } from './standard-schema.ts';
 export { BLOB_FIELD, referencedBlob, carryingBlobs } from './stored-payload.ts';
-export { isViolation, type Validator } from './validator.ts';
+export { isViolation, jsonSchemaValidator, type Validator } from './validator.ts';
 export {
   encodeLedgerHeader,
   LEDGER_BODY_BYTES_MAX,

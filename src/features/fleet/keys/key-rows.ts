@@ -9,6 +9,8 @@ export interface NameRow {
   readonly isTemporary?: true;
   /** When an earlier key of the name was last revoked. A token from before then admits no new key. */
   readonly notBefore?: number;
+  /** When the token that first registered the name was created. The name counts towards that token's limit. */
+  readonly issuedAt?: number;
   /** Why the member is quarantined on every node. */
   readonly quarantine?: string;
 }

@@ -9,13 +9,24 @@ import type { EndedKey, KeyRow, NameRow } from './key-rows.ts';
 import type { VerifiedKey } from './verify.ts';
 
 const NAMES_PER_ENTRY = 100;
+/** The most names that one token may register, and the most rotated keys that are remembered. */
+const ROWS_MAX = 250_000;
 
 export type KeyRefusal = 'key-mismatch' | 'key-revoked';
 
 export class KeyState {
   readonly names: Map<string, NameRow> = new Map();
   readonly ended: Map<string, EndedKey> = new Map();
+  /** The rotated keys among `ended`, in the order in which they were applied. */
+  readonly rotated: Set<string> = new Set();
+  readonly rowsMax: number;
   readonly #namesByKey = new Map<string, Set<string>>();
+  /** By `NameRow.issuedAt`. */
+  readonly #nameCounts = new Map<number, number>();
+
+  constructor(rowsMax: number = ROWS_MAX) {
+    this.rowsMax = rowsMax;
+  }
 
   /** Applies a row, and returns the row that undoes it. */
   apply([id, value]: KeyRow): KeyRow {
@@ -24,12 +35,16 @@ export class KeyState {
       const before = this.ended.get(subject) ?? null;
       if (value === null) this.ended.delete(subject);
       else this.ended.set(subject, value as EndedKey);
+      if (this.ended.get(subject)?.ended === 'rotated') this.rotated.add(subject);
+      else this.rotated.delete(subject);
       return [id, before];
     }
     if (!id.startsWith('name/')) return [id, null];
     const [before, row] = [this.names.get(subject), value as NameRow | null];
     const former = before && this.#namesByKey.get(before.key);
     if (former?.delete(subject) === true && former.size === 0) this.#namesByKey.delete(before!.key);
+    this.#countName(before?.issuedAt, -1);
+    this.#countName(row?.issuedAt, 1);
     if (row === null) this.names.delete(subject);
     else {
       this.names.set(subject, row);
@@ -71,6 +86,23 @@ export class KeyState {
   unrotated({ earlier }: VerifiedKey): string[] {
     return earlier.filter((one) => this.#namesByKey.has(one) && !this.ended.has(one));
   }
+
+  /** @throws SkeinError with the code `overloaded` if the token that was created at `issuedAt` may not add these names. */
+  requireRoom(names: readonly string[], issuedAt: number): void {
+    const [count, added] = [this.#nameCounts.get(issuedAt) ?? 0, names.filter((name) => !this.names.has(name)).length];
+    if (issuedAt === Infinity || count + added <= this.rowsMax) return;
+    throw new SkeinError(
+      'overloaded',
+      `a token may register keys for ${this.rowsMax} names, and this one has registered ${count}: reuse those names, or create another token`,
+    );
+  }
+
+  #countName(issuedAt: number | undefined, change: number): void {
+    if (issuedAt === undefined) return;
+    const count = (this.#nameCounts.get(issuedAt) ?? 0) + change;
+    if (count === 0) this.#nameCounts.delete(issuedAt);
+    else this.#nameCounts.set(issuedAt, count);
+  }
 }
 
 /** One transaction on a `KeyState`. Its changes are visible there until `undo`. */
@@ -98,10 +130,19 @@ export class KeyChange {
       this.put(`key/${previous}`, { ended: 'rotated', at: this.#now, next: key });
       this.#log('rotated', key, names, { previous });
     }
+    // Refusing a rotation would lock out a member that has already stored its new key. A rotated key has no names to protect.
+    for (const oldest of this.state.rotated) {
+      if (this.state.rotated.size <= this.state.rowsMax) break;
+      this.put(`key/${oldest}`, null);
+    }
     return refusal;
   }
 
-  /** Registers the key for the names that admit it. Returns the others. `replaceable` maps names to their temporary keys. */
+  /**
+   * Registers the key for the names that admit it. Returns the others. `replaceable` maps names to their temporary keys.
+   *
+   * @throws SkeinError with the code `overloaded`, before anything is changed.
+   */
   register(
     verified: VerifiedKey,
     names: readonly string[],
@@ -109,6 +150,7 @@ export class KeyChange {
     replaceable: ReadonlyMap<string, string>,
   ): Map<string, KeyRefusal> {
     const { key, isTemporary } = verified;
+    this.state.requireRoom(names, issuedAt);
     const [refused, added, keyRefusal] = [new Map<string, KeyRefusal>(), [] as string[], this.rotate(verified)];
     for (const name of names) {
       const refusal = keyRefusal ?? this.state.refuseName(name, key, issuedAt, replaceable.get(name));
@@ -116,9 +158,11 @@ export class KeyChange {
       if (refusal !== null) refused.set(name, refusal);
       else if (before?.key !== key) {
         const notBefore = before && (this.state.revokedAt(before.key) ?? before.notBefore);
+        const firstIssuedAt = before === undefined ? issuedAt : (before.issuedAt ?? Infinity);
         this.put(`name/${name}`, {
           key,
           since: this.#now,
+          ...(firstIssuedAt !== Infinity && { issuedAt: firstIssuedAt }),
           ...(isTemporary && { isTemporary }),
           ...(notBefore !== undefined && { notBefore }),
           ...(before?.quarantine !== undefined && { quarantine: before.quarantine }),

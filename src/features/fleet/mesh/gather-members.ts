@@ -20,13 +20,20 @@ import type { MeshHealth } from '../../mesh/core/index.ts';
 export async function joinedTargets(
   joined: Answerers,
   accounts: MeshAccounts,
-  { id, type, data, admission }: GatherRequest,
+  { id, type, data, admission, resultHash }: GatherRequest,
   contract: Contract | undefined,
   ended: AbortSignal,
 ): Promise<GatherTarget[]> {
   const members = (await joined.list(type, {})).filter(
     ({ state, breaker, role }) =>
       state === 'up' && (admission === undefined || breaker === 'closed' || (breaker === 'half-open' && role === 'lead')),
+  );
+  // A caller may have another version of the contract. If the fleet has no schema, the caller's counts against a member only if
+  // the member has declared the same one.
+  const isJudged = await Promise.all(
+    members.map(
+      async (member) => contract?.result != null || (resultHash !== undefined && (await joined.declares(member, resultHash))),
+    ),
   );
   const calls: AnsweredCall[] | undefined = admission && [];
   if (calls !== undefined) ended.addEventListener('abort', () => calls.length > 0 && joined.record(calls));
@@ -37,13 +44,12 @@ export async function joinedTargets(
     accounts.track(joined.judge(type, isValid));
     accounts.attest({ id, type, kind: 'answer', replies, statements: [...statements] });
   });
-  return members.map((member) => ({
+  return members.map((member, index) => ({
     name: member.name,
     node: member.node,
     labels: member.labels,
     idempotent: member.idempotent,
-    // A caller may have another version of the contract, so its opinion counts only if the fleet has no schema.
-    onInvalid: () => void (contract?.result == null && isValid.set(member.name, false)),
+    onInvalid: () => void (contract?.result == null && isValid.has(member.name) && isValid.set(member.name, false)),
     async call(signal) {
       const reason = (refusal ??= accounts.watch(id, ended))();
       if (reason !== null) throw new Error(reason);
@@ -51,7 +57,7 @@ export async function joinedTargets(
         const value = await joined.call(member, type, data as Json, { id, signal, calls, statements });
         try {
           const answer = acceptAnswer(value, member.name, contract);
-          if (!isValid.has(member.name)) isValid.set(member.name, true);
+          if (isJudged[index] === true && !isValid.has(member.name)) isValid.set(member.name, true);
           replies.push([member.name, answer as Json]);
           return answer;
         } catch (error) {

@@ -1,7 +1,7 @@
 /** Builds the public `mesh.gather` method (scatter-gather) on top of any source of members. */
 import { randomUUID } from 'node:crypto';
-import { checkArgument } from '../../../core/kernel/index.ts';
-import { aContract, type Contract } from '../../../core/protocol/index.ts';
+import { checkArgument, errorMessage, InvalidDataError } from '../../../core/kernel/index.ts';
+import { aContract, type Contract, isViolation, jsonSchemaValidator, type Validator } from '../../../core/protocol/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { startGather } from '../../mesh/gather/engine.ts';
 import type { Gather, GatherOptions, GatherRequest, GatherSource } from '../../../platform/gather-types.ts';
@@ -37,13 +37,29 @@ export function gatherFrom(source: GatherSource, recorded: () => Promise<void>, 
     const request = (): GatherRequest => {
       if (typeof given !== 'string') checkArgument('gather', 'contract', given, aContract);
       const type = contract?.type ?? (given as string);
-      return { id: randomUUID(), type, data: acceptPayload(payload, type, contract), trace: activeTrace(), ...fields };
+      const [data, resultHash] = [acceptPayload(payload, type, contract), contract?.resultHash];
+      return { id: randomUUID(), type, data, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }), ...fields };
     };
-    const accept = (answer: unknown, member: string): never => acceptAnswer(answer, member, contract) as never;
+    const accept = acceptorFor(contract) as (answer: unknown, member: string) => never;
     return startGather<never>({ request, source, accept, closed, recorded }, options);
   };
 }
 
 export function acceptAnswer(answer: unknown, member: string, contract: Contract | undefined): unknown {
   return acceptPayload(answer ?? null, `the answer of ${member}`, contract?.result);
+}
+
+/** Validates answers with a caller's contract. Only an answer that fails the contract's JSON Schema is a violation. */
+export function acceptorFor(contract: Contract | undefined): (answer: unknown, member: string) => unknown {
+  let unrefined: Validator | undefined;
+  return (answer, member) => {
+    try {
+      return acceptAnswer(answer, member, contract);
+    } catch (error) {
+      if (!isViolation(error) || contract?.result == null) throw error;
+      // A refinement is not part of `resultHash`, so it may be the caller's alone.
+      unrefined ??= jsonSchemaValidator(contract.type, contract.result.schema);
+      throw unrefined.check(answer ?? null) ? new InvalidDataError(errorMessage(error)) : error;
+    }
+  };
 }

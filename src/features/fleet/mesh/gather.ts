@@ -17,7 +17,7 @@ import type { Answerers } from './answerers.ts';
 import type { AgentCalls, DurableGather } from './gather-agents.ts';
 import type { ChoiceSource } from './gather-choice.ts';
 import { Cleanups, remoteTargets } from './gather-client.ts';
-import { acceptAnswer, type ChoosingGather, gatherFrom } from './gather-method.ts';
+import { acceptAnswer, acceptorFor, type ChoosingGather, gatherFrom } from './gather-method.ts';
 import type { GatherSession } from './gather-session.ts';
 import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';
 import type { MeshAccounts } from './accounts.ts';
@@ -86,11 +86,13 @@ export class FleetGathers {
     const closed = this.#closed.signal;
     const isInterrupted = (): boolean => closed.aborted || (signal.aborted && !(signal.reason instanceof CancelledError));
     const agreeOn = (answer: unknown): unknown => (field === '.' ? answer : getField(answer, field!));
+    const contract = gatheredContracts.get(`${operation.agent} ${type}`);
+    const resultHash = contract?.resultHash;
     return startGather(
       {
-        request: () => ({ id, type, data, trace: activeTrace() }),
+        request: () => ({ id, type, data, trace: activeTrace(), ...(resultHash !== undefined && { resultHash }) }),
         source: (request, ended) => this.#targets(request, false, ended, { ...operation, isInterrupted }),
-        accept: (answer, member) => acceptAnswer(answer, member, gatheredContracts.get(`${operation.agent} ${type}`)),
+        accept: acceptorFor(contract),
         closed,
         recorded: this.#recorded,
       },

@@ -177,6 +177,7 @@ export class JoinedProcess {
       ...offerLabels(
         this.#id,
         offers.map(({ type }) => type),
+        offers.flatMap(({ resultHash }) => resultHash ?? []),
         idempotent,
       ),
     };

@@ -62,10 +62,10 @@ export class LineHost {
     this.#watch = new VetoWatch(sector.guard, sector.clock, (run, names, reason) => this.#veto(run, names, reason));
   }
 
-  join({ members, actions = [], offers = [], labels, idempotent = false }: JoinLine): void {
+  join({ members, actions = [], offers = [], results = [], labels, idempotent = false }: JoinLine): void {
     // A remote member may be on another node after a reconnect, so the node's labels do not describe it.
     const inherited = this.#remote === null ? this.#sector.labels : {};
-    const spec = { actions, labels: { ...inherited, ...labels, ...offerLabels(this.#id, offers, idempotent) } };
+    const spec = { actions, labels: { ...inherited, ...labels, ...offerLabels(this.#id, offers, results, idempotent) } };
     const reserved = new Set(reservedAmong(members, this.#sector.agents));
     const rejectedNames: string[] = [];
     for (const name of members)

@@ -12,9 +12,13 @@ type Labels = Readonly<Record<string, string>>;
 export const AGENT_LABEL = '$agent';
 /** The label that identifies the connection of a member that answers gathers. */
 export const HOST_LABEL = '$host';
+/** The label that lists the `resultHash` of each offered contract that has one. */
+export const RESULTS_LABEL = '$results';
 
-export function offerLabels(host: string, offers: readonly string[], idempotent: boolean): Labels {
-  return offers.length === 0 ? {} : { [HOST_LABEL]: host, $offers: offers.join(' '), $idempotent: String(idempotent) };
+export function offerLabels(host: string, offers: readonly string[], results: readonly string[], idempotent: boolean): Labels {
+  if (offers.length === 0) return {};
+  const declared = results.length === 0 ? {} : { [RESULTS_LABEL]: results.join(' ') };
+  return { [HOST_LABEL]: host, $offers: offers.join(' '), ...declared, $idempotent: String(idempotent) };
 }
 
 export function publicMember(info: MemberInfo, isCluster: boolean): MeshMember {

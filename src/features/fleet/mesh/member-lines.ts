@@ -27,6 +27,8 @@ export interface JoinLine {
   readonly members: Names;
   readonly actions?: Names;
   readonly offers?: Names;
+  /** The `resultHash` of each offered contract that has one. */
+  readonly results?: Names;
   readonly labels?: Readonly<Record<string, string>>;
   readonly idempotent?: boolean;
 }
@@ -146,6 +148,7 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
     members: is.required(someMemberNames),
     actions: is.listOf(aContractType),
     offers: is.listOf(aContractType),
+    results: is.listOf(is.matching(/^[0-9a-f]{16}$/, '16 lower-case hexadecimal digits')),
     labels: anyLabels,
     idempotent: is.boolean,
   },

@@ -34,7 +34,7 @@ import { Driver } from './driver.ts';
 import { type MemberTask, MemberGuard, type Veto } from './guard.ts';
 import type { MeshLink } from './link.ts';
 import { MemberConnection } from './member-connection.ts';
-import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember } from './member-info.ts';
+import { AGENT_LABEL, byName, handlingMember, HOST_LABEL, publicMember, RESULTS_LABEL } from './member-info.ts';
 import { countResult } from './metrics.ts';
 import { hasOperationLog, type OperationLog, openOperationLog } from './operation-log.ts';
 import { type CheckMemberToken, RemoteMembers } from './remote-members.ts';
@@ -81,6 +81,7 @@ export class MeshNode implements Sector {
   readonly #surveys = new Map<number, PromiseWithResolvers<protocol.SurveyAnswer>>();
   /** Maps each member that `answerers.list` has returned to the connection through which it is called. */
   readonly #connectionByMember = new WeakMap<MeshMember, MemberConnection | undefined>();
+  readonly #resultsByMember = new WeakMap<MeshMember, string | undefined>();
   #veto: { readonly id: string; readonly of: Veto } | null = null;
   #log: Promise<OperationLog> | null = null;
   #lastId = 0;
@@ -280,10 +281,12 @@ export class MeshNode implements Sector {
           if (info.labels[HOST_LABEL] === undefined) return [];
           const member = publicMember(info, this.#options.link !== undefined);
           this.#connectionByMember.set(member, connections.get(info.labels[HOST_LABEL]));
+          this.#resultsByMember.set(member, info.labels[RESULTS_LABEL]);
           return member.offers.includes(type) ? [member] : [];
         })
         .toSorted(byName);
     },
+    declares: async (member, resultHash) => this.#resultsByMember.get(member)?.split(' ').includes(resultHash) === true,
     call: async (member, type, payload, options) => {
       const connection = this.#connectionByMember.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');

@@ -134,6 +134,7 @@ export class Session {
       members,
       actions: actions.map(contractType),
       offers: offers.map(contractType),
+      results: offers.flatMap((one) => (one as { readonly resultHash?: string }).resultHash ?? []),
       labels,
       idempotent,
     });

@@ -9,6 +9,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { findContradictions, memberSignatures } from '../../../../src/features/fleet/inspect/proof-statements.ts';
+import { KeyChange, KeyState } from '../../../../src/features/fleet/keys/key-state.ts';
 import { openKeyStorage } from '../../../../src/features/fleet/keys/key-storage.ts';
 import { KeyRegistry } from '../../../../src/features/fleet/keys/registry.ts';
 import { SigningKey } from '../../../../src/features/fleet/keys/signing-key.ts';
@@ -425,4 +426,51 @@ test('a worker signs its results, also across a rotation that overtakes one of t
   expect((await checkSender(await prove(app, id), 'quote', '--answer', JSON.stringify(first))).sent).toMatchObject([
     { memberSignatures: [{ key: first }] },
   ]);
+});
+
+test("a caller's schema counts only against the members that declared the same one", async () => {
+  const api = await startApi({ fleets: [fleet({ name: 'edge', agents: [idle] })] });
+  onTestFinished(() => api.close());
+  const [app] = api.fleets;
+  const { token } = await app.createMemberToken({ members: ['*'], ...LONG_LEASE });
+  const withResult = (result) => defineContract('vote', Type.Object({}), { result });
+  const [current, outdated] = [withResult(z.string()), withResult(z.number())];
+  const refined = withResult(z.string().refine((one) => one === 'no'));
+  const answer = (_, { member }) => (member === 'broken' ? 7 : 'yes');
+  await remote({ url: api.origin, token, members: ['honest', 'broken'], offers: [current], answer });
+  await remote({ url: api.origin, token, members: ['untyped'], offers: [current.type], answer });
+  await joined(app, { members: ['local'], offers: [current], answer });
+  const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
+  const gather = (contract, members) => app.mesh.gather(contract, {}, { members });
+
+  for (const contract of [outdated, refined])
+    for (let round = 0; round < 3; round++)
+      for (const member of ['honest', 'untyped', 'local']) expect((await gather(contract, [member])).failures).toHaveLength(1);
+  expect(await quarantined()).toEqual([]);
+  // An answer that only the outdated schema accepts does not end the series.
+  for (const contract of [current, outdated, current, current]) await gather(contract, ['broken']);
+  expect(await quarantined()).toEqual(['broken']);
+});
+
+test('the registry limits the names of each token, and forgets the oldest rotated keys', () => {
+  const state = new KeyState(2);
+  const change = new KeyChange(state, 5);
+  const keyOf = (key, ...earlier) => ({ key, earlier, isTemporary: true });
+  const register = (key, names, issuedAt, replaceable = []) => change.register(keyOf(key), names, issuedAt, new Map(replaceable));
+  register('a', ['one', 'two'], 1);
+  expect(() => register('b', ['three'], 1)).toThrow(/keys for 2 names, and this one has registered 2: .* create another token/);
+  expect(state.names.has('three')).toBe(false);
+  register('b', ['one'], 2, [['one', 'a']]);
+  expect(() => register('c', ['three'], 1)).toThrow(expect.objectContaining({ code: 'overloaded' }));
+  register('c', ['three', 'four'], 2);
+  register('local', ['five', 'six', 'seven'], Infinity);
+
+  change.revoke(['b']);
+  for (const [key, earlier] of ['dc', 'ed', 'fe']) expect(change.rotate(keyOf(key, earlier))).toBeNull();
+  expect([[...state.ended.keys()], state.namesOf('f')]).toEqual([
+    ['b', 'd', 'e'],
+    ['three', 'four'],
+  ]);
+  change.undo();
+  expect(register('a', ['eight', 'nine'], 1).size).toBe(0);
 });
