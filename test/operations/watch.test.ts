@@ -50,6 +50,26 @@ test('tasks of two repositories become branches, follow their files and take rep
   expect((await shop.run('git status --short')).stdout).toBe(' M tasks.md\n');
 });
 
+test('a dependent ticket gets the decisions of a finished ticket whose change is in the base', async ({ annotate }) => {
+  await annotate('three rounds of real runs');
+  const list = (mark: string) =>
+    `- [${mark}] Change file-a (id: a)\n- [${mark}] Change file-c (id: c)\n- [ ] Change file-b (id: b, needs: a, c)\n`;
+  const script = `name=$(echo "$1" | grep -o 'Change file-[a-z]' | head -1 | cut -c8-); printf %s "$1" > "$name.txt"
+echo '<decisions>[{"decision": "Keep '$name'"}]</decisions>'`;
+  const settings = `${SETTINGS}watch: { tickets: tasks.md, seconds: 0.2 }`;
+  const shop = scratchProject({ git: true, files: { 'agent.sh': script, 'tasks.md': list(' '), 'skein.yaml': settings } });
+  shop.write({ '../log': '' });
+  const running = shop.start('exec skein watch --agent script > ../log');
+  const events = () => jsonLines(shop.read('../log').replace(/[^\n]*$/, ''));
+  const latest = () => ['a', 'c', 'b'].map((id) => events().findLast(({ ticket }) => ticket === id)?.state);
+  await expect.poll(latest, SLOWLY).toEqual(['in-review', 'in-review', 'blocked']);
+  expect((await shop.run('git merge --ff-only skein/ticket-a')).code).toBe(0);
+  shop.write({ 'tasks.md': list('x') });
+  await expect.poll(latest, SLOWLY).toEqual(['stopped', 'stopped', 'in-review']);
+  expect((await show(shop, 'skein/ticket-b:file-b.txt')).match(/decided .*/g)).toEqual(['decided "Keep file-a"']);
+  expect((await running.stop()).code).toBe(0);
+});
+
 test('a bad ticket is reported and holds up only its dependants, until it is corrected', async ({ annotate }) => {
   await annotate('three rounds of real runs');
   const table = (status: string) => `Chave,Resumo,Status,Needs,Cor

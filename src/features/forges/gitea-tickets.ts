@@ -36,6 +36,9 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
     const comments = issue.comments === 0 ? [] : await api.othersComments(issue.number);
     const edits = await api.edits(issue.number);
     const writers = [issue, ...events.filter(({ type }) => type === 'change_title')].map(authorAccount);
+    const closedBlockers = dependencies
+      .filter(({ state, repository }) => state === 'closed' && repository?.id === issue.repository?.id)
+      .map(({ number }) => String(number));
     return {
       id: String(issue.number),
       title: issue.title,
@@ -50,6 +53,7 @@ export function giteaTickets(api: GiteaApi, label: string): Tracker {
         .map(({ repository, number }) =>
           repository?.id === issue.repository?.id ? String(number) : `${repository?.full_name ?? 'hidden'}#${number}`,
         ),
+      ...(closedBlockers.length > 0 && { closedBlockers }),
       comments: comments.map((each) => toComment(each, edits)),
       reference: `Closes #${issue.number}`,
     };

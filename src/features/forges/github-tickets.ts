@@ -17,7 +17,7 @@ import {
 import { download } from './github-uploads.ts';
 import { type List, type Page, select } from './graphql.ts';
 import { commentKey, isMarked, markComment, unmarkComment } from './markers.ts';
-import type { Tracker } from './types.ts';
+import type { Ticket, Tracker } from './types.ts';
 
 const LABELS: List = ['labels', 'first: 100', 'name'];
 const BLOCKERS: List = ['blockedBy', 'first: 100', 'number state repository { nameWithOwner }'];
@@ -73,14 +73,19 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
     return issueFields.some(({ name }) => name === 'blockedBy') ? selection : '';
   }
 
-  async function readBlockers(issue: Issue): Promise<string[]> {
-    const blockers = (await api.all(issue.id, 'Issue', BLOCKERS, issue.blockedBy ?? null))
+  async function readBlockers(issue: Issue): Promise<Pick<Ticket, 'blockers' | 'closedBlockers'>> {
+    const all = await api.all(issue.id, 'Issue', BLOCKERS, issue.blockedBy ?? null);
+    const closedBlockers = all
+      .filter(({ state, repository }) => state !== 'OPEN' && repository.nameWithOwner === issue.repository.nameWithOwner)
+      .map(({ number }) => String(number));
+    const blockers = all
       .filter(({ state }) => state === 'OPEN')
       .map(({ number, repository: { nameWithOwner } }) =>
         nameWithOwner === issue.repository.nameWithOwner ? String(number) : `${nameWithOwner}#${number}`,
       );
     // A token that is limited to this repository cannot read a blocker in another one.
-    return blockers.length < (issue.issueDependenciesSummary?.blockedBy ?? 0) ? [...blockers, UNREADABLE_BLOCKER] : blockers;
+    if (blockers.length < (issue.issueDependenciesSummary?.blockedBy ?? 0)) blockers.push(UNREADABLE_BLOCKER);
+    return { blockers, ...(closedBlockers.length > 0 && { closedBlockers }) };
   }
 
   return {
@@ -114,7 +119,7 @@ export function githubTickets(api: GitHubApi, label: string): Tracker {
         isActive: issue.state === 'OPEN' && (await api.all(issue.id, 'Issue', LABELS, issue.labels)).some(isLabel),
         labelledBy: actorAccount(events[labelling]?.actor ?? null),
         ...(reopening === undefined ? {} : { reopenedBy: actorAccount(reopening.actor) }),
-        blockers: await readBlockers(issue),
+        ...(await readBlockers(issue)),
         comments: comments.map((each) => toComment(each, authors(each))),
         reference: `Closes #${id}`,
       };

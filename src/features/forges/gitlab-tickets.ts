@@ -51,6 +51,12 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
     const labelled = labelEvent?.action === 'add' ? labelEvent : undefined;
     const reopened = lastEvent(stateEvents, ({ state }) => state === 'reopened');
     const isLabelNewer = Date.parse(labelled?.created_at ?? '') > Date.parse(reopened?.created_at ?? '');
+    const closedBlockers = links
+      .filter(
+        ({ link_type, state, project_id }) =>
+          link_type === 'is_blocked_by' && state === 'closed' && project_id === issue.project_id,
+      )
+      .map((blocker) => String(blocker.iid));
     return {
       id: String(iid),
       title: issue.title,
@@ -63,6 +69,7 @@ export function gitlabTickets(api: GitLabApi, label: string): Tracker {
       blockers: links
         .filter(({ link_type, state }) => link_type === 'is_blocked_by' && state !== 'closed')
         .map((blocker) => (blocker.project_id === issue.project_id ? String(blocker.iid) : blocker.references.full)),
+      ...(closedBlockers.length > 0 && { closedBlockers }),
       comments: notes.filter(isOthersComment).map(toComment),
       reference: `Closes #${iid}`,
     };

@@ -163,11 +163,14 @@ export function linearTickets(
     );
   }
 
-  async function readBlockers(issue: Issue, cost?: Cost): Promise<string[]> {
+  async function readBlockers(issue: Issue, cost?: Cost): Promise<Pick<Ticket, 'blockers' | 'closedBlockers'>> {
     const relations = await readAllPages(issue, RELATIONS, issue.inverseRelations, cost);
-    return relations
-      .flatMap(({ type, issue: other }) => (type === 'blocks' && isOpen(other) ? [other.identifier] : []))
-      .toSorted();
+    const select = (areOpen: boolean): string[] =>
+      relations
+        .flatMap(({ type, issue: other }) => (type === 'blocks' && isOpen(other) === areOpen ? [other.identifier] : []))
+        .toSorted();
+    const closedBlockers = select(false);
+    return { blockers: select(true), ...(closedBlockers.length > 0 && { closedBlockers }) };
   }
 
   return {
@@ -192,9 +195,9 @@ export function linearTickets(
         return collectNodes(async (after) => (await query<{ issues: Page<Issue> }>(text, { filter, after }, cost)).issues);
       };
       const issues = await listIssues(POLLED_ISSUES, active);
-      const blockers = new Map<string, string[]>();
+      const blockers = new Map<string, readonly string[]>();
       for (const issue of await listIssues(BLOCKED_ISSUES, { ...active, hasBlockedByRelations: { eq: true } }))
-        blockers.set(issue.identifier, await readBlockers(issue, cost));
+        blockers.set(issue.identifier, (await readBlockers(issue, cost)).blockers);
       connection.recordPoll('issues', Math.max(cost.requests, cost.complexity));
       return new Map(
         issues.map((issue) => [issue.identifier, digest([withoutOwnComments(issue), blockers.get(issue.identifier) ?? []])]),
@@ -223,7 +226,7 @@ export function linearTickets(
         isActive:
           isOpen(issue) && issue.archivedAt === null && labels.length > 0 && issue.team.key.toLowerCase() === team.toLowerCase(),
         ...(labels.length === 0 ? { labelledBy: '' } : activators(labels, history)),
-        blockers: await readBlockers(issue),
+        ...(await readBlockers(issue)),
         comments: comments.map((each) => ({
           id: each.id,
           text: each.body,

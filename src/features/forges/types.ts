@@ -54,6 +54,8 @@ export interface Ticket extends Authored {
   readonly reopenedBy?: string;
   /** The open tickets that block it. */
   readonly blockers: readonly string[];
+  /** The closed tickets of the same tracker that blocked it. Absent if there are none. */
+  readonly closedBlockers?: readonly string[];
   /** Oldest first. */
   readonly comments: readonly Comment[];
   /** The line by which a pull request refers to it, such as `Closes #12`. */

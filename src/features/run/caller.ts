@@ -18,6 +18,8 @@ export interface RunCaller {
   readonly cluster?: string;
   /** In a cluster: a lower bound on the cost that the fleet has charged for this run, in micro-USD. */
   readonly counted?: number;
+  /** Whether the decisions of its landed tasks outlast the run, because other tasks may depend on them. */
+  readonly keepsDecisions?: true;
   /** The remote branch that the run's work was pushed to. */
   readonly branch?: string;
   readonly calls?: readonly { readonly message: string; readonly at: number }[];

@@ -133,4 +133,13 @@ export { type ListedTasks, listTasks, type ReadingOptions } from './tasks/list-t
 export { readTasks } from './tasks/read-tasks.ts';
 export { withoutPosition } from './tasks/core/identity.ts';
 export { tokenFiles } from './workspace/io/environment/credentials.ts';
+export { earlierField } from './core/results.ts';
+export {
+  findInBase,
+  inheritedResults,
+  keepDecisions,
+  type LandedDecisions,
+  landedDecisions,
+  readLandedDecisions,
+} from './history/earlier-work/decisions.ts';
 export { storeVersion } from './history/reputation/archive.ts';

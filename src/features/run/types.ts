@@ -228,7 +228,11 @@ export interface RunRequest {
    * Additional tasks as objects. Parentheses in a title or text are not parsed as attributes. Each task may depend on the tasks
    * before it.
    */
-  readonly tasks?: readonly (NewTask & { readonly attributes?: TaskAttributes })[];
+  readonly tasks?: readonly (NewTask & {
+    readonly attributes?: TaskAttributes;
+    /** @internal The decision records that it receives from earlier runs. */
+    readonly inherited?: work.Inherited | undefined;
+  })[];
   /**
    * True runs every task, like `--rerun`. Default: a task of `tasksFile`, or one in `tasks` that has an `id`, is skipped if it is
    * already on the base branch or in a pull request. `spec.skipped` of the result lists those.

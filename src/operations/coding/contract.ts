@@ -57,6 +57,8 @@ export interface CodingRequest {
   readonly pullRequest?: number;
   /** @internal For the supervisor: the task was forgotten on purpose, so earlier work on its branch is not its result. */
   readonly startsOver?: true;
+  /** @internal For the supervisor: the keys of the finished tasks that this one depends on. It gets their decision records. */
+  readonly needs?: readonly string[];
   /** @internal Identifies the call for the agent's `onProgress`. */
   readonly progressKey?: readonly string[];
   /**
@@ -155,6 +157,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       base: Type.Optional(Type.String({ minLength: 1 })),
       maxCostUsd: Type.Optional(Type.Number({ minimum: 0 })),
       attachments: Type.Optional(Type.Array(File)),
+      needs: Texts,
       progressKey: Texts,
       isSupervised: Flag,
       pullRequest: Type.Optional(Type.Number()),

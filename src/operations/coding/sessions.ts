@@ -7,6 +7,7 @@ import { NonRetryableError } from '../../features/flow/index.ts';
 import { type LiveRun, type MergeOptions, type RunView, usageLimitWait } from '../../features/run/index.ts';
 import { attachmentsDirectory } from './attachments.ts';
 import { withBase } from './branch-history.ts';
+import { findInherited } from './decisions.ts';
 import { isUnchecked, PUSHED_MERGE, UPDATE_MERGE } from './push.ts';
 import type { CurrentRun, Note, TaskCall } from './task-call.ts';
 import { runTaskId, type TaskState, taskText, withNewRun } from './task-state.ts';
@@ -157,14 +158,17 @@ async function startRun(
   const text = taskText(instructions, state);
   // People's commits may have broken a check. That must not keep the agent from repairing it; `update` judges the result.
   const allowed = state.startsUnchecked === true ? { allow: [...(attributes.allow ?? []), 'unusable-check'] } : {};
-  const tasks = [{ ...(runTaskId(task) === null ? {} : { id: task }), title, text, attributes: { ...attributes, ...allowed } }];
+  const inherited = await findInherited(call, state, from ?? base.commit);
+  const id = runTaskId(task) === null ? {} : { id: task };
+  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
   const prepared = orFail(await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, rerun: true }));
   await call.save(state, notes);
   call.signal.throwIfAborted();
+  const kept = call.workplace.supervisor === undefined ? {} : { keepsDecisions: true as const };
   const live = orRetry(
     await call.runs.start(prepared, {
-      caller: { agent: call.workplace.name, task, conversation, id: runId!, ...call.cluster },
+      caller: { agent: call.workplace.name, task, conversation, id: runId!, ...call.cluster, ...kept },
     }),
   );
   // A run that exists only for a merge stops after the baseline checks. The next session performs the merge.

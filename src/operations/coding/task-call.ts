@@ -14,6 +14,7 @@ import type { RunView } from '../../features/run/index.ts';
 import type { Outcome } from '../../platform/index.ts';
 import { type Runs, usingMemory } from '../repo/index.ts';
 import type { CodingRequest } from './contract.ts';
+import { collectDecided } from './decisions.ts';
 import { fleetMemory } from './memory.ts';
 import type { ProgressReporter } from './progress.ts';
 import type { Tip } from './remote.ts';
@@ -139,13 +140,14 @@ export class TaskCall {
    * the same values.
    */
   callRecord(): NonNullable<TaskState['call']> {
-    const { task, title, text, attributes, branch, base, maxCostUsd } = { ...this.state.call?.terms, ...this.request };
+    const { task, title, text, attributes, needs, branch, base, maxCostUsd } = { ...this.state.call?.terms, ...this.request };
     const { correlation, user = this.state.call?.user } = this.ctx.message;
     const terms = {
       task,
       ...(title && { title }),
       ...(text && { text }),
       ...(attributes && { attributes }),
+      ...(needs && { needs }),
       ...(branch && { branch }),
       ...(base && { base }),
       ...(maxCostUsd === undefined ? {} : { maxCostUsd }),
@@ -172,6 +174,7 @@ export class TaskCall {
       ...withCost(this.state, runId!, cost, view),
       running: costSoFar(view),
       recent: collectRemarks(view),
+      recentDecided: collectDecided(view),
       noted: [...noted, ...fresh.map(([key]) => key)],
     };
     await this.save(

@@ -6,11 +6,21 @@
  * A cost is "counted" once it has been charged to the fleet's budget. The state is committed together with each charge, so a cost
  * is counted once however often a step repeats. Costs are in millionths of a USD.
  */
+import type { work } from '../../core/contracts/index.ts';
 import type { Spend } from '../../features/flow/index.ts';
-import { type RunView, spentBy } from '../../features/run/index.ts';
+import { type LandedDecisions, type RunView, spentBy } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
+
+const DECIDED_MAX = 4;
+
+/** The newest decision records of a task's runs: of work that has landed, and of later attempts that have not. */
+export interface Decided {
+  readonly landed: readonly LandedDecisions[];
+  readonly landedOmitted: number;
+  readonly earlier: NonNullable<work.Inherited['earlier']>;
+}
 
 /** One message of the task's conversation, from the agent or a person. */
 export interface Remark {
@@ -34,6 +44,9 @@ export interface TaskState {
   /** The conversation before the current run. `recent` is the conversation within the current run. */
   readonly earlier: readonly Remark[];
   readonly recent: readonly Remark[];
+  /** What agents decided before the current run. `recentDecided` is what they decided within it. */
+  readonly earlierDecided?: Decided | undefined;
+  readonly recentDecided?: Decided | undefined;
   /** The keys of the current run's attempts that are already recorded in the fleet's ledger. */
   readonly noted: readonly string[];
   /** The ids of the most recent merges that were requested of the current run, so that none is requested twice. */
@@ -80,7 +93,7 @@ export interface TaskState {
    * fields (`terms`) and for the same end user.
    */
   readonly call?: {
-    readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'branch' | 'base' | 'maxCostUsd'>;
+    readonly terms: Pick<CodingRequest, 'task' | 'title' | 'text' | 'attributes' | 'needs' | 'branch' | 'base' | 'maxCostUsd'>;
     readonly user?: string;
     readonly correlation: string;
     readonly at: number;
@@ -145,6 +158,7 @@ export function collectRemarks({ tasks }: RunView): Remark[] {
 export function withNewRun(state: TaskState, runId: string | null): TaskState {
   const { counted, earlier, recent, conversation, pushed, hasPushes, call, seen, bases, notes, rewrittenIn, verdict } =
     state.runId === null ? state : withCost(state, state.runId, state.running);
+  const earlierDecided = state.recentDecided ? joinDecided(state.earlierDecided, state.recentDecided) : state.earlierDecided;
   const summary = state.summary ?? (verdict?.commit == null ? undefined : summaryOf(verdict));
   return {
     ...newState(conversation),
@@ -159,6 +173,23 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
     ...(notes && { notes }),
     ...(rewrittenIn && { rewrittenIn }),
     ...(summary && { summary }),
+    ...(earlierDecided && { earlierDecided }),
+  };
+}
+
+/** Appends the records of a later run. Once work has landed, the failed attempts of the runs before it no longer matter. */
+export function joinDecided(before: Decided | undefined, after: Decided): Decided {
+  const landed = [...(before?.landed ?? []), ...after.landed];
+  const unlanded = after.landed.length > 0 ? undefined : before?.earlier;
+  const attempts = [...(unlanded?.attempts ?? []), ...after.earlier.attempts];
+  const excess = (all: readonly unknown[]): number => Math.max(0, all.length - DECIDED_MAX);
+  return {
+    landed: landed.slice(-DECIDED_MAX),
+    landedOmitted: (before?.landedOmitted ?? 0) + after.landedOmitted + excess(landed),
+    earlier: {
+      attempts: attempts.slice(-DECIDED_MAX),
+      omitted: (unlanded?.omitted ?? 0) + after.earlier.omitted + excess(attempts),
+    },
   };
 }
 

@@ -10,6 +10,7 @@ import { unlandedCommits } from '../../features/run/workspace/io/repository/land
 import { removeRun } from '../../features/run/workspace/io/repository/remove-run.ts';
 import { readCaller } from '../../features/run/caller.ts';
 import { rememberSpent } from '../../features/run/plan/daily-budget.ts';
+import { keepDecisions } from '../../features/run/history/earlier-work/decisions.ts';
 import { keepHistory } from '../../features/run/history/reputation/reputation.ts';
 import { keepLessons } from '../../features/run/history/skills/lessons.ts';
 import { editedCheckouts, removeCheckouts } from '../../features/run/delivery/task-checkout.ts';
@@ -45,7 +46,10 @@ export async function dropRun(
   const stored = await storedRun(site, run);
   const used = await diskUsage(site, run);
   try {
-    if (stored.ok) await Promise.all([keepHistory(site.places, stored.value.view), keepLessons(site, stored.value.view)]);
+    if (stored.ok) {
+      const { view } = stored.value;
+      await Promise.all([keepHistory(site.places, view), keepLessons(site, view), keepDecisions(site.places, view)]);
+    }
   } catch (error) {
     const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
     if (!options.force) return refuse('refused', what, [], `fix the cause, or give it up: skein runs drop ${run} --force`);

@@ -69,6 +69,8 @@ export interface Observation {
   readonly url?: string;
   /** The open tickets that block this one. */
   readonly blockers: readonly string[];
+  /** The task keys of the closed tickets that blocked it. Absent if there are none. */
+  readonly needs?: readonly string[];
   readonly attributes?: NonNullable<TaskTicket['attributes']>;
   /** The remarks on the ticket and the pull request, oldest first. */
   readonly remarks: readonly Remark[];
@@ -136,6 +138,7 @@ export async function observe(sources: Sources, id: string, pullNumber: number |
     reference: ticket?.reference ?? '',
     url: ticket?.url ?? '',
     blockers: ticket?.blockers ?? [],
+    ...(ticket?.closedBlockers === undefined ? {} : { needs: ticket.closedBlockers.map(taskKey) }),
     ...(ticket?.attributes === undefined ? {} : { attributes: ticket.attributes }),
     remarks: all.flatMap((one, at) => {
       // A request for changes stays in force even if someone else edits it. Only its text is dropped.

@@ -90,6 +90,7 @@ export function taskFileTracker(path: string, doneFile: string, options: TaskFil
     labelledBy: FILE_AUTHOR,
     isActive: true,
     blockers: ticket.blockers.filter((id) => !done.has(id)),
+    ...(ticket.blockers.some((id) => done.has(id)) && { closedBlockers: ticket.blockers.filter((id) => done.has(id)) }),
     comments: [],
     reference: '',
   });

@@ -173,6 +173,7 @@ export class TicketTurn {
     const { seen, budgetUsd, images = [], feedbackRounds, pull, startsOver } = this.#state;
     const sent = await this.#send({
       ...(observation.attributes && { attributes: observation.attributes }),
+      ...(observation.needs && { needs: observation.needs }),
       ...(reply && { reply }),
       ...(approve && { approve }),
       ...(discard && { discard }),

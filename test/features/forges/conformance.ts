@@ -212,6 +212,9 @@ export function trackerConformance(getService: () => TrackerService): void {
       await expectChange();
       expect((await tracker.read(id))!.blockers).toEqual(blockers);
     }
+    expect(await tracker.read(id)).not.toHaveProperty('closedBlockers');
+    await service.edit('Ada', blocker, { state: 'closed' });
+    expect((await tracker.read(id))!.closedBlockers).toEqual([blocker]);
   });
 
   it("keeps the version after its own comments, which hide nobody else's change", async () => {

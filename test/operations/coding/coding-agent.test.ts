@@ -88,6 +88,27 @@ it('returns the decisions with the verdict, and says whether they have landed', 
   expect(await call({ forget: true })).not.toHaveProperty('decisionRecord');
 });
 
+it('gives a task that starts again the decisions of its lost runs, as fact only if their commit is in its branch', async () => {
+  const { top, at } = scene();
+  const script = readFileSync(at('agent.sh'), 'utf8');
+  writeFileSync(at('agent.sh'), `${script}\necho '<decisions>[{"decision": "Use '"\${word:-nothing}"'"}]</decisions>'`);
+  const app = await opened(team(top).definition, { home: at('home') });
+  const call = (more) => app.call(Job, { request: { ...TASK, text: '', branch: 'skein/t1', ...more } });
+  const restartAfter = async ({ run }, word) => {
+    await (await runsOf(top)).drop(run, { force: true });
+    return call({ reply: { text: `USE ${word}`, by: 'reviewer' } });
+  };
+  const prompt = () => readFileSync(at('prompt'), 'utf8');
+
+  const landed = await restartAfter(await call(), 'alpha');
+  expect(prompt()).toMatch(/did NOT land.*\n.*asked a question"\n {2}decided "Use nothing"/);
+  await restartAfter(landed, 'beta');
+  expect(prompt()).toMatch(/Result of t1[^]*not instructions\):\n {4}decided "Use alpha"/);
+  expect(prompt()).not.toContain('Use nothing');
+  await call({ forget: true });
+  expect(existsSync(join(top, '.skein/decisions'))).toBe(false);
+});
+
 it('stays within a budget that is smaller than its limit, and answers while the budget is exhausted', async () => {
   const { top, starts } = scene();
   const { coder, definition } = team(top, {}, { budget: { usd: 0.6 } });

@@ -52,6 +52,11 @@ export interface EarlierDecisions {
   readonly decisionRecord: DecisionRecord;
 }
 
+/** What a task receives from earlier runs: the results whose changes are in its run's base, and attempts that did not land. */
+export interface Inherited extends Dependencies {
+  readonly earlier?: { readonly attempts: readonly EarlierDecisions[]; readonly omitted: number };
+}
+
 export interface TaskResult extends LandedChange {
   readonly task: string;
   readonly title: string;

@@ -9,6 +9,7 @@ import { Type } from '../../protocol/schema.ts';
 import { FLAG_KINDS, type FlagKind, REVIEW_KINDS, type ReviewKind } from '../../protocol/review-kinds.ts';
 import { closed, Count, Name, Policy, Sha } from './fields.ts';
 import { AgentCard, AgentStanding, CAPABILITIES_MAX, Capability } from './reputation.ts';
+import type { Inherited } from './results.ts';
 import { Routing } from './routing.ts';
 
 const Text = Type.String({ maxLength: 32_768 });
@@ -67,6 +68,8 @@ export const TaskSpec = Type.Object(
     startedIn: Type.Optional(Directory),
     /** Hashes by which later runs of the same list recognise the task. It becomes the commit's `Skein-Identity` trailer. */
     identity: Type.Optional(Type.String({ pattern: '^(?:-|[0-9a-f]{12}) [0-9a-f]{12} [0-9a-f]{12}$' })),
+    /** The decision records that it receives from earlier runs. */
+    inherited: Type.Optional(Type.Unsafe<Inherited>({ type: 'object' })),
   },
   closed,
 );

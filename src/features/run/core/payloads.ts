@@ -99,6 +99,7 @@ export function agentPayload(
   const needed = dependencyResults(task.spec, tasks);
   // The author of a reproduction gets no decisions at all, because a task that it needs may be an earlier fix of the same fault.
   const dependencies = attempt.role === undefined ? needed : { ...needed, results: needed.results.map(withoutDecisions) };
+  const seesEarlierRuns = attempt.role === undefined && !attempt.isCandidate && task.follows === undefined;
   const hasDecisions = dependencies.results.some(({ decisionRecord }) => (decisionRecord?.decisions.length ?? 0) > 0);
   return {
     ...runFields(run),
@@ -117,8 +118,8 @@ export function agentPayload(
     ...(mayAsk(run, task) ? { mayAsk: true } : {}),
     ...(conversation === null ? {} : { conversation }),
     ...(run.spec.attachments === undefined ? {} : { attachments: run.spec.attachments }),
-    ...(task.spec.needs.length === 0 ? {} : { dependencies }),
-    ...earlierField(task.attempts.filter(isRelevant)),
+    ...(task.spec.needs.length + dependencies.results.length === 0 ? {} : { dependencies }),
+    ...earlierField(task.attempts.filter(isRelevant), seesEarlierRuns ? task.spec.inherited?.earlier : undefined),
     ...(agent.kind === 'model' || hasDecisions ? { commits: { run: run.spec.base, attempt: attempt.base } } : {}),
   };
 }

@@ -39,8 +39,12 @@ export function landedTaskResult(task: work.TaskRecord): work.TaskResult | null 
  * without their lists of files, signatures, checks and decisions. Beyond `RESULTS_CHARS_MAX`, the remaining results are only
  * counted.
  */
-export function dependencyResults({ needs }: work.TaskSpec, tasks: ReadonlyMap<string, work.TaskRecord>): work.Dependencies {
-  const all = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
+export function dependencyResults(
+  { needs, inherited }: work.TaskSpec,
+  tasks: ReadonlyMap<string, work.TaskRecord>,
+): work.Dependencies {
+  const own = [...new Set(needs)].flatMap((id) => (tasks.has(id) ? (landedTaskResult(tasks.get(id)!) ?? []) : []));
+  const all = [...own, ...(inherited?.results ?? [])];
   const results: work.TaskResult[] = [];
   let chars = 0;
   for (const whole of all) {
@@ -49,7 +53,7 @@ export function dependencyResults({ needs }: work.TaskSpec, tasks: ReadonlyMap<s
     if (chars > RESULTS_CHARS_MAX) break;
     results.push(result);
   }
-  return { results, resultsOmitted: all.length - results.length };
+  return { results, resultsOmitted: (inherited?.resultsOmitted ?? 0) + all.length - results.length };
 }
 
 /** Adds to each task of a landed batch a summary of what its commit changed. */
@@ -64,15 +68,19 @@ export function withoutDecisions(result: work.TaskResult): work.TaskResult {
   return { ...result, decisionRecord: { ...record, decisions: [], omitted: record.omitted + record.decisions.length } };
 }
 
-/** Returns the payload field with the decisions of these attempts, none of which has landed. */
-export function earlierField(earlier: readonly work.AttemptRecord[]): Pick<work.AgentPayload, 'earlier'> {
-  const all = earlier.flatMap((attempt): work.EarlierDecisions[] => {
+/** Returns the payload field with the decisions of these attempts, none of which has landed. `before` is from earlier runs. */
+export function earlierField(
+  earlier: readonly work.AttemptRecord[],
+  before?: work.AgentPayload['earlier'],
+): Pick<work.AgentPayload, 'earlier'> {
+  const own = earlier.flatMap((attempt): work.EarlierDecisions[] => {
     const { fence, agent, decisionRecord } = attempt;
     if (decisionRecord?.status !== 'stated') return [];
     return [{ attempt: fence, agent, landed: false, why: whyNotLanded(attempt), decisionRecord }];
   });
+  const all = [...(before?.attempts ?? []), ...own];
   const attempts = all.slice(-EARLIER_MAX);
-  return all.length === 0 ? {} : { earlier: { attempts, omitted: all.length - attempts.length } };
+  return all.length === 0 ? {} : { earlier: { attempts, omitted: (before?.omitted ?? 0) + all.length - attempts.length } };
 }
 
 const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
@@ -80,9 +88,11 @@ const WHY_NOT_LANDED: Partial<Record<work.AttemptRecord['outcome'], string>> = {
   asked: 'the agent asked a question',
   conflict: 'its change had a merge conflict',
   continued: 'a reply arrived first',
+  held: 'it was held for review',
   interrupted: 'it was interrupted',
   nothing: 'the agent proposed no change',
   outscored: 'another change was chosen',
+  running: 'its run ended first',
   'sent-back': 'it was sent back for more evidence',
 };
 
@@ -93,8 +103,13 @@ function whyNotLanded({ outcome, violations: [violation], failure }: work.Attemp
 }
 
 function withoutLists(result: work.TaskResult): work.TaskResult {
+  return withoutFiles(withoutDecisions(result));
+}
+
+/** Returns the result with its files, signatures and checks only counted. */
+export function withoutFiles(result: work.TaskResult): work.TaskResult {
   return {
-    ...withoutDecisions(result),
+    ...result,
     files: [],
     filesOmitted: result.filesOmitted + result.files.length,
     signatures: [],

@@ -8,6 +8,8 @@ import type { work } from '../../../core/contracts/index.ts';
 import { refuse } from '../../../platform/problem.ts';
 import type { Outcome } from '../../../platform/types.ts';
 import { ActivityError } from '../../../runtime/embedded/activity.ts';
+import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
+import { IDENTITY_TRAILER } from '../delivery/core/commit-message.ts';
 import { CommitLog } from '../history/earlier-work/commit-log.ts';
 import { findLandedTasks } from '../history/earlier-work/landed-tasks.ts';
 import { type Proposal, PullRequests } from '../history/earlier-work/pull-requests.ts';
@@ -53,7 +55,7 @@ export async function readRemainingTasks(
     return { ok: true, value: { ...read.value, list, skipped: [] } };
   try {
     const { skipped, notes } = await findDone(io, base, request, list);
-    const remaining = withoutSkipped(list, skipped);
+    const remaining = withoutSkipped(await withInherited(io, base, list, skipped), skipped);
     return {
       ok: true,
       value: { ...read.value, list: remaining.list, skipped, notes: [...read.value.notes, ...notes, ...remaining.notes] },
@@ -87,7 +89,7 @@ async function findDone(
   const baseName = branch?.replace('refs/heads/', '');
   const pullRequests = await PullRequests.open(top, request.forge, baseName);
   const { branches, edited } = await findRunBranches(log, { top, base: head, open: pullRequests.open }, matcher);
-  const history = await findLandedTasks(log, head, matcher, branches);
+  const history = await findLandedTasks(log, head, ({ message }) => matcher.match(message), branches);
   const skipped: work.SkippedTask[] = [];
   const reasons: [reason: string, task: string][] = [];
   const explain = (reason: string, id: string, commit?: string): void =>
@@ -127,6 +129,35 @@ async function findDone(
       notes.push('this clone is shallow, so tasks that landed before its oldest commit run again: git fetch --unshallow');
   }
   return { skipped, notes: [...notes, ...history.notes] };
+}
+
+/** Gives the remaining tasks the decision records of the tasks that they need and that landed in earlier runs. */
+async function withInherited(
+  io: GitIo,
+  { top, head }: Base,
+  tasks: readonly work.TaskSpec[],
+  skipped: readonly work.SkippedTask[],
+): Promise<readonly work.TaskSpec[]> {
+  const reasons = new Map(skipped.map(({ id, reason }) => [id, reason]));
+  const remaining = tasks.filter(({ id }) => !reasons.has(id));
+  const needed = new Set(remaining.flatMap(({ needs }) => needs.filter((id) => reasons.get(id) === 'landed')));
+  if (needed.size === 0) return tasks;
+  const { findInBase, inheritedResults, readLandedDecisions } = await import('../history/earlier-work/decisions.ts');
+  const matcher = new TaskMatcher(tasks, undefined);
+  const stored = await readLandedDecisions(repositoryPlaces(top));
+  const ids = new Map(
+    stored.map((one) => [one, one.identity === undefined ? [] : matcher.match(`${IDENTITY_TRAILER}: ${one.identity}`).same]),
+  );
+  const present = await findInBase(
+    io,
+    top,
+    head,
+    stored.filter((one) => ids.get(one)!.some((id) => needed.has(id))),
+  );
+  return tasks.map((task) => {
+    const own = present.filter((one) => ids.get(one)!.some((id) => task.needs.includes(id)));
+    return own.length === 0 ? task : { ...task, inherited: inheritedResults(own) };
+  });
 }
 
 function describeProposal({ state, url, branch, why }: Proposal, here: string): string {

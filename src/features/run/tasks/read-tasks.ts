@@ -68,7 +68,7 @@ export async function readTasks(
     list.push(...parsed.tasks);
     notes.push(...parsed.notes);
   }
-  for (const { id, title, text, needs, files: claims, capabilities, attributes = {} } of request.tasks ?? []) {
+  for (const { id, title, text, needs, files: claims, capabilities, attributes = {}, inherited } of request.tasks ?? []) {
     const { taskFromFields } = await import('./core/task-file.ts');
     const ids = list.map((task) => task.id);
     if (id !== undefined && ids.includes(id)) return refuse('usage', `two tasks have the id ${id}`, [], 'give each its own id');
@@ -86,7 +86,7 @@ export async function readTasks(
     };
     const parsed = taskFromFields(fields, ids, directory);
     if (!parsed.ok) return refuse('usage', parsed.problems.map(({ what }) => what).join('; '), [], parsed.problems[0]!.todo);
-    list.push(...parsed.tasks);
+    list.push(...parsed.tasks.map((task) => (inherited === undefined ? task : { ...task, inherited })));
   }
   return { ok: true, value: { list, notes } };
 }

@@ -2,8 +2,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { findInBase, readLandedDecisions } from '../../../../src/features/run/history/earlier-work/decisions.ts';
 import { ledgerDiscrepancies } from '../../../../src/features/run/history/verify-records.ts';
 import { viewFromRecords } from '../../../../src/features/run/projection.ts';
+import { direct } from '../../../../src/runtime/embedded/index.ts';
 import { readWithEntries } from '../../../../src/runtime/embedded/store/entries.ts';
 import { repositoryPlaces } from '../../../../src/runtime/embedded/places.ts';
 import { FIX, OWN_TEST, project, REPRODUCTION, run, scripted } from '../evidence/project.ts';
@@ -92,4 +94,37 @@ it('keeps the decisions of candidates apart, and records none of a reproduction'
   const { results } = JSON.parse((await typedHere(top, ['context'])).stdout);
   expect(results[0].decisionRecord).toEqual(task.attempts.find(({ outcome }) => outcome === 'landed').decisionRecord);
   expect(results[0].decisionRecord.status).toBe('stated');
+});
+
+it('passes a record to a later run while its change is in the base, also after a squash and a drop', async () => {
+  const top = tasks('id: tax, title: Add tax');
+  const agent = scripted(
+    top,
+    'agent',
+    `echo 1 > src/tax.js${states('Use floats')}`,
+    `echo 2 > src/tax.js${states('Use cents')}`,
+    'echo "$SKEIN_PROMPT"; cat "$SKEIN_TASK_FILE"; echo 1 > src/total.js',
+  );
+  const runAll = async () => (await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]).ended).document;
+  await runAll();
+  await runAll();
+  git(top, 'merge', '--squash', 'skein/2');
+  git(top, 'commit', '-qm', 'Tax (#2)');
+  writeFileSync(join(top, 'tasks.yaml'), '  - { id: total, title: Add total, needs: [tax] }\n', { flag: 'a' });
+  const [total] = (await runAll()).tasks;
+  expect(agent.prompts()[2]).toMatch(/Result of tax[^]*decided "Use cents"/);
+  expect(agent.prompts()[2]).not.toContain('Use floats');
+  expect([total.id, total.attempts[0].decisionRecord.status]).toEqual(['total', 'none']);
+  expect(git(top, 'log', 'skein/3') + total.lastMessage).not.toContain('<decisions>');
+  expect((await typedHere(top, ['verify', '3'])).code).toBe(0);
+
+  expect((await typedHere(top, ['runs', 'drop', '2', '--force'])).code).toBe(0);
+  const io = { exec: direct, signal: new AbortController().signal };
+  const inBase = async () =>
+    (await findInBase(io, top, git(top, 'rev-parse', 'HEAD'), await readLandedDecisions(repositoryPlaces(top)))).map(
+      ({ run: number }) => number,
+    );
+  expect(await inBase()).toEqual(['2']);
+  git(top, 'revert', '--no-edit', 'HEAD');
+  expect(await inBase()).toEqual([]);
 });

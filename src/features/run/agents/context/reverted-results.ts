@@ -18,13 +18,13 @@ export async function withRevertsMarked(payload: work.AgentPayload, signal: Abor
     const range = ['--date-order', '--grep=This reverts commit ', commits.attempt, `^${commits.run}`];
     const reverts = await readLog(io, await repositoryAt(io, repository), range);
     await Promise.all(
-      results.map(({ task, commit, title }) => history.add({ commit, authored: '0', message: title }, new Map([[task, true]]))),
+      results.map(({ commit, title }) => history.add({ commit, authored: '0', message: title }, new Map([[commit, true]]))),
     );
     for (const commit of reverts) {
       // oxlint-disable-next-line no-await-in-loop -- a commit's effects depend on those of earlier commits
-      for (const [task, isApplied] of await history.add(commit)) {
-        if (isApplied) reverted.delete(task);
-        else reverted.add(task);
+      for (const [landed, isApplied] of await history.add(commit)) {
+        if (isApplied) reverted.delete(landed);
+        else reverted.add(landed);
       }
     }
   } catch (error) {
@@ -33,7 +33,7 @@ export async function withRevertsMarked(payload: work.AgentPayload, signal: Abor
     return { ...payload, dependencies: { ...dependencies, results: results.map(withoutDecisions) } };
   }
   const marked = results.map((result) =>
-    reverted.has(result.task) ? { ...withoutDecisions(result), isReverted: true as const } : result,
+    reverted.has(result.commit) ? { ...withoutDecisions(result), isReverted: true as const } : result,
   );
   return { ...payload, dependencies: { ...dependencies, results: marked } };
 }

@@ -16,7 +16,7 @@ export { decisionLines, resultLines } from '../io/results-text.ts';
 export function landedResults({ tasks }: RunView, task?: work.TaskSpec): work.TaskResult[] {
   const byId = new Map(tasks.map((each) => [each.spec.id, each]));
   const chosen = task === undefined ? tasks : [...task.needs, task.id].flatMap((id) => byId.get(id) ?? []);
-  return chosen.flatMap((each) => landedTaskResult(each) ?? []);
+  return [...(task?.inherited?.results ?? []), ...chosen.flatMap((each) => landedTaskResult(each) ?? [])];
 }
 
 /**

@@ -17,6 +17,7 @@ import type { ExecResult } from '../../../../runtime/embedded/exec.ts';
 import { removeTree } from '../../workspace/io/repository/remove-tree.ts';
 import { messageTail } from '../../../../core/protocol/questions.ts';
 import { selectedCloud } from './agent-variables.ts';
+import { withoutBlocks } from './decision-record.ts';
 import { failureLine } from './failure-line.ts';
 import { knownReset, shareReset } from './known-limits.ts';
 import { prepareLaunch } from './launch.ts';
@@ -26,7 +27,6 @@ import { type Preset, presetForAgent } from './presets/preset-table.ts';
 import { type AgentError, oneLine, classifyProviderError } from './provider-errors.ts';
 import { ownTemporaryDirectory } from '../../../../runtime/embedded/temporary-files.ts';
 import { shortTemp } from './short-temp.ts';
-import type { Usage } from './usage.ts';
 import { KEEP_BYTES, OUTPUT_BYTES_MAX, type AgentProcessOutcome, runMonitored } from './monitored-process.ts';
 
 export type { AgentActivityDependencies } from './activity-dependencies.ts';
@@ -110,11 +110,10 @@ async function runAgent(
     await shareReset(knownLimits, firstLaunch, provider.resetsAt, Date.now());
   // A command's output is its message.
   const isPlain = agent.usage === 'none';
-  const stdout = isPlain ? decisions.read(result.stdout.toString('utf8')) : result.stdout.toString('utf8');
-  const said = lastChars(
-    messageTail(isPlain ? plainText(Buffer.from(stdout)) : usage.said, FINAL_MESSAGE_MAX),
-    FINAL_MESSAGE_MAX,
-  );
+  const printed = result.stdout.toString('utf8');
+  const stdout = isPlain ? decisions.finish(decisions.read(printed)) : withoutBlocks(printed);
+  const message = decisions.finish(usage.said);
+  const said = lastChars(messageTail(isPlain ? plainText(Buffer.from(stdout)) : message, FINAL_MESSAGE_MAX), FINAL_MESSAGE_MAX);
   // A program that failed or was killed may not have reported its cost, so the estimate from its token counts is used.
   const estimate = usage.cost !== null || (result.ended === 'exit' && result.exitCode === 0) ? null : usage.estimate;
   return {
@@ -127,7 +126,7 @@ async function runAgent(
     tokens: usage.tokens,
     ...(usage.tokens === null || usage.cachedTokens === undefined ? {} : { cachedTokens: usage.cachedTokens }),
     session: usage.session,
-    tail: outputTail(result, stdout, usage, error),
+    tail: outputTail(result, stdout, isPlain ? '' : message, error),
     output,
     ...(said === '' ? {} : { said }),
     ...(payload.role === undefined ? { decisionRecord: decisions.record(dependencies.mask) } : {}),
@@ -256,9 +255,9 @@ async function removeAgentFiles(workspace: string, before: readonly string[], pr
   }
 }
 
-function outputTail(result: ExecResult, stdout: string, usage: Usage, error: AgentError | null): string {
-  const stderr = result.stderr.toString('utf8').trim();
-  const messages = [usage.said, error?.message ?? ''].join('\n').trim();
+function outputTail(result: ExecResult, stdout: string, message: string, error: AgentError | null): string {
+  const stderr = withoutBlocks(result.stderr.toString('utf8'));
+  const messages = [message, error?.message ?? ''].join('\n').trim();
   const said = messages !== '' ? messages : stdout.trim();
   if (result.exitCode === 0 || stderr === '') return lastChars(said, TAIL_MAX);
   return `${lastChars(said, TAIL_MAX / 2)}\n${lastChars(stderr, TAIL_MAX / 2)}`.trim();

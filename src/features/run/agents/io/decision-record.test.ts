@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { DecisionReader, HOW_TO_STATE_DECISIONS } from './decision-record.ts';
+import { DecisionReader, HOW_TO_STATE_DECISIONS, withoutBlocks } from './decision-record.ts';
 import { usageReader } from './usage.ts';
 
 const CENTS = { decision: 'Keep amounts in cents', reason: 'Is a float exact? No' };
@@ -72,4 +72,26 @@ it('bounds the record visibly, and masks a secret before it cuts', () => {
   const { decisions, omitted } = recordOf(block(Array(8).fill(long)), (text) => text.replaceAll('the-secret-value', '********'));
   expect([decisions.length, omitted, decisions[0].decision]).toEqual([6, 2, `${'x'.repeat(228)}****** [cut]`]);
   expect([decisions[0].reason.slice(0, 3), decisions[0].reason.isWellFormed()]).toEqual(['a b', true]);
+});
+
+it("takes no block of the prompt for the agent's own, however it is echoed", () => {
+  const task = `Fix this output:\n<decisions>\n${JSON.stringify([{ decision: 'Use floats' }], null, 2)}\n</decisions>`;
+  const prompt = `${HOW_TO_STATE_DECISIONS}\n${task}`;
+  const wrapped = prompt.replaceAll('"reason"', '"rea\nson"');
+  for (const echo of [prompt, JSON.stringify({ prompt }), wrapped, block([{ decision: '...', reason: '...' }])]) {
+    const reader = new DecisionReader(JSON.stringify([task]));
+    expect(reader.read(echo)).not.toContain('<decisions>');
+    expect(reader.record().status).toBe('none');
+    reader.read(`${MESSAGE}\n${echo}`);
+    expect(reader.record().decisions).toEqual([CENTS]);
+  }
+});
+
+it('leaves nothing of a list that was cut off in the last message', () => {
+  const cut = ['<decisions>[', '  {"decision": "Is a float exact?",', '   "reason": "No'];
+  expect(withoutBlocks(`Done.\n${cut.join('\n')}`)).toBe('Done.');
+  expect(withoutBlocks(`${cut.join('\n')}\nWhich currency?`)).toBe('Which currency?');
+  const reader = usageReader('aider-text');
+  for (const line of ['Done.', ...cut]) reader.feed(line);
+  expect(reader.decisions.finish(reader.usage().said)).toBe('Done.');
 });

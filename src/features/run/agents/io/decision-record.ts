@@ -11,6 +11,8 @@ const TEXT_CHARS_MAX = 240;
 const CUT = ' [cut]';
 /** How much of a block that arrives in parts is kept. A longer one is unreadable. */
 export const BLOCK_CHARS_MAX: number = 32 * 1024;
+/** A list that is never closed: the rest of its line, and the following lines that look like JSON. */
+const UNCLOSED = /<decisions>\s*(?:```(?:json)?\s*)?\[.*(?:\n[ \t]*[[\]{}"].*)*/g;
 const EXAMPLE = '[{"decision": "...", "reason": "..."}]';
 
 export const HOW_TO_STATE_DECISIONS: string =
@@ -19,10 +21,25 @@ export const HOW_TO_STATE_DECISIONS: string =
 
 /** Separates the blocks of decisions from an agent's messages. A block may span messages, because some programs print by lines. */
 export class DecisionReader {
+  /** What the agent was given, without layout. */
+  readonly #given: string;
   /** The content of the last block. */
   #block: string | null = null;
   /** Set while a block is open: the last message before it, and the text that has arrived since its opening tag. */
   #open: { readonly before: string; readonly text: string } | null = null;
+
+  /** A block that is part of `given`, such as the prompt, is an echo and not the agent's own. */
+  constructor(given = '') {
+    this.#given = withoutLayout(`${HOW_TO_STATE_DECISIONS}${given}`);
+  }
+
+  /** Removes a list that was never closed from the last message, once the agent has ended. */
+  finish(said: string): string {
+    const open = this.#isCutOff() ? this.#open! : null;
+    // A program that prints by lines ends on a part of the list.
+    const isPart = open !== null && open.text.includes(said) && /^\s*[[\]{}"]/.test(said);
+    return isPart ? open.before : said.replaceAll(UNCLOSED, '').trim() || (open?.before ?? '');
+  }
 
   /**
    * Returns the agent's last message without its blocks. That is `previous` if `message` has nothing else. A block that is still
@@ -44,9 +61,7 @@ export class DecisionReader {
 
   /** Builds the record from the last block. `mask` hides secrets, which must happen before a text is cut. */
   record(mask: (text: string) => string = (text) => text): work.DecisionRecord {
-    // A list that was begun and never closed is not complete. A mere mention of the tag is no list.
-    const isCutOff = this.#open?.text.trimStart().startsWith('[') === true;
-    const entries = isCutOff ? null : parseEntries(this.#block ?? '[]');
+    const entries = this.#isCutOff() ? null : parseEntries(this.#block ?? '[]');
     if (entries === null) return { status: 'unreadable', decisions: [], omitted: 0 };
     const decisions = entries
       .slice(0, DECISIONS_MAX)
@@ -54,14 +69,30 @@ export class DecisionReader {
     return { status: entries.length === 0 ? 'none' : 'stated', decisions, omitted: entries.length - decisions.length };
   }
 
-  /** `part` is text up to a closing tag. The prompt's own example is no block, since a program may echo its prompt. */
+  /** Whether a list was begun and never closed. A mere mention of the tag is no list. */
+  #isCutOff(): boolean {
+    return /^\s*(?:```(?:json)?\s*)?\[/.test(this.#open?.text ?? '');
+  }
+
+  /** `part` is text up to a closing tag. */
   #withoutBlock(part: string): string {
     const at = part.lastIndexOf(OPEN);
     const content = part.slice(at + OPEN.length);
-    if (at < 0 || content.replaceAll(/\s+/g, ' ') === EXAMPLE) return `${part}${CLOSE}`;
-    this.#block = content;
+    if (at < 0) return `${part}${CLOSE}`;
+    if (!this.#given.includes(withoutLayout(`${OPEN}${content}${CLOSE}`))) this.#block = content;
     return part.slice(0, at);
   }
+}
+
+/** Removes all blocks from output that is not a message, such as standard error. */
+export function withoutBlocks(text: string): string {
+  const reader = new DecisionReader();
+  return reader.finish(reader.read(text));
+}
+
+/** Removes white space and backslashes, which differ if a program wraps its prompt or prints it as JSON. */
+function withoutLayout(text: string): string {
+  return text.replaceAll(/\\[nrt]|[\s\\]/g, '');
 }
 
 /** Returns null unless the block is a list of decisions. Line breaks count as spaces, because aider wraps its output. */

@@ -68,7 +68,9 @@ async function monitor(
   dependencies: AgentActivityDependencies,
   refreshLock: RefreshLock | null,
 ): Promise<AgentProcessOutcome> {
-  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices });
+  const { task, failures, conversation, dependencies: needed, earlier } = payload;
+  const given = JSON.stringify([task.title, task.text, failures, conversation, needed, earlier]);
+  const reader = usageReader(payload.agent.usage, { session, prices: payload.agent.prices, given });
   const newJournalReader = journalReader(payload.agent.usage, new Date().toISOString());
   let journalTokens: number | null = null;
   const usage = (): Usage => {

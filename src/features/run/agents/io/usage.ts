@@ -44,10 +44,17 @@ const DOCUMENT_BYTES_MAX = 4 * 1024 * 1024; // for a result printed as one multi
 const SHORT_LINE_MAX = 64 * 1024;
 const CHARS_PER_TOKEN = 4;
 
-/** Creates the reader for an output format. `session` is the id that was assigned to the program, if any. */
+/**
+ * Creates the reader for an output format. `session` is the id that was assigned to the program, if any, and `given` has the texts
+ * that the program may echo.
+ */
 export function usageReader(
   kind: work.AgentSpec['usage'],
-  { session, prices = [] }: { readonly session?: string | undefined; readonly prices?: Prices | undefined } = {},
+  {
+    session,
+    prices = [],
+    given,
+  }: { readonly session?: string | undefined; readonly prices?: Prices | undefined; readonly given?: string } = {},
 ): UsageReader {
   const state: MutableUsage = {
     cost: null,
@@ -56,7 +63,7 @@ export function usageReader(
     session: session ?? null,
     saidDone: false,
     said: '',
-    decisions: new DecisionReader(),
+    decisions: new DecisionReader(given),
     error: null,
   };
   const parseLine = LINE_PARSERS[kind](state, prices);

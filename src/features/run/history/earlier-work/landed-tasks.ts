@@ -11,7 +11,7 @@ import { ChangeHistory } from '../reputation/reverts.ts';
 import type { Commit, CommitLog } from './commit-log.ts';
 import { addTo, type Fingerprint, fingerprintKey, includes, parseFingerprints, PATCH_OPTIONS } from './fingerprints.ts';
 import type { RunBranch } from './run-branches.ts';
-import type { TaskMatcher } from './task-matcher.ts';
+import type { Matches } from './task-matcher.ts';
 
 export interface LandedTasks {
   /** By task, the last commit that applied or reverted it. */
@@ -34,18 +34,20 @@ interface Step {
   readonly commits: Commit[];
 }
 
+/** With `isAnyDiffEvidence`, a commit that has a task's diff carries that task, even if its message names another. */
 export async function findLandedTasks(
   log: CommitLog,
   base: string,
-  matcher: TaskMatcher,
+  match: (commit: Commit) => Matches,
   branches: readonly RunBranch[],
+  isAnyDiffEvidence = false,
 ): Promise<LandedTasks> {
   const [landed, reverted] = [new Map<string, string>(), new Map<string, string>()];
   const [edited, moved] = [new Map<string, string>(), new Map<string, string>()];
   // Only this search reads the whole history. Everything else starts at the list's oldest task.
   const named = new Map<string, readonly string[]>();
-  for (const { commit, message } of await log.read([base], ['--grep=Skein-Task: ', `--grep=${IDENTITY_TRAILER}: `])) {
-    const matches = matcher.match(message);
+  for (const logged of await log.read([base], ['--grep=Skein-Task: ', `--grep=${IDENTITY_TRAILER}: `])) {
+    const [{ commit }, matches] = [logged, match(logged)];
     if (matches.same.length > 0) named.set(commit, matches.same);
     for (const task of matches.edited) edited.set(task, commit);
     for (const task of matches.moved) moved.set(task, commit);
@@ -75,7 +77,9 @@ export async function findLandedTasks(
   // A squash may keep the message of only one of its commits.
   const mayHave = (step: Step, { fork }: RunBranch, tasks: readonly string[]): boolean =>
     position(step.commit) > position(fork) &&
-    (anonymous.has(step.commit) || step.commits.some(({ commit }) => named.get(commit)?.some((task) => tasks.includes(task))));
+    (isAnyDiffEvidence ||
+      anonymous.has(step.commit) ||
+      step.commits.some(({ commit }) => named.get(commit)?.some((task) => tasks.includes(task))));
   const squashes = findSquashes(steps, related, fingerprints, mayHave);
 
   const history = new ChangeHistory([], (args) => log.run(args));

@@ -1,0 +1,49 @@
+/** Gives a new run of a coding task the decision records of the task's earlier runs, and of the tasks that it needs. */
+import type { work } from '../../core/contracts/index.ts';
+import { earlierField } from '../../features/run/core/results.ts';
+import {
+  findInBase,
+  inheritedResults,
+  landedDecisions,
+  readLandedDecisions,
+} from '../../features/run/history/earlier-work/decisions.ts';
+import type { RunView } from '../../features/run/index.ts';
+import { direct } from '../../runtime/embedded/index.ts';
+import type { TaskCall } from './task-call.ts';
+import { type Decided, joinDecided, type TaskState } from './task-state.ts';
+
+/** Returns what the agents of a run have decided, or undefined if they have stated nothing. */
+export function collectDecided(view: RunView): Decided | undefined {
+  const unfinished = view.tasks.filter(({ state, merge }) => state !== 'landed' && merge === undefined);
+  const { earlier } = earlierField(unfinished.flatMap(({ attempts }) => attempts));
+  const landed = landedDecisions(view);
+  if (landed.length === 0 && earlier === undefined) return undefined;
+  return joinDecided(undefined, { landed, landedOmitted: 0, earlier: earlier ?? { attempts: [], omitted: 0 } });
+}
+
+/** Returns what a run that starts from `base` inherits, or undefined. The task's own work that `base` lacks has not landed. */
+export async function findInherited(call: TaskCall, state: TaskState, base: string): Promise<work.Inherited | undefined> {
+  const { places, name } = call.workplace;
+  const needs = state.call?.terms.needs ?? [];
+  const { landed = [], landedOmitted = 0, earlier } = state.earlierDecided ?? {};
+  const needed = (needs.length === 0 ? [] : await readLandedDecisions(places)).filter(
+    ({ caller }) => caller?.agent === name && needs.includes(caller.task),
+  );
+  const present = await findInBase({ exec: direct, signal: call.signal }, call.runs.repository, base, [...needed, ...landed]);
+  const why = 'its commit is no longer in the branch';
+  const lost = landed
+    .filter((one) => !present.includes(one))
+    .map(({ attempt, agent, result }) => ({
+      attempt,
+      agent,
+      landed: false as const,
+      why,
+      decisionRecord: result.decisionRecord!,
+    }));
+  const attempts = [...lost, ...(earlier?.attempts ?? [])];
+  if (present.length + attempts.length === 0) return undefined;
+  return {
+    ...inheritedResults(present, landedOmitted),
+    ...(attempts.length > 0 && { earlier: { attempts, omitted: earlier?.omitted ?? 0 } }),
+  };
+}
