@@ -31,7 +31,10 @@ export interface TaskFileOptions extends ReadingOptions {
   readonly settle?: () => Promise<void>;
 }
 
-interface KnownTicket extends Pick<TaskTicket, 'id' | 'title' | 'text' | 'blockers' | 'attributes' | 'problem'> {
+interface KnownTicket extends Pick<
+  TaskTicket,
+  'id' | 'title' | 'text' | 'blockers' | 'closedBlockers' | 'attributes' | 'problem'
+> {
   /** Its file in a folder of tasks, and otherwise ''. */
   readonly file: string;
   /**
@@ -90,7 +93,9 @@ export function taskFileTracker(path: string, doneFile: string, options: TaskFil
     labelledBy: FILE_AUTHOR,
     isActive: true,
     blockers: ticket.blockers.filter((id) => !done.has(id)),
-    ...(ticket.blockers.some((id) => done.has(id)) && { closedBlockers: ticket.blockers.filter((id) => done.has(id)) }),
+    ...(ticket.blockers.some((id) => done.has(id)) && {
+      closedBlockers: [...(ticket.closedBlockers ?? []), ...ticket.blockers.filter((id) => done.has(id))],
+    }),
     comments: [],
     reference: '',
   });
@@ -133,10 +138,10 @@ function reconcile(before: KnownTickets, { tasks, inactive, misread }: ListedTas
     return byFile.get(file)!;
   };
   const tickets = new Map<string, KnownTicket>();
-  for (const { spec, file, problem } of tasks) {
+  for (const { spec, file, problem, origin } of tasks) {
     const hasBeenValid = problem === null || (before.get(spec.id)?.misread ?? null) !== null;
     const place = { file, misread: hasBeenValid ? misreadIn(file).hash : null };
-    const content = taskContent(spec);
+    const content = { ...taskContent(spec), ...(origin.doneNeeds && { closedBlockers: origin.doneNeeds }) };
     tickets.set(
       spec.id,
       problem === null ? { ...content, ...place } : { ...(before.get(spec.id) ?? content), ...place, problem },

@@ -16,7 +16,7 @@ import { type Proposal, PullRequests } from '../history/earlier-work/pull-reques
 import { findRunBranches } from '../history/earlier-work/run-branches.ts';
 import { TaskMatcher } from '../history/earlier-work/task-matcher.ts';
 import { type TaskOrigin, TEXT_MAX } from '../tasks/core/draft.ts';
-import { collapse, withIdentities } from '../tasks/core/identity.ts';
+import { collapse, identityName, NO_NAME, parseIdentity, withIdentities } from '../tasks/core/identity.ts';
 import { readTasks, type Tasks } from '../tasks/read-tasks.ts';
 import type { RunRequest } from '../types.ts';
 import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
@@ -55,7 +55,10 @@ export async function readRemainingTasks(
     return { ok: true, value: { ...read.value, list, skipped: [] } };
   try {
     const { skipped, notes } = await findDone(io, base, request, list);
-    const remaining = withoutSkipped(await withInherited(io, base, list, skipped), skipped);
+    const remaining = withoutSkipped(
+      await withInherited(io, base, list, skipped, { list: listName(request, base.top), origins }),
+      skipped,
+    );
     return {
       ok: true,
       value: { ...read.value, list: remaining.list, skipped, notes: [...read.value.notes, ...notes, ...remaining.notes] },
@@ -137,17 +140,31 @@ async function withInherited(
   { top, head }: Base,
   tasks: readonly work.TaskSpec[],
   skipped: readonly work.SkippedTask[],
+  { list, origins }: { readonly list: string; readonly origins: ReadonlyMap<string, TaskOrigin> },
 ): Promise<readonly work.TaskSpec[]> {
   const reasons = new Map(skipped.map(({ id, reason }) => [id, reason]));
-  const remaining = tasks.filter(({ id }) => !reasons.has(id));
-  const needed = new Set(remaining.flatMap(({ needs }) => needs.filter((id) => reasons.get(id) === 'landed')));
+  const needs = new Map(
+    tasks
+      .filter(({ id }) => !reasons.has(id))
+      .map((task) => [
+        task.id,
+        [...task.needs.filter((id) => reasons.get(id) === 'landed'), ...(origins.get(task.id)?.doneNeeds ?? [])],
+      ]),
+  );
+  const needed = new Set([...needs.values()].flat());
   if (needed.size === 0) return tasks;
   const { findInBase, inheritedResults, readLandedDecisions } = await import('../history/earlier-work/decisions.ts');
   const matcher = new TaskMatcher(tasks, undefined);
+  // A task that the list marks as done has no spec, so it is recognised by its id.
+  const ticked = new Set([...origins.values()].flatMap(({ doneNeeds = [] }) => doneNeeds));
+  const byName = new Map([...ticked].map((id) => [identityName(list, id), id]));
+  const idsOf = (identity: string, task: string): readonly string[] => {
+    const { name } = parseIdentity(identity);
+    const done = name === NO_NAME && ticked.has(task) ? task : byName.get(name);
+    return done === undefined ? matcher.match(`${IDENTITY_TRAILER}: ${identity}`).same : [done];
+  };
   const stored = await readLandedDecisions(repositoryPlaces(top));
-  const ids = new Map(
-    stored.map((one) => [one, one.identity === undefined ? [] : matcher.match(`${IDENTITY_TRAILER}: ${one.identity}`).same]),
-  );
+  const ids = new Map(stored.map((one) => [one, one.identity === undefined ? [] : idsOf(one.identity, one.result.task)]));
   const present = await findInBase(
     io,
     top,
@@ -155,7 +172,7 @@ async function withInherited(
     stored.filter((one) => ids.get(one)!.some((id) => needed.has(id))),
   );
   return tasks.map((task) => {
-    const own = present.filter((one) => ids.get(one)!.some((id) => task.needs.includes(id)));
+    const own = present.filter((one) => ids.get(one)!.some((id) => needs.get(task.id)?.includes(id) === true));
     return own.length === 0 ? task : { ...task, inherited: inheritedResults(own) };
   });
 }

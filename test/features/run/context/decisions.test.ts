@@ -104,6 +104,7 @@ it('passes a record to a later run while its change is in the base, also after a
     `echo 1 > src/tax.js${states('Use floats')}`,
     `echo 2 > src/tax.js${states('Use cents')}`,
     'echo "$SKEIN_PROMPT"; cat "$SKEIN_TASK_FILE"; echo 1 > src/total.js',
+    'echo 1 > src/sum.js',
   );
   const runAll = async () => (await skein(top, ['run', 'tasks.yaml', '--agent', agent.command, ...QUICK]).ended).document;
   await runAll();
@@ -119,6 +120,11 @@ it('passes a record to a later run while its change is in the base, also after a
   expect((await typedHere(top, ['verify', '3'])).code).toBe(0);
 
   expect((await typedHere(top, ['runs', 'drop', '2', '--force'])).code).toBe(0);
+  // The list may also mark the dependency as done.
+  const list = 'tasks:\n  - { id: tax, title: Add tax, status: done }\n  - { id: sum, title: Add sum, needs: [tax] }\n';
+  writeFileSync(join(top, 'tasks.yaml'), list);
+  await runAll();
+  expect(agent.prompts()[3]).toMatch(/Task sum[^]*decided "Use cents"/);
   const io = { exec: direct, signal: new AbortController().signal };
   const inBase = async () =>
     (await findInBase(io, top, git(top, 'rev-parse', 'HEAD'), await readLandedDecisions(repositoryPlaces(top)))).map(

@@ -24,6 +24,7 @@ export function resolveNeeds(
   ids: ReadonlyMap<Draft, string>,
   outside: readonly string[],
   diagnostics: Diagnostics,
+  onDoneNeeds: (draft: Draft, done: readonly Draft[]) => void,
 ): Map<Draft, string[]> {
   const open = drafts.filter((draft) => draft.state === 'open');
   const { stated, external, waiting } = resolveStatedNeeds(drafts, ids, new Set(outside), diagnostics);
@@ -54,6 +55,10 @@ export function resolveNeeds(
       (stated.get(ancestor) ?? []).filter((one) => one === ancestor || !(line.includes(one) || lineage(one).includes(ancestor))),
     );
     needs.set(draft, [...targets, ...requiredSubtasks(draft)].flatMap(expandToTasks));
+    onDoneNeeds(
+      draft,
+      targets.filter(({ state }) => state === 'done'),
+    );
     const reason = line.map((ancestor) => waiting.get(ancestor)).find((one) => one !== undefined);
     if (reason !== undefined) waiting.set(draft, reason);
   }

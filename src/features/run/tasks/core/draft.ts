@@ -44,6 +44,8 @@ export interface TaskOrigin {
   readonly section: readonly string[];
   /** The task's own text, without the headings and prose above it. */
   readonly text: string;
+  /** The ids of the tasks that it needs and that the list marks as done. Absent if there are none. */
+  readonly doneNeeds?: readonly string[];
 }
 
 export interface ReadOptions {

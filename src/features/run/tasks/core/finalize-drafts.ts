@@ -44,13 +44,18 @@ export function finalizeDrafts(
   const taskDirectory = (draft: Draft): string =>
     (draft.fields.directory ?? '') === '' ? directory : readTaskDirectory(draft, diagnostics);
   const ids = assignIds(drafts, reserved, diagnostics);
-  const resolved = resolveNeeds(drafts, ids, outside, diagnostics);
+  const doneNeeds = new Map<Draft, readonly Draft[]>();
+  const resolved = resolveNeeds(drafts, ids, outside, diagnostics, (draft, finished) => void doneNeeds.set(draft, finished));
   const stable = hasStableIds ? stableIds(ids) : new Map<string, string>();
   const final = (id: string): string => stable.get(id) ?? id;
   return [...resolved].map(([draft, needs]) => {
     const place = { directory: taskDirectory(draft), claimsFrom: taskDirectory(claimOwners.get(draft)!) };
     const id = ids.get(draft)!;
-    onOrigin?.(final(id), taskOrigin(draft, isOwnId(draft, id), diagnostics.locate(draft.line).file));
+    const finished = (doneNeeds.get(draft) ?? []).map((one) => final(ids.get(one)!));
+    onOrigin?.(final(id), {
+      ...taskOrigin(draft, isOwnId(draft, id), diagnostics.locate(draft.line).file),
+      ...(finished.length > 0 && { doneNeeds: finished }),
+    });
     return buildTaskSpec(draft, { id: final(id), needs: needs.map(final), ...place }, diagnostics);
   });
 }

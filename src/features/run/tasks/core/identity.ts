@@ -50,7 +50,7 @@ export function withIdentities(
     const key = JSON.stringify([origin.section, content]);
     occurrences.set(key, (occurrences.get(key) ?? 0) + 1);
     const place = hash([list, origin.section, title, occurrences.get(key)]);
-    return { ...task, identity: `${origin.hasOwnId ? hash([list, task.id]) : NO_NAME} ${place} ${content}` };
+    return { ...task, identity: `${origin.hasOwnId ? identityName(list, task.id) : NO_NAME} ${place} ${content}` };
   });
 }
 
@@ -70,4 +70,9 @@ export function collapse(text: string): string {
 
 function hash(value: unknown): string {
   return sha256Hex(JSON.stringify(value)).slice(0, HASH_DIGITS);
+}
+
+/** The first part of the identity of a task whose list gives it an id. */
+export function identityName(list: string, id: string): string {
+  return hash([list, id]);
 }
