@@ -75,7 +75,8 @@ export class LineSigner {
 
   /** Sends a line now or, if it needs a signature, soon. */
   send(line: ClientLine): void {
-    const id = line.type === 'answer' ? line.call : 'run' in line && line.type !== 'prepared' ? `${line.run} ${line.member}` : '';
+    if (line.type === 'prepared') return this.#connection.send(line);
+    const id = line.type === 'answer' ? line.call : 'member' in line ? `${line.run} ${line.member}` : '';
     const part = this.#parts.get(id);
     this.#parts.delete(id);
     if (line.type === 'committed') this.#add(part, (member) => ({ member, at: line.at }));

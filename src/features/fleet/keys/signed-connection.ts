@@ -206,7 +206,8 @@ export class SignedConnection implements KeyHolder {
     const values = answers.map(([call, member, sha256], index) => {
       const text = texts[index]!;
       if (ask.calls.get(call)?.member !== member) throw new SignatureError(`the request has no call ${call} of ${member}`);
-      if (!text.isWellFormed() || textHash(salt, text) !== sha256)
+      const isChecked = text === texts[index - 1] && sha256 === answers[index - 1]![2];
+      if (!isChecked && (!text.isWellFormed() || textHash(salt, text) !== sha256))
         throw new SignatureError(`the value for call ${call} is not the one that was signed`);
       return parseExactJson(text) as Json;
     });

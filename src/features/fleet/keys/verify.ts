@@ -18,7 +18,13 @@ const CONTEXT = { fleet: text, id: text, contract: text, salt: text, digest: tex
 const listOfTuples = (shape: string, ...types: readonly string[]): OptionRule =>
   is.required(
     is.listOf(
-      is.rule(shape, (one) => Array.isArray(one) && one.map((part) => typeof part).join() === types.join()),
+      is.rule(
+        shape,
+        (one) =>
+          Array.isArray(one) &&
+          one.length === types.length &&
+          one.map((part) => typeof part).every((type, i) => type === types[i]),
+      ),
       1,
     ),
   );

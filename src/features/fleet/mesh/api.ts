@@ -29,7 +29,8 @@ export type MeshRequest = { readonly op: 'mesh' } & (
     }
   | { readonly do: 'begun'; readonly id: string }
   | { readonly do: 'cancel'; readonly id: string }
-  | { readonly do: 'members' }
+  // `action` asks only for what a cascade of that action needs. An earlier release ignores it.
+  | { readonly do: 'members'; readonly action?: string }
   | { readonly do: 'status' }
   | { readonly do: 'quarantine'; readonly members: readonly string[] }
   | { readonly do: 'revoke'; readonly targets: readonly string[] }
@@ -116,7 +117,7 @@ export function meshFromTransport(
     return runCascade(type, options, {
       findExhausted,
       act: (actOptions) => act(type, null, payload, actOptions),
-      members: () => send({ op: 'mesh', do: 'members' }, options.signal) as Promise<readonly MeshMember[]>,
+      members: () => send({ op: 'mesh', do: 'members', action: type }, options.signal) as Promise<readonly MeshMember[]>,
       hasBegun: (id) => send({ op: 'mesh', do: 'begun', id }, options.signal) as Promise<boolean>,
     });
   };

@@ -72,19 +72,20 @@ export function phaseIds(key: string): string[] {
 export async function runCascade(type: string, options: CascadeOptions, mesh: CascadeMesh): Promise<CascadeResult> {
   const { strategy = 'wave', idempotencyKey: key = randomUUID(), members: named, ...commonOptions } = options;
   const ids = phaseIds(key);
-  const begun = await Promise.all(ids.map((id) => mesh.hasBegun(id)));
+  const [begun, listing] = await Promise.all([Promise.all(ids.map((id) => mesh.hasBegun(id))), mesh.members()]);
   const lastBegun = begun.lastIndexOf(true);
   if (lastBegun >= PHASES[strategy].length)
     throw new SkeinError('conflict', `the idempotency key ${key} belongs to a cascade with another strategy`);
-  const available = (await mesh.members()).filter(({ actions, state }) => state === 'up' && actions.includes(type));
+  const available = listing.filter(({ actions, state }) => state === 'up' && actions.includes(type));
   let remaining = selectMembers(available, options);
-  const present = new Set(remaining.flatMap(selectorNames));
+  const present = new Set(named && remaining.flatMap(selectorNames));
   const absent = named?.find((name) => !present.has(name));
   if (lastBegun < 0 && absent !== undefined)
     throw new SkeinError('no-members', `cascade: no available member called ${absent} acts on ${type}`);
   // A phase invites members by name, but a name is unique only on its node. Reject the selection if its names would also match
-  // members that were not selected.
+  // members that were not selected. A selection by labels alone cannot, because each phase has those labels too.
   if (
+    named !== undefined &&
     remaining.length > 0 &&
     selectMembers(available, { ...commonOptions, members: remaining.map(({ name }) => name) }).length > remaining.length
   )

@@ -13,5 +13,5 @@ export function ledgerEntry(id: string, part: keyof OperationRecords, { begin, d
   if (part === 'begin') return entry({ action: begin!.action, digest: begin!.digest, sectors: begin!.sectors });
   if (part === 'decision') return entry({ decision: decision!.decision, at: decision!.at, reason: decision!.reason });
   const { members, ...summary } = result!;
-  return entry({ ...summary, membersSha256: sha256Hex(canonicalJson(JSON.parse(JSON.stringify(members)) as Json)) });
+  return entry({ ...summary, membersSha256: sha256Hex(canonicalJson(members)) });
 }

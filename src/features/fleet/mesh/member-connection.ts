@@ -210,7 +210,8 @@ export class MemberConnection {
     );
     if (line.type === 'join') this.#lines.join(line);
     else if (line.type === 'leave') this.#lines.leave(line.members);
-    else this.#lines.report(line);
+    else if (line.type !== 'all-prepared') this.#lines.report(line);
+    else for (const member of line.members) this.#lines.report({ type: 'prepared', run: line.run, member });
   }
 
   #settleCall(call: number, value: Json, error: string | undefined): void {

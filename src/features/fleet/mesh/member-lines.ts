@@ -2,7 +2,7 @@
  * Defines and validates the JSON lines on a fleet's member socket, over which other processes join its mesh.
  * docs/reference/member-protocol.md describes all but those that only `joinMesh` uses.
  */
-import { parseExactJson } from '../../../core/kernel/exact-json.ts';
+import { findInexactNumber } from '../../../core/kernel/exact-json.ts';
 import {
   checkOptions,
   InvalidDataError,
@@ -66,6 +66,7 @@ export type SignedLine = SignedStatement & { readonly type: 'signed'; readonly v
 export type ClientLine =
   | JoinLine
   | ReportLine
+  | { readonly type: 'all-prepared'; readonly run: string; readonly members: Names }
   | { readonly type: 'leave'; readonly members: Names }
   | { readonly type: 'answer'; readonly call: number; readonly value?: Json; readonly error?: string }
   | SpendLine
@@ -151,6 +152,7 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
   },
   leave: { members: is.required(someMemberNames) },
   prepared: report,
+  'all-prepared': { run: report.run, members: is.required(is.listOf(is.text)) },
   aborted: report,
   missed: report,
   committed: { ...report, at: is.required(is.number(0, 1e15)) },
@@ -179,8 +181,11 @@ const RULES: Readonly<Record<ClientLine['type'], OptionRules>> = {
 
 /** Throws an error that says what is wrong with the line. */
 export function parseClientLine(text: string): ClientLine {
-  const line = parseExactJson(text);
+  const line: unknown = JSON.parse(text);
   const { type, ...fields } = isPlainObject(line) ? line : { type: undefined };
+  // These two are long, and their own fields hold no numbers.
+  const inexact = type === 'signed' || type === 'all-prepared' ? null : findInexactNumber(text);
+  if (inexact !== null) throw new RangeError(inexact);
   if (typeof type !== 'string' || !Object.hasOwn(RULES, type))
     throw new InvalidDataError(
       'a line must be an object whose "type" is join, leave, prepared, committed, failed, missed, aborted, spend, answer, identify, key or signed',

@@ -216,10 +216,13 @@ export class MeshNode implements Sector {
     for (const connection of this.#connections) connection.failCalls(id, reason);
   }
 
-  async members(): Promise<MeshMember[]> {
+  /** With `action`, lists only the members that act on it, and does not look up their keys. */
+  async members(action?: string): Promise<MeshMember[]> {
     const { definition, link } = this.#options;
+    const { members } = await this.#survey(action === undefined ? {} : { action }, { grouped: true });
+    const others = members.flatMap((info) => publicMembers(info, link !== undefined));
+    if (action !== undefined) return others.toSorted(byName);
     const handling = definition.agents.filter(({ acting }) => acting === undefined).map((agent) => handlingMember(agent));
-    const others = (await this.#survey({}, { grouped: true })).members.flatMap((info) => publicMembers(info, link !== undefined));
     await this.keys.registry.refresh().catch(() => {}); // the members can be listed during an outage of the database
     const { state } = this.keys.registry;
     const withKey = (member: MeshMember): MeshMember => {
@@ -431,13 +434,16 @@ export class MeshNode implements Sector {
 
   /** Replaces the name of an agent with the names of its instances, if it has any. */
   async #expandAgentNames(names: readonly string[], local: boolean): Promise<string[]> {
-    const lists = names.map(async (name) => {
-      if (!this.agents.includes(name)) return [name];
+    const unique = new Set(names);
+    const agents = this.agents.filter((name) => unique.has(name));
+    if (agents.length === 0) return [...unique];
+    const lists = agents.map(async (name) => {
       const selection = { labels: { [AGENT_LABEL]: name } };
       const found = local ? this.#coordinator.members(selection, this.clock()) : (await this.#survey(selection)).members;
-      return found.length === 0 ? [name] : found.map((one) => one.name);
+      return [name, found.length === 0 ? [name] : found.map((one) => one.name)] as const;
     });
-    return [...new Set((await Promise.all(lists)).flat())];
+    const instances = new Map(await Promise.all(lists));
+    return [...new Set(names.flatMap((name) => instances.get(name) ?? name))];
   }
 }
 

@@ -2,7 +2,7 @@
  * What a node adds to the connection of a client on another machine, which it does not trust: admission by token, the limits of
  * that token, the lease, and the measurements of latency and clock. See docs/reference/member-protocol.md.
  */
-import { createHmac, timingSafeEqual } from 'node:crypto';
+import { createHmac, createSecretKey, type KeyObject, timingSafeEqual } from 'node:crypto';
 import { errorMessage, getField, InvalidDataError } from '../../../core/kernel/index.ts';
 import { oneWayDelays, type RemotePath } from '../../mesh/core/index.ts';
 import type { MemberGrant, MemberTokenCheck } from '../users/token-types.ts';
@@ -44,6 +44,7 @@ export class RemoteSession implements NameHolder {
   readonly #names = new Set<string>();
   readonly #roundTripsMs: number[] = [];
   #admission: Exclude<MemberTokenCheck, string> | null = null;
+  #ticketKey: KeyObject | null = null;
   #path: RemotePath | null = null;
   #onPath: (path: RemotePath) => void = () => {};
   #recheckAt = Infinity;
@@ -92,7 +93,9 @@ export class RemoteSession implements NameHolder {
 
   /** Proof that the client took part in the operation `id`. Any node can check it, because the client may have reconnected. */
   ticket(id: string, expiresAt: number = Date.now() + TICKET_MS): string {
-    return `${expiresAt}.${createHmac('sha256', this.#admission!.ticketKey).update(`${expiresAt} ${id}`).digest('base64url')}`;
+    // `createHmac` is several times faster with a `KeyObject`.
+    this.#ticketKey ??= createSecretKey(this.#admission!.ticketKey);
+    return `${expiresAt}.${createHmac('sha256', this.#ticketKey).update(`${expiresAt} ${id}`).digest('base64url')}`;
   }
 
   spendEnded(isDurable: boolean): void {

@@ -5,7 +5,7 @@
  */
 import { hash, randomUUID } from 'node:crypto';
 import { join } from 'node:path';
-import { canonicalJson, type Json } from '../../../core/kernel/index.ts';
+import { canonicalJson, equalJson, type Json } from '../../../core/kernel/index.ts';
 import { noteKey, type NoteSigner } from '../../../core/protocol/checkpoint.ts';
 import { BLOB_FIELD } from '../../../core/protocol/stored-payload.ts';
 import { hostId } from '../../../platform/host-address.ts';
@@ -64,8 +64,13 @@ export async function storeReport(
   const { signer, blobs } = await openSignerAndBlobs(fleet, place);
   const [salt, node] = [randomUUID(), place.cluster?.name ?? null];
   const members: Record<string, string[]> = {};
-  for (const [name, value] of replies)
-    (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= []).push(name);
+  // Members often give the same answer, so a run of equal answers is hashed once.
+  let last: readonly [value: Json, group: string[]] | undefined;
+  for (const [name, value] of replies) {
+    if (last === undefined || !equalJson(last[0], value))
+      last = [value, (members[operation.kind === 'answer' ? answerHash(salt, value) : (value as string)] ??= [])];
+    last[1].push(name);
+  }
   const signed = statements.length === 0 ? {} : { statements };
   const text = JSON.stringify({ fleet, node, ...operation, time: Date.now(), salt, members, ...signed } satisfies SectorReport);
   const signature = Buffer.from(signer.sign(signedBytes(text))).toString('base64');

@@ -114,7 +114,7 @@ export class MeshService implements HandlerMesh {
       return revoked;
     }
     const [node, accounts] = await Promise.all([this.#ensureStarted(), this.#openAccounts()]);
-    if (incoming.do === 'members') return node.members();
+    if (incoming.do === 'members') return node.members(incoming.action);
     if (incoming.do === 'status') return node.status();
     if (incoming.do === 'heal' || incoming.do === 'quarantine') return node.change(incoming.do, incoming.members);
     if (incoming.do === 'cancel') {

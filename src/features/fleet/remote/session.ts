@@ -36,6 +36,8 @@ export class Session {
   #stepsBeforeJoin = 2;
   #unjoined: number;
   #outgoing = '';
+  /** Consecutive votes of one run, which follow `#outgoing` as one line. */
+  #votes: { readonly type: 'all-prepared'; readonly run: string; readonly members: string[] } | null = null;
   #isOpen = true;
   #pingTimer: ReturnType<typeof setInterval> | undefined;
   /** Ends the admission at first, and then the lease. */
@@ -146,12 +148,21 @@ export class Session {
 
   #send(line: ClientLine): void {
     if (!this.#isOpen) return;
-    if (this.#outgoing === '') queueMicrotask(() => this.#flush());
-    this.#outgoing += `${JSON.stringify(line)}\n`;
+    if (this.#outgoing === '' && this.#votes === null) queueMicrotask(() => this.#flush());
+    if (line.type === 'prepared' && line.run === this.#votes?.run) return void this.#votes.members.push(line.member);
+    this.#appendVotes();
+    if (line.type === 'prepared') this.#votes = { type: 'all-prepared', run: line.run, members: [line.member] };
+    else this.#outgoing += `${JSON.stringify(line)}\n`;
     if (this.#outgoing.length >= MESSAGE_CHARS) this.#flush();
   }
 
+  #appendVotes(): void {
+    if (this.#votes !== null) this.#outgoing += `${JSON.stringify(this.#votes)}\n`;
+    this.#votes = null;
+  }
+
   #flush(): void {
+    this.#appendVotes();
     if (this.#outgoing !== '' && this.#socket.readyState === WebSocket.OPEN) this.#socket.send(this.#outgoing);
     this.#outgoing = '';
   }

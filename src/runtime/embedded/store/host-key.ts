@@ -3,7 +3,7 @@
  * seed (the Ed25519 private key), readable only by its owner. `host.pub` has one public key per line, including those of earlier
  * seeds. Anyone who can read the seed can sign a rewritten history, and only a checkpoint saved elsewhere can reveal that.
  */
-import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from 'node:crypto';
+import { createPrivateKey, createPublicKey, type KeyObject, randomBytes, sign, verify } from 'node:crypto';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { StoreError } from '../../../core/ports/store.ts';
@@ -13,6 +13,10 @@ import { sha256 } from '../crypto/sha256.ts';
 
 /** The DER prefixes that turn a raw Ed25519 seed or public key into a form that Node can import. */
 const SEED_TO_PKCS8 = Buffer.from('302e020100300506032b657004220420', 'hex');
+
+/** Importing a key costs over half as much as verifying with it, and the same keys sign again and again. */
+const importedKeys = new Map<string, KeyObject>();
+const IMPORTED_KEYS_MAX = 4_096;
 
 /**
  * Loads or creates the signing key beside the database at the path `store`, and returns a signer for checkpoints (signed
@@ -57,9 +61,11 @@ export function readPublicKeyFile(store: string): string {
 
 export function verifySignature(publicKey: Uint8Array, bytes: Uint8Array, signature: Uint8Array): boolean {
   if (signature.length !== 64 || publicKey.length !== 32) return false;
-  // OpenSSL takes about as long to decode a key in DER as to verify with it.
-  const key = { kty: 'OKP', crv: 'Ed25519', x: Buffer.from(publicKey).toString('base64url') };
-  return verify(null, bytes, { key, format: 'jwk' }, signature);
+  const x = Buffer.from(publicKey).toString('base64url');
+  // A JWK, because OpenSSL is slower to decode DER.
+  const key = importedKeys.get(x) ?? createPublicKey({ key: { kty: 'OKP', crv: 'Ed25519', x }, format: 'jwk' });
+  if (importedKeys.set(x, key).size > IMPORTED_KEYS_MAX) importedKeys.delete(importedKeys.keys().next().value!);
+  return verify(null, bytes, key, signature);
 }
 
 function readSeed(file: string): Buffer | null {

@@ -137,7 +137,8 @@ test('a line client hears the decision early, and its outcomes are counted as it
   const acted = app.mesh.act(Switch, { version: 1 }, SAFE);
   const { run, payload } = await client.next('prepare');
   expect(payload).toEqual({ version: 1 });
-  for (const member of members) client.send({ type: 'prepared', run, member });
+  client.send({ type: 'prepared', run, member: members[0] });
+  client.send({ type: 'all-prepared', run, members: [...members, 'unknown'] });
   dying.send({ type: 'prepared', run: (await dying.next('prepare')).run, member: 'dying' });
   const { at } = await client.next('commit');
   await dying.next('commit');

@@ -126,14 +126,13 @@ export class SectorRun {
     }
     const { name: sectorName, members, active, breaker } = sector.roster.health(now);
     const requestedNames = new Set(selection.members);
-    const present = new Set(
-      requestedNames.size === 0 ? [] : invited.flatMap(({ name, cluster }) => [name, cluster.name, sectorName]),
-    );
+    const present = new Set(invited.length === 0 ? [] : [sectorName]);
+    if (requestedNames.size > 0) for (const { name, cluster } of invited) present.add(name).add(cluster.name);
     const found = [...requestedNames].filter((name) => present.has(name));
     // `quarantined` counts the matching members that were not invited because of a quarantine or a breaker. It leaves out members
     // that were requested by name, because the root counts those as invited and missed.
     const countUnnamed = (list: Member[]): number => list.filter(({ name }) => !requestedNames.has(name)).length;
-    const quarantined = countUnnamed(matching) - countUnnamed(invited);
+    const quarantined = matching.length === invited.length ? 0 : countUnnamed(matching) - countUnnamed(invited);
     const health = { members, active, breaker };
     this.offer = {
       type: 'offer',
