@@ -46,7 +46,7 @@ async function scenario(world) {
   const certificates = await startNodes(world);
   const { network, databases } = world;
   const api = async (node, path, body, key = null) => {
-    const headers = [`Authorization: Bearer ${API_TOKEN}`, ...(key === null ? [] : [`Idempotency-Key: ${key}`])];
+    const headers = [`Authorization: Bearer ${API_TOKEN}`, ...(key === null ? [] : [`Idempotency-Key: ${String(key)}`])];
     const curl = ['curl', '-sS', '--fail-with-body', '--cacert', certificates.tlsCa, ...headers.flatMap((one) => ['-H', one])];
     const data = body === undefined ? [] : ['-H', 'Content-Type: application/json', '-d', JSON.stringify(body)];
     const argv = [...curl, ...data, `${urlOf(node)}/api/v1${path}`];
@@ -162,7 +162,7 @@ async function scenario(world) {
   await allActAndAnswer('last');
 
   const commits = members.log.filter(({ event }) => event === 'commit');
-  expect(new Set(commits.map(({ id, member }) => `${id} ${member}`)).size, 'nobody commits twice').toBe(commits.length);
+  expect(new Set(commits.map(({ id, member }) => [id, member].join(' '))).size, 'nobody commits twice').toBe(commits.length);
   expect(commits.filter(({ id, member, time }) => time < targets.get(id) - clockBounds.get(member) - ROUNDING_MS)).toEqual([]);
   expect(commits.filter(({ id, time }) => time > targets.get(id) + WINDOW_MS)).toEqual([]);
 }

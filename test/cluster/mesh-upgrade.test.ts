@@ -169,7 +169,7 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
       answer: () => 'yes',
     });
     await check('remote', 1);
-    expect(commits.toSorted()).toEqual(['remote-new', 'remote-old']);
+    expect(commits.map(String).toSorted()).toEqual(['remote-new', 'remote-old']);
     expect(new Set(logged()).size, 'nobody commits twice').toBe(logged().length);
   });
 });

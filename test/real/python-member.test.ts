@@ -195,7 +195,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
       // Without site-packages, the package still loads.
       [{}, 'ImportError', 'run pip install websockets cryptography', ['-S']],
     ])
-      expect(await member({ url, token, ...options }, flags).seen('raised')).toMatchObject({
+      expect(await member({ url, token, ...(options as object) }, flags).seen('raised')).toMatchObject({
         code,
         message: expect.stringContaining(message),
       });

@@ -1,16 +1,22 @@
 /** Gives a new run of a coding task the decision records of the task's earlier runs, and of the tasks that it needs. */
 import type { work } from '../../core/contracts/index.ts';
-import { earlierField } from '../../features/run/core/results.ts';
 import {
   findInBase,
   inheritedResults,
   landedDecisions,
   readLandedDecisions,
 } from '../../features/run/history/earlier-work/decisions.ts';
-import type { RunView } from '../../features/run/index.ts';
+import { earlierField, type RunView } from '../../features/run/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
-import type { TaskCall } from './task-call.ts';
+import type { Runs } from '../repo/index.ts';
 import { type Decided, joinDecided, type TaskState } from './task-state.ts';
+import type { Workplace } from './workplace.ts';
+
+interface Call {
+  readonly workplace: Workplace;
+  readonly runs: Runs;
+  readonly signal: AbortSignal;
+}
 
 /** Returns what the agents of a run have decided, or undefined if they have stated nothing. */
 export function collectDecided(view: RunView): Decided | undefined {
@@ -22,7 +28,7 @@ export function collectDecided(view: RunView): Decided | undefined {
 }
 
 /** Returns what a run that starts from `base` inherits, or undefined. The task's own work that `base` lacks has not landed. */
-export async function findInherited(call: TaskCall, state: TaskState, base: string): Promise<work.Inherited | undefined> {
+export async function findInherited(call: Call, state: TaskState, base: string): Promise<work.Inherited | undefined> {
   const { places, name } = call.workplace;
   const needs = state.call?.terms.needs ?? [];
   const { landed = [], landedOmitted = 0, earlier } = state.earlierDecided ?? {};

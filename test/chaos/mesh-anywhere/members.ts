@@ -76,7 +76,7 @@ await join('page', { ...${JSON.stringify(inPage)}, key: localStorage }, logPage)
 
   /** The members that have logged this event for the operation `id`, once for each time. */
   who(event, id) {
-    return this.log.flatMap((entry) => (entry.event === event && entry.id === id ? entry.member : [])).toSorted();
+    return this.log.flatMap((entry) => (entry.event === event && entry.id === id ? String(entry.member) : [])).toSorted();
   }
 
   #withKey(options) {

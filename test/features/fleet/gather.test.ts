@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Cleanups } from '../../../src/features/fleet/mesh/gather-client.ts';
+import { Cleanups } from '../../../src/features/fleet/mesh/cleanups.ts';
 import { remoteTargets } from '../../../src/features/fleet/mesh/gather-remote.ts';
 import { GatherSession } from '../../../src/features/fleet/mesh/gather-session.ts';
 import { agent, connectFleet, defineContract, fleet, joinMesh, openFlow, Type } from '../../../src/index.ts';

@@ -109,7 +109,7 @@ describe('opening a flow', () => {
   it('follows a source map, and finds the comment that the compiler removed', { timeout: 60_000 }, async ({ annotate }) => {
     await annotate('starts a process');
     const { home } = flowHome();
-    const skein = fileURLToPath(new URL('../../../src/features/flow/index.ts', import.meta.url));
+    const skein = fileURLToPath(new URL('../../../src/index.ts', import.meta.url));
     const protocol = fileURLToPath(new URL('../../../src/core/protocol/index.ts', import.meta.url));
     writeFileSync(
       join(home, 'main.ts'),

@@ -18,8 +18,8 @@ import {
 import type { AccessRequest } from '../../flow/message-access.ts';
 import type { OnBehalf, SendOptions } from '../../flow/send-options.ts';
 import type { FlagRequest } from '../flags/control.ts';
-import type { MeshRequest } from '../mesh/api.ts';
-import type { AssignmentRequest, DelegateRequest } from '../mesh/delegations.ts';
+import type { MeshRequest } from '../mesh/requests.ts';
+import type { AssignmentRequest, DelegateRequest } from '../mesh/delegation-wire.ts';
 import type { GatherWireRequest } from '../mesh/gather-wire.ts';
 import type { AnswerRequest } from '../mesh/person-answers.ts';
 import type { UserRequest } from '../users/jobs.ts';

@@ -17,7 +17,7 @@ import { type TraceContext, pickTraceContext } from '../../../core/ports/trace-c
 import type { Contract, Validator } from '../../../core/protocol/index.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import type { AgentContext } from '../../flow/index.ts';
-import type { ExternalResult } from '../keys/signed-results.ts';
+import type { ExternalResult } from '../keys/external-result.ts';
 import type { RequestFields } from '../keys/statement.ts';
 import { agentFleets } from '../mesh/handler-methods.ts';
 

@@ -75,7 +75,11 @@ function keyFile(given: string): StoredText {
       await fs.mkdir(paths.dirname(path), { recursive: true, mode: 0o700 });
       // oxlint-disable-next-line no-await-in-loop -- until the lock is free
       for (let isLocked = false; !isLocked;) isLocked = await tryLock();
-      return change().finally(unlock);
+      try {
+        return await change();
+      } finally {
+        await unlock();
+      }
     },
     read: () => fs.readFile(path, 'utf8').catch((error: unknown) => ignoreCode(error, 'ENOENT')),
     create: (text) => write(text, (from, to) => fs.link(from, to).catch((error: unknown) => void ignoreCode(error, 'EEXIST'))),

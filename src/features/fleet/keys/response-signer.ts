@@ -31,9 +31,7 @@ export async function openResponseSigner(key?: KeyStorage): Promise<ResponseSign
     },
     async sign(request, body): Promise<Record<string, string>> {
       const read = (name: string): string =>
-        String(
-          (typeof request.get === 'function' ? request.get(name) : (request as Record<string, string | undefined>)[name]) ?? '',
-        );
+        (typeof request.get === 'function' ? request.get(name) : (request as Record<string, string | undefined>)[name]) ?? '';
       const salt = read('skein-salt');
       if (salt === '') return {};
       memberKey.rotateIfDue();

@@ -83,7 +83,8 @@ export class SignedConnection implements KeyHolder {
   }
 
   /** Accepts the connection's first key, or its rotation. Rejects with a `SkeinError` or a `SignatureError`. */
-  async identify({ type: _, ...presented }: KeyLine): Promise<void> {
+  async identify(line: KeyLine): Promise<void> {
+    const { type: _type, ...presented } = line;
     const { statement, key, earlier, isTemporary } = verifyPresented(presented, 'possession');
     if (statement.nonce !== this.#nonce || statement.fleet !== this.#keys.sector.fleet)
       throw new SignatureError('the statement does not answer the last challenge');
@@ -157,7 +158,8 @@ export class SignedConnection implements KeyHolder {
   }
 
   /** @throws SignatureError, before any part of the line has taken effect. */
-  receive({ type: _, values = [], ...signed }: SignedLine): void {
+  receive(line: SignedLine): void {
+    const { type: _type, values = [], ...signed } = line;
     if (this.#verified === null) throw new SignatureError('this connection has presented no key');
     const statement = verifyStatement(signed, 'answers', 'commits');
     if (statement.type === 'answers') this.#receiveAnswers(statement, signed, values);

@@ -4,25 +4,11 @@ import { NonRetryableError } from '../../flow/open.ts';
 import type { MeshAccounts } from '../mesh/accounts.ts';
 import { handlerOperationId } from '../names.ts';
 import type { KeyRegistry } from './registry.ts';
-import type { SigningContext } from './statement.ts';
+import type { ExternalResult } from './external-result.ts';
 import { requireContext, SignatureError, textHash, verifyPresented } from './verify.ts';
 
 /** How far the clock of the node that registers a rotation may be behind this one's. */
 const CLOCK_SKEW_MS = 5_000;
-
-export interface ExternalResult {
-  readonly agent: string;
-  readonly partition: number;
-  /** Names the program in errors. */
-  readonly label: string;
-  /** Whether each node runs a program of its own, with its own key. */
-  readonly isPerNode: boolean;
-  readonly context: SigningContext;
-  /** When the request was sent, in milliseconds since the epoch. */
-  readonly sentAt: number;
-  /** Null for an unsigned result. `json` has the signed bytes, and `value` their parsed form. */
-  readonly signed: { readonly presented: unknown; readonly json: string | Uint8Array; readonly value: unknown } | null;
-}
 
 /** @throws NonRetryableError if the result is refused. Another attempt would repeat the program's side effects. */
 export async function acceptResult(

@@ -3,39 +3,19 @@
  * It validates the arguments and turns calls into requests.
  */
 import { randomUUID } from 'node:crypto';
-import { checkArgument, checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { checkArgument, checkOptions, is } from '../../../core/kernel/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/member-rules.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { ActRequest, MeshHealth } from '../../mesh/core/index.ts';
 import { unlessAborted } from '../client/abort.ts';
-import type { DelegateRequest } from './delegations.ts';
+import { ACT_RULES, CASCADE_RULES, someNames, type VerbTransport } from './requests.ts';
 import type { ChoosingGather } from './gather-method.ts';
-import { aContractType, anyLabels } from './member-lines.ts';
+import { aContractType } from './member-lines.ts';
 import type { ActOptions, ActResult, CascadeOptions, CascadeResult, FleetMesh, MeshMember, RevokedKey } from './types.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
-import type { TraceContext } from '../../../core/ports/index.ts';
 
 const CANCEL_MS = 5_000;
-
-/** A request to the mesh service. Each is safe to repeat. */
-export type MeshRequest = { readonly op: 'mesh' } & (
-  | {
-      readonly do: 'act';
-      readonly request: ActRequest;
-      readonly local: boolean;
-      readonly trace?: TraceContext;
-      readonly from?: string | undefined;
-    }
-  | { readonly do: 'begun'; readonly id: string }
-  | { readonly do: 'cancel'; readonly id: string }
-  // `action` asks only for what a cascade of that action needs. An earlier release ignores it.
-  | { readonly do: 'members'; readonly action?: string }
-  | { readonly do: 'status' }
-  | { readonly do: 'quarantine'; readonly members: readonly string[] }
-  | { readonly do: 'revoke'; readonly targets: readonly string[] }
-  | { readonly do: 'heal'; readonly members?: readonly string[] | undefined }
-);
 
 export interface MeshClient extends FleetMesh {
   /**
@@ -44,39 +24,6 @@ export interface MeshClient extends FleetMesh {
   actByType(type: string, payload: unknown, options?: ActOptions): Promise<ActResult>;
   cascadeByType(type: string, payload: unknown, options?: CascadeOptions): Promise<CascadeResult>;
 }
-
-/** What `broadcast`, `ask` and `delegate` are built on. `from` names who asked, for the ledger. */
-export interface VerbTransport {
-  readonly send: (request: MeshRequest | DelegateRequest, signal?: AbortSignal) => Promise<unknown>;
-  readonly gather: ChoosingGather;
-  readonly act: (contract: Contract, payload: unknown, options: ActOptions, from: string) => Promise<ActResult>;
-}
-
-const someNames = is.listOf(is.text, 1);
-export const ACT_RULES: OptionRules<ActOptions> = {
-  members: someNames,
-  labels: anyLabels,
-  at: is.rule('a Date or milliseconds since the epoch, at most 24 days ahead', (at) => {
-    const ms = at instanceof Date ? at.getTime() : at;
-    return typeof ms === 'number' && ms > 0 && ms < Date.now() + TIMER_MS_MAX;
-  }),
-  quorum: is.rule('a share above 0 and at most 1, such as 0.95', (share) => typeof share === 'number' && share > 0 && share <= 1),
-  windowMs: is.number(0, TIMER_MS_MAX),
-  timeoutMs: is.number(1, TIMER_MS_MAX),
-  marginMs: is.number(0, TIMER_MS_MAX),
-  local: is.boolean,
-  priority: is.integer(0, 3),
-  approvedBy: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
-  outcomes: is.oneOf('all', 'exceptions'),
-  idempotencyKey: is.matching(/^[^\p{C}]{1,200}$/u, '1 to 200 printable characters'),
-  signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
-};
-const { at: _at, local: _local, outcomes: _outcomes, ...PHASE_RULES } = ACT_RULES;
-export const CASCADE_RULES: OptionRules<CascadeOptions> = {
-  ...PHASE_RULES,
-  strategy: is.oneOf('wave', 'parallel', 'priority-first'),
-  idempotencyKey: is.matching(/^[^\p{C}]{1,190}$/u, '1 to 190 printable characters'),
-};
 
 /**
  * Builds the API on `send`, which delivers a request to the mesh service. `findExhausted` describes an exhausted budget of the

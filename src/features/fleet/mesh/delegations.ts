@@ -8,13 +8,13 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CancelledError, canonicalJson, errorMessage, type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
-import type { TraceContext } from '../../../core/ports/index.ts';
-import type { GatherChoice, GatherOptions, GatherTarget } from '../../../platform/gather-types.ts';
+import type { GatherTarget } from '../../../platform/gather-types.ts';
 import { Delegate } from '../../flow/member-rules.ts';
 import type { ActResult, BeginRecord, OperationRecords } from '../../mesh/core/index.ts';
 import type { ClusterNode } from '../cluster/types.ts';
 import { TASK_PREFIX } from '../names.ts';
-import { type JobRequest, Jobs } from '../users/jobs.ts';
+import { Jobs } from '../users/jobs.ts';
+import type { DelegateRequest, Task } from './delegation-wire.ts';
 import type { FleetGathers } from './gather.ts';
 import { memberKey } from './gather-choice.ts';
 import type { MemberFailure, MeshDelegateResult } from './verb-types.ts';
@@ -23,29 +23,6 @@ const ATTEMPTS_MAX = 3;
 const POLL_MS = 250;
 /** How long after a task's time limit another node still waits for its result to be stored. */
 const RESULT_GRACE_MS = 30_000;
-
-/** A client repeats this request until it has the whole result. */
-export interface DelegateRequest extends JobRequest {
-  readonly op: 'delegate';
-  readonly wait: true;
-  readonly task: Task;
-}
-
-/** Asks who got the task with this key. The answer is null until a member is chosen. */
-export interface AssignmentRequest {
-  readonly op: 'assignment';
-  readonly key: string;
-}
-
-interface Task {
-  readonly key: string;
-  readonly text: string;
-  readonly from: string;
-  readonly choice: GatherChoice;
-  readonly admission: Pick<GatherOptions, 'priority' | 'approvedBy'>;
-  readonly timeoutMs: number;
-  readonly trace?: TraceContext | undefined;
-}
 
 /** Who got a task first. `session` is that of the node which runs the task, and null in an embedded fleet. */
 export interface Assignment extends Pick<MeshDelegateResult, 'id' | 'member' | 'node'> {

@@ -9,7 +9,7 @@ import { type FlowClient, idempotencyKeyForName } from '../../flow/client.ts';
 import type { Input } from '../../flow/input.ts';
 import { newId } from '../../flow/real-time.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
-import type { Cleanups } from './gather-client.ts';
+import type { Cleanups } from './cleanups.ts';
 import { activeTrace } from '../../../platform/tracing/spans.ts';
 import type { Charge } from '../../flow/core/budgets.ts';
 import { deriveMessageId } from '../../flow/send-options.ts';

@@ -1,8 +1,7 @@
 /** `mesh.gather` for the client of a fleet. `gather-remote.ts` makes the calls. */
+import { Cleanups } from './cleanups.ts';
 import { gatherFrom, type ChoosingGather, type PeopleListener } from './gather-method.ts';
 import type { GatherExchange } from './gather-wire.ts';
-
-export const CLEANUP_MS = 5_000;
 
 /**
  * Implements `mesh.gather` for a fleet in another process. `idle` resolves once the sessions of all finished gathers have been
@@ -21,22 +20,4 @@ export function gatherThrough(
     onPeople,
   );
   return Object.assign(gather, { idle: () => cleanups.idle() });
-}
-
-/** Tracks background work that continues after a gather has returned, such as cancelling its calls. */
-export class Cleanups {
-  readonly #running = new Set<Promise<unknown>>();
-
-  add(work: Promise<unknown>): void {
-    const done: Promise<unknown> = work.catch(() => {}).then(() => this.#running.delete(done));
-    this.#running.add(done);
-  }
-
-  /** Waits for the tracked work, for at most `CLEANUP_MS`. */
-  async idle(): Promise<void> {
-    const timeout = Promise.withResolvers<void>();
-    const timer = setTimeout(timeout.resolve, CLEANUP_MS);
-    await Promise.race([Promise.all(this.#running), timeout.promise]);
-    clearTimeout(timer);
-  }
 }

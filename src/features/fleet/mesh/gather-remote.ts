@@ -4,7 +4,7 @@
  */
 import { SkeinError } from '../../../core/kernel/index.ts';
 import type { GatherRequest, GatherTarget } from '../../../platform/gather-types.ts';
-import { CLEANUP_MS, type Cleanups } from './gather-client.ts';
+import { CLEANUP_MS, type Cleanups } from './cleanups.ts';
 import { toRuns, unpackMembers, unpackOutcomes } from './gather-packing.ts';
 import type {
   CallOutcome,

@@ -16,7 +16,7 @@ import { decodeError, type FleetAnswer } from '../client/wire.ts';
 import type { Answerers } from './answerers.ts';
 import type { AgentCalls, DurableGather } from './gather-agents.ts';
 import type { ChoiceSource } from './gather-choice.ts';
-import { Cleanups } from './gather-client.ts';
+import { Cleanups } from './cleanups.ts';
 import { acceptAnswer, acceptorFor, type ChoosingGather, gatherFrom } from './gather-method.ts';
 import type { GatherSession } from './gather-session.ts';
 import type { GatherWireRequest, OpenedSession } from './gather-wire.ts';

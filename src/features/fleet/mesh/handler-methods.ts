@@ -13,9 +13,9 @@ import type { Agent, AgentContext } from '../../flow/index.ts';
 import { agent, NonRetryableError } from '../../flow/open.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
-import type { ExternalResult } from '../keys/signed-results.ts';
+import type { ExternalResult } from '../keys/external-result.ts';
 import { handlerOperationId } from '../names.ts';
-import { ACT_RULES, CASCADE_RULES } from './api.ts';
+import { ACT_RULES, CASCADE_RULES } from './requests.ts';
 import type { ActResult, CascadeResult } from './types.ts';
 
 /**

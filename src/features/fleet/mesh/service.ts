@@ -16,8 +16,10 @@ import {
 } from '../../../core/kernel/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import type { FleetEvent } from '../types.ts';
-import { type MeshRequest, meshFromTransport } from './api.ts';
-import type { AssignmentRequest, DelegateRequest, Delegations } from './delegations.ts';
+import { meshFromTransport } from './api.ts';
+import type { MeshRequest } from './requests.ts';
+import type { AssignmentRequest, DelegateRequest } from './delegation-wire.ts';
+import type { Delegations } from './delegations.ts';
 import { FleetGathers, type FleetGathersOptions } from './gather.ts';
 import type { GatherWireRequest } from './gather-wire.ts';
 import { writeLine } from './lines.ts';
@@ -30,7 +32,7 @@ import type { ServedTokens } from '../users/methods.ts';
 import type { MemberTokenCheck } from '../users/token-types.ts';
 import type { MeshAccounts } from './accounts.ts';
 import type { KeyRegistry, RegistryCluster } from '../keys/registry.ts';
-import type { ExternalResult } from '../keys/signed-results.ts';
+import type { ExternalResult } from '../keys/external-result.ts';
 import type { HandlerMesh, HandlerOperation } from './handler-methods.ts';
 
 /** How long closing waits for the fleet's agents to abort the actions that they have prepared. */

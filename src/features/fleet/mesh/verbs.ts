@@ -23,7 +23,7 @@ import { acceptPayload } from '../../flow/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
 import { runJob } from '../users/jobs.ts';
-import { ACT_RULES, type VerbTransport } from './api.ts';
+import { ACT_RULES, type VerbTransport } from './requests.ts';
 import { selectorNames } from './cascade.ts';
 import { isChosen, memberKey, noMemberError } from './gather-choice.ts';
 import { byName } from './member-info.ts';

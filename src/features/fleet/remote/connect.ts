@@ -7,7 +7,7 @@ import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/
 import { MemberKey } from '../keys/member-key.ts';
 import { SigningKey } from '../keys/signing-key.ts';
 import { Session } from './session.ts';
-import { SpendOutbox } from './spend-outbox.ts';
+import { PendingSpend } from './pending-spend.ts';
 import type { ConnectedMember, ConnectMemberOptions, MemberContract } from './types.ts';
 import type { MemberState } from './work.ts';
 
@@ -102,7 +102,7 @@ class RemoteMember implements ConnectedMember {
         console.warn(`skein: onError failed: ${errorMessage(thrown)}`);
       }
     };
-    this.#state = { options, report, key: new MemberKey(key, report), spending: new SpendOutbox(), committed: new Map() };
+    this.#state = { options, report, key: new MemberKey(key, report), spending: new PendingSpend(), committed: new Map() };
     this.#urls = urls;
   }
 

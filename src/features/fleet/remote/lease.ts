@@ -5,7 +5,7 @@
 import { ClockBound, DRIFT_PPM } from '../../mesh/core/clock-bound.ts';
 import type { NodeLine, PingLine } from '../mesh/member-lines.ts';
 
-export class Lease {
+export class LeaseClock {
   /** The number of pongs so far. */
   samples = 0;
   /** When the lease ends, on the monotonic clock. */

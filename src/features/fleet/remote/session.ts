@@ -5,7 +5,7 @@
 import { errorMessage, SkeinError } from '../../../core/kernel/errors.ts';
 import { LineSigner } from '../keys/line-signer.ts';
 import type { ClientLine, NodeLine } from '../mesh/member-lines.ts';
-import { Lease } from './lease.ts';
+import { LeaseClock } from './lease.ts';
 import { contractType, type MemberState, Work } from './work.ts';
 
 const ADMISSION_MS = 10_000;
@@ -29,7 +29,7 @@ export class Session {
   readonly #state: MemberState;
   readonly #onJoined: () => void;
   readonly #socket: WebSocket;
-  readonly #lease = new Lease(() => this.#ping());
+  readonly #lease = new LeaseClock(() => this.#ping());
   readonly #work: Work;
   readonly #signer: LineSigner;
   /** The clock must be measured, and the key accepted. */

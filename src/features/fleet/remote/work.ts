@@ -7,8 +7,8 @@ import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/join-types.ts';
 import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
 import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
-import type { Lease } from './lease.ts';
-import type { SpendOutbox } from './spend-outbox.ts';
+import type { LeaseClock } from './lease.ts';
+import type { PendingSpend } from './pending-spend.ts';
 import type { ConnectMemberOptions, MemberContract } from './types.ts';
 
 const COMMITTED_KEPT = 10_000;
@@ -21,7 +21,7 @@ let latest = { id: '', members: 0 };
 /** What the connections of one `connectMember` call share. */
 export interface MemberState {
   readonly options: ConnectMemberOptions;
-  readonly spending: SpendOutbox;
+  readonly spending: PendingSpend;
   readonly key: MemberKey;
   /** For the latest operations in which a member has committed: the run in which it did, by the operation's id. */
   readonly committed: Map<string, string>;
@@ -58,7 +58,7 @@ interface CommitCall {
 
 export class Work {
   readonly #state: MemberState;
-  readonly #lease: Lease;
+  readonly #lease: LeaseClock;
   readonly #send: (line: ClientLine) => void;
   readonly #runs = new Map<string, Run>();
   readonly #calls = new Map<number, AbortController>();
@@ -66,7 +66,7 @@ export class Work {
   readonly #running = new Set<Promise<unknown>>();
   #isStopped = false;
 
-  constructor(state: MemberState, lease: Lease, send: (line: ClientLine) => void) {
+  constructor(state: MemberState, lease: LeaseClock, send: (line: ClientLine) => void) {
     this.#state = state;
     this.#lease = lease;
     this.#send = send;

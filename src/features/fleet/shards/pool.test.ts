@@ -1,3 +1,4 @@
+/* oxlint-disable typescript/no-explicit-any -- a model of the host that has only what the pool uses */
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { Pool } from './pool.ts';
@@ -70,7 +71,8 @@ function simulate(seed: number) {
   }
   [isHalted, isOverBudget] = [false, false];
   queue.push(...['i0', 'i1'].map((incident) => ({ do: 'incident', incident, isOpen: false })));
-  for (let step = 0; step < 500 && (waiting + running.length + queue.length > 0 || wakesAt !== null); step++) {
+  const isBusy = () => waiting + running.length + queue.length > 0 || wakesAt !== null;
+  for (let step = 0; step < 500 && isBusy(); step++) {
     finish();
     tick();
   }

@@ -61,7 +61,7 @@ export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, fin
 export { isReadByTests, mayBeCode, mayAffectChecks, referencesTo } from '../verdict/core/screening/ambiguous-files.ts';
 export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
 export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
-export { landedTaskResult, withoutDecisions } from './results.ts';
+export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
 export { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../tasks/core/task-edits.ts';
 export { sortByDependencies } from '../tasks/core/task-order.ts';
 export { eligibleAgents, capabilityProblem } from '../plan/core/routing/eligibility.ts';

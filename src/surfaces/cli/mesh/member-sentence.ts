@@ -36,11 +36,14 @@ export function sendSentenceToMembers(text: string, flags: Parsed, surface: Surf
     const gather = gatherThrough(connection, announcePeople(surface));
     const mesh = createMeshClient(connection, gather);
     const exits: ExitCode[] = [];
-    const { says, ...after } = await answerSentence(mesh, text, before, async ({ method, text: sent, names, sample }) => {
+    const answering = answerSentence(mesh, text, before, async ({ method, text: sent, names, sample }) => {
       const { exit, lines } = await runVerb(mesh, method, sent, { ...(names && { members: names }), ...(sample && { sample }) });
       exits.push(exit);
       return lines;
-    }).finally(() => gather.idle());
+    });
+    await Promise.allSettled([answering]);
+    await gather.idle();
+    const { says, ...after } = await answering;
     writeFileSync(file, JSON.stringify({ ...after, until: surface.now() + REMEMBERED_MS }), { mode: 0o600 });
     emit(surface, json, { schema: 'skein.mesh-sentence.v1', fleet, says, plan: after.plan }, () =>
       says.map((line) => clean(line)),

@@ -135,7 +135,7 @@ function textOptions(verb: Verb, flags: Parsed, surface: Surface): Options {
     hedge: flags.on('hedge') || null,
     idempotencyKey: verb === 'delegate' ? (flags.text('key') ?? randomUUID()) : null,
   };
-  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null && value !== undefined)) as Options;
+  return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== null && value !== undefined));
 }
 
 function exitCode(ok: boolean, failures: readonly Pick<MemberFailure, 'error'>[]): ExitCode {

@@ -1,6 +1,6 @@
 // The bytes that a gather's session sends to its caller.
 import { expect, test } from 'vitest';
-import { Cleanups } from '../../../../src/features/fleet/mesh/gather-client.ts';
+import { Cleanups } from '../../../../src/features/fleet/mesh/cleanups.ts';
 import { packSession } from '../../../../src/features/fleet/mesh/gather-packing.ts';
 import { remoteTargets } from '../../../../src/features/fleet/mesh/gather-remote.ts';
 import { GatherSession } from '../../../../src/features/fleet/mesh/gather-session.ts';

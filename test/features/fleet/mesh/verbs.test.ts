@@ -47,7 +47,7 @@ it('a broadcast counts receipts and acknowledgements, and names everyone else', 
     unsupported: ['idle'],
     unavailable: ['kept-out'],
   });
-  expect(got.splice(0).toSorted()).toEqual(['acks', 'broken', 'quiet']);
+  expect(got.splice(0).map(String).toSorted()).toEqual(['acks', 'broken', 'quiet']);
   const late = await mesh.broadcast('hello', { members: ['slow'], timeoutMs: 1500 });
   expect(late).toMatchObject({ reached: false, received: 0, unanswered: ['slow'], unavailable: [] });
   got.length = 0;
@@ -97,7 +97,7 @@ it('tasks go to idle members, whole, and a repeated key runs nothing, also after
   await expect.poll(() => calls.length, PATIENT).toBe(3);
   release.resolve();
   const [first, second] = await Promise.all(tasks);
-  expect(calls.toSorted()).toEqual(names('worker', 3));
+  expect(calls.map(String).toSorted()).toEqual(names('worker', 3));
   expect(first).toMatchObject({ outcome: 'done', value: long });
   expect(second).toEqual(first);
   await app.close();
@@ -187,7 +187,7 @@ it('forbidden, halted and quarantined members get nothing, and the ledger names 
   });
   expect(
     ledger(place)
-      .flatMap((body) => (body?.gather && body.from ? `${body.part} ${body.from}` : []))
+      .flatMap((body) => (body?.gather && body.from ? `${body.part as string} ${body.from as string}` : []))
       .toSorted(),
   ).toEqual(['begin ann', 'begin bob', 'begin cy', 'denied di']);
   expect(await mesh.delegate('hi', { idempotencyKey: 'k' })).toMatchObject({ outcome: 'done' });

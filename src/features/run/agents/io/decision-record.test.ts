@@ -21,7 +21,7 @@ it.each([
     ],
   ],
   ['codex-jsonl', ['Done.', block([CENTS])].map((text) => ({ type: 'item.completed', item: { type: 'agent_message', text } }))],
-  ['gemini-json', [...MESSAGE].map((content) => ({ type: 'message', role: 'assistant', delta: true, content }))],
+  ['gemini-json', Array.from(MESSAGE).map((content) => ({ type: 'message', role: 'assistant', delta: true, content }))],
   [
     'gemini-json',
     [
@@ -69,7 +69,9 @@ it('keeps a question that follows a block that is never closed', () => {
 
 it('bounds the record visibly, and masks a secret before it cuts', () => {
   const long = { decision: `${'x'.repeat(228)}the-secret-value and more`, reason: `a\n\u001Bb${'😀'.repeat(200)}` };
-  const { decisions, omitted } = recordOf(block(Array(8).fill(long)), (text) => text.replaceAll('the-secret-value', '********'));
+  const { decisions, omitted } = recordOf(block(Array.from({ length: 8 }, () => long)), (text) =>
+    text.replaceAll('the-secret-value', '********'),
+  );
   expect([decisions.length, omitted, decisions[0].decision]).toEqual([6, 2, `${'x'.repeat(228)}****** [cut]`]);
   expect([decisions[0].reason.slice(0, 3), decisions[0].reason.isWellFormed()]).toEqual(['a b', true]);
 });

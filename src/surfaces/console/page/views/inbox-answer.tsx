@@ -46,7 +46,11 @@ export function AnswerForm({ question }: { readonly question: Question }): View 
     post(`/fleets/{fleet}/questions/{member}/{id}/${role === 'approver' ? 'decide' : 'answer'}`, { fleet, member, id }, body);
   const answer = (read: () => unknown): void => {
     if (refusal !== '') toast(refusal, 'idle');
-    else void start(async () => void (await send({ value: read() }).then(() => toast('Answered'))));
+    else
+      void start(async () => {
+        await send({ value: read() });
+        toast('Answered');
+      });
   };
   const schema = (question.schema ?? {}) as JsonSchema;
   // These answers take one click.

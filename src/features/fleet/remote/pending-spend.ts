@@ -21,7 +21,7 @@ interface Batch extends PromiseWithResolvers<void> {
   readonly line: SpendLine & { readonly key: string; tokens: number; usd: number };
 }
 
-export class SpendOutbox {
+export class PendingSpend {
   /** The batches that were never sent and may still grow, by operation. */
   readonly #unsent = new Map<string, Batch>();
   /** The batches that wait for their confirmation, by key. */
