@@ -35,7 +35,15 @@ export {
   parseFolder,
 } from '../tasks/core/task-file.ts';
 export { type ReadOptions, RECORDS_MAX, type State, type TaskOrigin, TASKS_MAX, TEXT_MAX } from '../tasks/core/draft.ts';
-export { collapse, NO_NAME, parseIdentity, type TaskIdentity, withIdentities, withoutPosition } from '../tasks/core/identity.ts';
+export {
+  collapse,
+  identityName,
+  NO_NAME,
+  parseIdentity,
+  type TaskIdentity,
+  withIdentities,
+  withoutPosition,
+} from '../tasks/core/identity.ts';
 export type { Folder, FolderFile } from '../tasks/core/folder.ts';
 export type { ListedTask, TaskListing } from '../tasks/core/listing.ts';
 export { type Durations, makePlan, type Plan } from '../plan/core/plan.ts';
