@@ -1,5 +1,5 @@
 /** The requests to a fleet's mesh service, and the rules for their options. */
-import { is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
+import { is, type OptionRule, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import type { TraceContext } from '../../../core/ports/index.ts';
 import type { Contract } from '../../../core/protocol/index.ts';
 import type { ActRequest } from '../../mesh/core/index.ts';
@@ -34,7 +34,7 @@ export interface VerbTransport {
   readonly act: (contract: Contract, payload: unknown, options: ActOptions, from: string) => Promise<ActResult>;
 }
 
-export const someNames = is.listOf(is.text, 1);
+export const someNames: OptionRule = is.listOf(is.text, 1);
 export const ACT_RULES: OptionRules<ActOptions> = {
   members: someNames,
   labels: anyLabels,
