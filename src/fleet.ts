@@ -22,6 +22,7 @@ export type {
 export { connectFleet, type ConnectOptions, type FleetClient } from './features/fleet/client/connect.ts';
 export { Ask, Broadcast, Delegate, type OperatorTask, type OperatorText } from './features/flow/member-rules.ts';
 export { person, type PersonOptions } from './features/fleet/mesh/person.ts';
+export type { MemberToken, MemberTokenOptions, UserToken } from './features/fleet/users/token-types.ts';
 export type { ClusterEvent, ClusterOptions, Labels } from './features/fleet/cluster/options.ts';
 export type { SecurityOptions } from './features/fleet/cluster/security/options.ts';
 export { defineFlag, type FeatureFlag, type FlagOptions, type FlagValue, type ReadFlagOptions } from './features/flow/flag.ts';

@@ -165,12 +165,12 @@ export function linearTickets(
 
   async function readBlockers(issue: Issue, cost?: Cost): Promise<Pick<Ticket, 'blockers' | 'closedBlockers'>> {
     const relations = await readAllPages(issue, RELATIONS, issue.inverseRelations, cost);
-    const select = (areOpen: boolean): string[] =>
+    const list = (areOpen: boolean): string[] =>
       relations
         .flatMap(({ type, issue: other }) => (type === 'blocks' && isOpen(other) === areOpen ? [other.identifier] : []))
         .toSorted();
-    const closedBlockers = select(false);
-    return { blockers: select(true), ...(closedBlockers.length > 0 && { closedBlockers }) };
+    const closedBlockers = list(false);
+    return { blockers: list(true), ...(closedBlockers.length > 0 && { closedBlockers }) };
   }
 
   return {

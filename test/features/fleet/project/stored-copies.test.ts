@@ -54,7 +54,7 @@ describe('in an embedded fleet', () => {
 
   it('the input, three steps and the result share one copy, and the archive has one more', async () => {
     const place = newPlace();
-    const { app, item, inFlight, finished } = await countCopies(place, place.copies);
+    const { app, item, inFlight, finished } = await countCopies(place, (...args) => place.copies(...args));
     expect([inFlight, finished]).toEqual([['large_value'], ['large_value']]);
     await app.close();
     place.archive();
