@@ -64,7 +64,7 @@ export function retentionTests(newPlace) {
 
   it('the checkpoints in reports and proofs still verify', async () => {
     const place = await newPlace(1);
-    const [ledger, table] = place.flags.includes('--store') ? ['shop', 'ledger_checkpoint'] : ['host/flow/shop', 'checkpoint'];
+    const [ledger, table] = place.flags.includes('--store') ? ['shop', 'ledger_entry'] : ['host/flow/shop', 'checkpoint'];
     const files = [];
     const work = async (retention) => {
       const app = await place.open(shop(retention));
@@ -82,7 +82,7 @@ export function retentionTests(newPlace) {
       writeFileSync(file, await read());
       files.push([...flags, '--against', file]);
     }
-    // Nobody sees these checkpoints, so their deletion shows that the hashes were collapsed.
+    // Nobody sees these checkpoints. The table shrinks only when the hashes under them are collapsed.
     for (const _ of [1, 2, 3, 4]) await (await work()).close();
     const before = (await place.rows())[table];
     const app = await work({ maxAgeMs: 1000 });
@@ -118,7 +118,7 @@ export function retentionTests(newPlace) {
   });
 
   it.each([[{ keepHashes: true }], [{}]])('the entry that ends an erasure is never pruned, with %j', async (more) => {
-    const place = await newPlace();
+    const place = await newPlace(1); // each partition ends its own part of an erasure
     const app = await place.open(shop({ maxAgeMs: 1000, ...more }));
     await visit(app, 'ann');
     await app.forgetUser('ann');

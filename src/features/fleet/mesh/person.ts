@@ -27,7 +27,7 @@ export interface PersonOptions<F extends readonly Contract[] = readonly Contract
   readonly people?: readonly string[];
 }
 
-/** The data of the signal that ends a question. `by` is the authenticated name of whoever sent it. */
+/** The data of the signal that ends a question. `by` is the authenticated name of its sender. */
 export type PersonReply = { readonly by: string } & ({ readonly value: unknown } | { readonly declined: string });
 
 /**

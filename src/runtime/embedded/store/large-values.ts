@@ -3,8 +3,8 @@
  * the value, and its row lists the references in another column. Readers see whole columns through views (see `decodeReads`), so
  * digests, proofs and archive blocks never have a reference.
  *
- * References are counted in the transaction that adds or removes them, and a value is deleted with its last one. So whoever deletes
- * or overwrites a row must release its references.
+ * References are counted in the transaction that adds or removes them, and a value is deleted with its last one. So code that
+ * deletes or overwrites a row must release its references.
  */
 import type { DatabaseSync, SQLOutputValue, StatementSync } from 'node:sqlite';
 import { StoreError } from '../../../core/ports/store.ts';
