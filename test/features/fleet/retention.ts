@@ -151,7 +151,7 @@ export function retentionTests(newPlace) {
 
   it('state stays unless asked, and so do the index entries that an erasure needs', async () => {
     const place = await newPlace();
-    const app = await place.open(shop({ maxAgeMs: 1000 }, { keepResultsMs: 1000 }));
+    const app = await place.open(shop({ maxAgeMs: 1000 }, { keepResultsMs: 1000, keepOutputs: 100 }));
     await Promise.all([visit(app, 'ann'), visit(app, 'bob', 'read')]);
     await app.settled();
     await place.moveOn();

@@ -133,8 +133,12 @@ describe('a receipt that lies', () => {
       if (said['durationMs'] !== undefined) delete said['task'];
       return { ...entry, body: Buffer.from(JSON.stringify(said)) };
     });
-    expect(ledgerDiscrepancies({ ...view, run: older }, written)).not.toEqual([]);
-    expect(ledgerDiscrepancies({ ...view, run: older }, without)).toEqual([]);
+    const tasks = view.tasks.map((task) => ({
+      ...task,
+      attempts: task.attempts.map((one) => ({ ...one, decisionRecord: undefined })),
+    }));
+    expect(ledgerDiscrepancies({ ...view, tasks, run: older }, written)).not.toEqual([]);
+    expect(ledgerDiscrepancies({ ...view, tasks, run: older }, without)).toEqual([]);
   });
 });
 
