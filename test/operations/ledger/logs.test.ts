@@ -133,12 +133,12 @@ describe('a receipt that lies', () => {
       if (said['durationMs'] !== undefined) delete said['task'];
       return { ...entry, body: Buffer.from(JSON.stringify(said)) };
     });
-    const tasks = view.tasks.map((task) => ({
-      ...task,
-      attempts: task.attempts.map((one) => ({ ...one, decisionRecord: undefined })),
+    const undecided = view.tasks.map((each) => ({
+      ...each,
+      attempts: each.attempts.map((one) => ({ ...one, decisionRecord: undefined })),
     }));
-    expect(ledgerDiscrepancies({ ...view, tasks, run: older }, written)).not.toEqual([]);
-    expect(ledgerDiscrepancies({ ...view, tasks, run: older }, without)).toEqual([]);
+    expect(ledgerDiscrepancies({ ...view, tasks: undecided, run: older }, written)).not.toEqual([]);
+    expect(ledgerDiscrepancies({ ...view, tasks: undecided, run: older }, without)).toEqual([]);
   });
 });
 
