@@ -53,7 +53,7 @@ it('is the same for every task up to the task, in another place and year, and ho
   const [before] = one[1].split('Task fix-a: Mend the parser');
   expect(other[1].split('Task fix-b: Write')[0]).toBe(before);
   expect(before).toContain('Work in the current directory');
-  expect(before).not.toMatch(/\d/);
+  expect(before.replace('Give at most 6,', '')).not.toMatch(/\d/); // the limit on decisions is a constant
 });
 
 it('grows at its end, and begins anew only when half of it was left out', async () => {
