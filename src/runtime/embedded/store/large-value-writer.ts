@@ -5,7 +5,7 @@
 import { hash } from 'node:crypto';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { asBuffer } from '../crypto/stream-key.ts';
-import { encryptForStore } from './encryption.ts';
+import { decryptFromStore, encryptForStore } from './encryption.ts';
 import { type Reference, ReferenceCounts } from './large-values.ts';
 import { LARGE_VALUE_BYTES } from './packing.ts';
 
@@ -39,6 +39,9 @@ export class LargeValueWriter {
   readonly #select: StatementSync;
   readonly #insert: StatementSync;
   readonly #insertCount: StatementSync;
+  readonly #retire: StatementSync;
+  /** The ids of the values that this transaction has stored or found intact, by their hash. */
+  readonly #intact = new Map<string, number>();
   /** The large values in the records that were written since the last journal row. */
   #written: Match[] = [];
 
@@ -46,8 +49,15 @@ export class LargeValueWriter {
     this.counts = new ReferenceCounts(database);
     this.#database = database;
     this.#isEnabled = isEnabled;
-    this.#select = database.prepare('SELECT id FROM large_value_count WHERE hash = ?');
-    this.#insert = database.prepare('INSERT INTO large_value (value) VALUES (?)');
+    this.#select = database.prepare(
+      'SELECT id, refs, value FROM large_value_count LEFT JOIN large_value USING (id) WHERE hash = ?',
+    );
+    // The id of a lost value is not used again, because rows still refer to it.
+    const lastId = (table: string): string => `coalesce((SELECT max(id) FROM ${table}), 0)`;
+    this.#insert = database.prepare(
+      `INSERT INTO large_value VALUES (1 + max(${lastId('large_value')}, ${lastId('large_value_count')}), ?)`,
+    );
+    this.#retire = database.prepare(`UPDATE large_value_count SET hash = CAST('damaged ' || id AS BLOB) WHERE id = ?`);
     this.#insertCount = database.prepare('INSERT INTO large_value_count VALUES (?, ?, 0)');
   }
 
@@ -71,6 +81,7 @@ export class LargeValueWriter {
   /** Call it last in each transaction. */
   flush(): void {
     this.#written = [];
+    this.#intact.clear();
     this.counts.apply();
   }
 
@@ -79,14 +90,29 @@ export class LargeValueWriter {
     return findLargeValues(bytes, 0).flatMap(([start, end, nesting]) => {
       const [value, depth] = unescaped(bytes.subarray(start, end), nesting);
       const digest = hash('sha256', value, 'buffer');
-      let id = this.#select.get(digest)?.['id'];
+      const name = digest.toString('latin1');
+      let id = this.#intact.get(name) ?? this.#findIntact(digest, value);
       if (id === undefined) {
         if (!mayInsert) return [];
-        id = this.#insert.run(encryptForStore(this.#database, value)).lastInsertRowid;
+        id = Number(this.#insert.run(encryptForStore(this.#database, value)).lastInsertRowid);
         this.#insertCount.run(id, digest);
       }
-      return { start: column.byteOffset + start, end: column.byteOffset + end, id: Number(id), depth };
+      this.#intact.set(name, id);
+      return { start: column.byteOffset + start, end: column.byteOffset + end, id, depth };
     });
+  }
+
+  /** A damaged copy loses its hash, so that nothing new refers to it. It stays as evidence while older rows do. */
+  #findIntact(digest: Buffer, value: Buffer): number | undefined {
+    const row = this.#select.get(digest) as { id: number; refs: number; value: Uint8Array | null } | undefined;
+    if (row === undefined) return undefined;
+    try {
+      if (row.refs > 0 && row.value !== null && value.equals(decryptFromStore(this.#database, row.value))) return row.id;
+    } catch {
+      // It cannot be decrypted, so it is damaged too.
+    }
+    this.#retire.run(row.id);
+    return undefined;
   }
 
   #replace(column: Uint8Array, matches: readonly Match[]): Column {

@@ -10,10 +10,11 @@ import { decodeReads } from './encryption.ts';
 import { sqliteErasable } from './erasable.ts';
 import { archiveRows } from './history-archive.ts';
 import { journalRowsAfter } from './journal-rows.ts';
+import { findDamagedLargeValues } from './large-value-check.ts';
 import { readOldestLetters } from './letter-order.ts';
 import { ledgerWriter, Packet, unpackWrites } from './packing.ts';
 import { Partition } from './partition.ts';
-import { readStore } from './reading.ts';
+import { queryStore, readStore } from './reading.ts';
 
 const OWNER = { realm: 'flow', host: '0123456789ab' };
 const PLAIN = 'a'.repeat(5000);
@@ -78,6 +79,7 @@ it('reads back any records and journal rows, and keeps a value exactly as long a
     if (n % 10 === 9) store.archive();
     for (const { key, value } of commits.flatMap(({ writes }) => writes)) records.set(key, value);
     const stored = new Map(readStore(store.path).records.map(({ key, value }) => [key, value]));
+    expect([...findDamagedLargeValues(store.database)]).toEqual([]);
     expect(stored).toEqual(new Map([...records].filter(([, value]) => value !== null)));
   }
   expect(store.count('large_value')).toBeGreaterThan(0);
@@ -127,6 +129,7 @@ it('erases a value with its last row, also from another connection, and not befo
   await eraseCommit(1);
   const [other] = journalRowsAfter(store.database, { incarnation: 1, sequence: 1 });
   expect(unpackWrites(other!.writes)).toEqual([write('b', JSON.stringify([PLAIN]))]);
+  expect([...findDamagedLargeValues(store.database)]).toEqual([]);
   await eraseCommit(2);
   expect([store.count('large_value'), store.count('large_value_count')]).toEqual([0, 0]);
   store.partition.scrub();
@@ -148,4 +151,21 @@ it('reports a lost value instead of returning a record without it', () => {
   store.commit([{ writes: [write('a', JSON.stringify([PLAIN]))] }]);
   store.database.exec('DELETE FROM large_value');
   expect(() => readStore(store.path)).toThrow(/store\.db has lost its large value 1/);
+});
+
+it.each([
+  [`UPDATE large_value SET value = CAST(replace(value, 'a', 'b') AS BLOB)`, 'does not match its hash'],
+  ['DELETE FROM large_value', 'is missing'],
+  ['DELETE FROM large_value_count', 'has lost its hash and its reference count'],
+  ['UPDATE large_value_count SET refs = 0', 'has a reference count of 0 instead of 1'],
+])('names the damage of %s, and stores the same value anew', (damage, problem) => {
+  const [store, value] = [newStore(), JSON.stringify([PLAIN])];
+  store.commit([{ writes: [write('a', value)] }]);
+  store.database.exec(damage);
+  const expected = [`the large value 1, which is part of the record "flow/t/a", ${problem}`];
+  expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
+  store.commit([{ writes: [write('b', value)] }]);
+  expect([...findDamagedLargeValues(store.database)]).toEqual(expected);
+  store.commit([{ writes: [write('a', null)] }]);
+  expect(queryStore(store.path, [{ room: 'flow', table: 't', keys: ['b'] }])).toEqual([[write('b', value)]]);
 });

@@ -103,6 +103,6 @@ export function releaseJournalRows(database: DatabaseSync, where: string, keys: 
   counts.apply();
 }
 
-function parseReferences(column: SQLOutputValue): readonly Reference[] {
+export function parseReferences(column: SQLOutputValue): readonly Reference[] {
   return typeof column === 'string' ? (JSON.parse(column) as Reference[]) : [];
 }

@@ -45,6 +45,7 @@ import { sha256 } from '../crypto/sha256.ts';
 import { DamagedBlockError } from './history-blocks.ts';
 import { JournalCheck, type JournalVerdict } from './journal-check.ts';
 import { journalRows, journalRowsAfter } from './journal-rows.ts';
+import { findDamagedLargeValues } from './large-value-check.ts';
 import { findResumePoint, type ResumePoint, type TreeHead } from './ledger-resume.ts';
 import { DIGESTED_REALM } from './journal.ts';
 import { readWitness, WITNESS_NAME, type WitnessReading } from './witness.ts';
@@ -316,7 +317,11 @@ function checkStore(
   };
   // Only the ledgers of fleets and flows contain digests of their journal, and only since layout 4.
   const hasDigests = owner?.realm === DIGESTED_REALM && readStoreLayout(database, path) >= 4;
-  return verdict.sound && hasDigests ? withJournal(verdict, checkJournal(database, path, owner, tail)) : verdict;
+  if (!verdict.sound || !hasDigests) return verdict;
+  // The journal and the records cannot be read reliably without their large values. In a tail, the digests cover those values.
+  const damage = tail === null ? [...findDamagedLargeValues(database)].slice(0, FINDINGS_MAX) : [];
+  if (damage.length === 0) return withJournal(verdict, checkJournal(database, path, owner, tail));
+  return { ...verdict, sound: false, findings: damage.map((detail) => ({ index: 0, problem: 'record', detail })) };
 }
 
 /** Adds the results of the journal check, which are meaningful only if the ledger itself is intact. */
