@@ -57,6 +57,7 @@ export function storedCopiesTests(newPlace) {
     const steps = ['one', 'two', 'three'].map((name, n) => ({ name, result: { ...item, who: 'bob', n: n + 1 } }));
     const stepsOfBob = async () => (await app.exportUser('bob')).report.messages[0].steps.slice(0, 3);
     expect(await stepsOfBob()).toEqual(steps);
+    expect(JSON.stringify(await app.exportUser('bob'))).not.toContain('$skein.shared');
     const shown = `{"who":"bob","n":2,"text":"${item.text.slice(0, 20)}`;
     const { facts } = checkMessageProof((await cli(place, 'proof', 'of bob')).out, null);
     expect(summarizeFacts(facts).join('\n')).toContain(`work step two: ${shown}`);

@@ -3,7 +3,7 @@
  * `UserData` finds the data in the journal (`rows`), the current records and the ledger (`entries`). Only data with the relation
  * `own` or `signal` is exported. `unreached` lists notes about what is left out.
  */
-import { isPlainObject, type Json } from '../../../core/kernel/index.ts';
+import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import type { RecordWrite } from '../../../core/ports/index.ts';
 import { decodeLedgerHeader } from '../../../core/protocol/ledger.ts';
 import { referencedBlob } from '../../../core/protocol/stored-payload.ts';
@@ -11,6 +11,7 @@ import type { ErasableStore } from '../../../runtime/embedded/store/erasable.ts'
 import { type JournalPartContent, partContents } from '../../../runtime/embedded/store/journal-parts.ts';
 import {
   decodeMessageRecord,
+  isSharedResult,
   parseStepKey,
   PAYLOAD_TABLE,
   SharedValuesByItem,
@@ -48,11 +49,16 @@ export type PartitionExport = Pick<UserExport, 'messages' | 'states' | 'records'
 export async function exportPartition(store: ErasableStore, data: UserData): Promise<PartitionExport> {
   const writes = new Map<string, RecordWrite>();
   const sharedValues = new SharedValuesByItem();
+  /** The readable form of each result that refers to earlier steps, by `resultName`. The journal's inputs repeat those results. */
+  const results = new Map<string, unknown>();
   const keep = (write: RecordWrite): void => {
     const { table, key, value } = write;
     if (value === null || BOOKKEEPING.has(table) || isStepMarker(write)) return;
-    const step = table === STEP_TABLE ? sharedValues.restore(...parseStepKey(key), JSON.parse(value) as StepEntry) : null;
-    writes.set(`${table}/${key}`, step === null ? write : { ...write, value: JSON.stringify(step) });
+    if (table !== STEP_TABLE) return void writes.set(`${table}/${key}`, write);
+    const [[item, index], stored] = [parseStepKey(key), JSON.parse(value) as StepEntry];
+    const step = sharedValues.restoreReadably(item, index, stored);
+    if (step !== stored) results.set(resultName(item, stored), getField(step, 'value'));
+    writes.set(`${table}/${key}`, { ...write, value: JSON.stringify(step) });
   };
   const inputs: Json[] = [];
   const signals: ExportedSignal[] = [];
@@ -106,12 +112,21 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
   return {
     messages,
     records,
-    inputs,
+    inputs: inputs.map((input) => {
+      const [action, kind, key, value] = ['do', 'kind', 'key', 'value'].map((field) => getField(input, field));
+      if (action !== 'store' || kind !== 'step' || !isSharedResult(value)) return input;
+      // A result that came too late has no entry in the log.
+      return { ...(input as object), value: results.get(resultName(String(key), input)) ?? getField(value, 'text') } as Json;
+    }),
     entries,
     signals,
     states,
     unreached: (await data.everHadUnindexed()) ? [...unreached, UNINDEXED] : unreached,
   };
+}
+
+function resultName(item: string, step: unknown): string {
+  return `${item} ${canonicalJson(getField(step, 'value') as Json)}`;
 }
 
 async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {

@@ -55,6 +55,13 @@ it('leaves a reference to a missing or replaced entry unresolved', () => {
   expect(isSharedResult(second.value)).toBe(true);
 });
 
+it('marks only the values of missing entries for display', () => {
+  const [, second, third] = store([A, B, { a: A, b: B, n: 1 }]);
+  const reader = new SharedValues();
+  reader.restore(1, second);
+  expect(reader.restoreReadably(2, third)).toEqual(ended(JSON.stringify({ a: '[pruned]', b: B, n: 1 })));
+});
+
 it('takes no signal for a reference, and refers to no earlier run', () => {
   const [first, second] = store([A, [A]]);
   const values = new SharedValues();

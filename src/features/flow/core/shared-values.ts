@@ -11,6 +11,7 @@ import type { StepEntry } from './steps.ts';
 const SHARED_FIELD = '$skein.shared.v1';
 const SHARED_CHARS_MIN = 1024;
 const PLACEHOLDER = 'null';
+const PRUNED = '"[pruned]"';
 
 /** A range in the whole result of the log entry `index`. That result has `chars` characters, which guards against a wrong entry. */
 type Source = readonly [index: number, chars: number, start: number, end: number];
@@ -48,6 +49,13 @@ export class SharedValues {
     return isShared ? { ...entry, value } : entry;
   }
 
+  /** Like `restore`, for display: the text `[pruned]` stands for each value of a missing entry. */
+  restoreReadably(index: number, entry: StepEntry): StepEntry {
+    const whole = this.restore(index, entry);
+    if (whole.is !== 'ended' || whole.kind !== 'step' || !isSharedResult(whole.value)) return whole;
+    return { ...whole, value: this.#expand(whole.value as unknown as SharedResult, PRUNED)! };
+  }
+
   /**
    * Call when a run starts. It then refers only to its own results. Otherwise pruning could remove a value from the history
    * although a much later step has returned it.
@@ -82,12 +90,13 @@ export class SharedValues {
     }
   }
 
-  #expand({ [SHARED_FIELD]: references, text }: SharedResult): string | undefined {
+  #expand({ [SHARED_FIELD]: references, text }: SharedResult, missing?: string): string | undefined {
     let [whole, copied] = ['', 0];
     for (const [at, index, chars, start, end] of references) {
       const source = this.#results.get(index);
-      if (source?.length !== chars) return undefined;
-      whole += text.slice(copied, at) + source.slice(start, end);
+      const value = source?.length === chars ? source.slice(start, end) : missing;
+      if (value === undefined) return undefined;
+      whole += text.slice(copied, at) + value;
       copied = at + PLACEHOLDER.length;
     }
     return whole + text.slice(copied);
@@ -99,8 +108,16 @@ export class SharedValuesByItem {
   readonly #logs = new Map<string, SharedValues>();
 
   restore(item: string, index: number, entry: StepEntry): StepEntry {
+    return this.#log(item).restore(index, entry);
+  }
+
+  restoreReadably(item: string, index: number, entry: StepEntry): StepEntry {
+    return this.#log(item).restoreReadably(index, entry);
+  }
+
+  #log(item: string): SharedValues {
     if (!this.#logs.has(item)) this.#logs.set(item, new SharedValues());
-    return this.#logs.get(item)!.restore(index, entry);
+    return this.#logs.get(item)!;
   }
 }
 

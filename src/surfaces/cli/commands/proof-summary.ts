@@ -19,7 +19,9 @@ export function summarizeFacts(facts: readonly ProvedFact[]): string[] {
   const lines = facts.flatMap((fact) => {
     const { kind, key, value } = fact;
     const isStep = kind === 'step' && key !== null && value !== null;
-    const whole = isStep ? (sharedValues.restore(...parseStepKey(key), value as unknown as StepEntry) as unknown as Json) : value;
+    const whole = isStep
+      ? (sharedValues.restoreReadably(...parseStepKey(key), value as unknown as StepEntry) as unknown as Json)
+      : value;
     const text = describeFact({ ...fact, value: whole }, isNew);
     return text === null ? [] : [`${iso(fact.time)}  ${clean(text)}`];
   });

@@ -62,6 +62,33 @@ describe('in an embedded fleet', () => {
     await expectVerified(place);
   });
 
+  it('verify names a damaged large value, and a new message does not use it', async () => {
+    const [place, item] = [newPlace(), newItem()];
+    const app = await place.open(pipeline().definition);
+    await app.call(Process, item);
+    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), { timeout: 30_000 });
+    database.prepare('UPDATE large_value SET value = ?').run(Buffer.from(newItem().text));
+    database.close();
+    const { id } = await app.send(Process, item);
+    await app.settled();
+    expect(await app.result(id)).toEqual({ ...item, n: 3 });
+    const { code, out } = await cli(place, 'verify', '--all');
+    expect([code, out]).toEqual([1, expect.stringMatching(/the large value 1, which is part of .* does not match its hash/)]);
+  });
+
+  it('an export marks the values of a step that is no longer in the history', async () => {
+    const [place, item] = [newPlace(), newItem()];
+    const app = await place.open(pipeline().definition);
+    await app.call(Process, item);
+    await app.settled();
+    const database = new DatabaseSync(join(partitionDirectory(place.home, 'shop', 0), 'store.db'), { timeout: 30_000 });
+    database.exec(`DELETE FROM journal WHERE instr(inputs, '"name":"one"') AND instr(inputs, '"store"')`);
+    database.close();
+    const exported = await app.exportUser('ann');
+    expect(exported.report.messages[0].steps).toContainEqual({ name: 'three', result: { ...item, n: 3, text: '[pruned]' } });
+    expect(JSON.stringify(exported)).not.toContain('$skein.shared');
+  });
+
   it('a backup restores large values, and a key that is added later encrypts them', async () => {
     const [place, restored, item, files] = [newPlace(), newPlace(), newItem(), newHome()];
     const { definition } = pipeline();
