@@ -20,9 +20,9 @@ export type Confirm = (halts: readonly HaltRow[]) => Promise<void>;
 
 /**
  * Parses the target that the user named into a halt scope, such as `3` into `run/3`. No target means everything, because an
- * emergency stop must not ask questions.
+ * emergency stop must not ask questions. `isScope` can widen what is accepted.
  */
-export function haltScope(target: string | undefined): string {
+export function haltScope(target: string | undefined, isScope: (scope: string) => boolean = isHaltScope): string {
   if (target === undefined || target === 'all') return 'global';
   const scope = storedName(target)
     .replace(/^(?=[1-9]\d{0,8}$)/, 'run/')
@@ -30,7 +30,7 @@ export function haltScope(target: string | undefined): string {
     // the fleet would cover it too.
     .replace(/^agent:([^/]+)\//, 'agent/$1:')
     .replace(/^host:/, 'host/');
-  if (isHaltScope(scope)) return scope;
+  if (isScope(scope)) return scope;
   const [, realm, name] = /^host\/([\w-]+)\/(.+)$/s.exec(scope) ?? [];
   // Use the host's id, since its name may have characters that a scope cannot.
   if (realm !== undefined) return `host/${hostId(realm, name!)}`;

@@ -8,6 +8,8 @@ import {
   type HaltAuthority,
   type HaltOrder,
   HALTS_ONLY,
+  isHaltScope,
+  orderProblem,
   RESUME_LIFE,
   signHaltOrder,
   type SignedHaltOrder,
@@ -304,4 +306,13 @@ describe('a log that follows the one of another machine', () => {
     expect(log.admit(both(resume(5, 2, 'global')), AT)).toBeNull();
     expect(log.inForce(null)).toEqual([]);
   });
+});
+
+it('refuses a scope without a slash, but keeps a stored order for it valid', () => {
+  expect(['global', 'mesh', 'agent/s', 'agents', 'runs', 'hosts', 'agent', 'agent/'].filter(isHaltScope)).toEqual([
+    'global',
+    'mesh',
+    'agent/s',
+  ]);
+  expect([orderProblem(halt(1, 'agents')), orderProblem(resume(2, 1, 'agents'))]).toEqual([null, null]);
 });

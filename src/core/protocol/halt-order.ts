@@ -121,7 +121,7 @@ export function orderProblem({
   relayed,
 }: HaltOrder): string | null {
   const areTextsValid = [by, reason, from].every((text) => typeof text === 'string' && text.length <= TEXT_MAX);
-  if (!areTextsValid || typeof scope !== 'string' || !isHaltScope(scope))
+  if (!areTextsValid || typeof scope !== 'string' || !isStoredHaltScope(scope))
     return 'a halt order needs an author, a reason and a scope such as global or run/12';
   if (!Number.isSafeInteger(epoch) || !Number.isSafeInteger(at) || !Number.isInteger(share))
     return 'its epoch, time and share must be integers';
@@ -184,6 +184,11 @@ export function withAncestors(scopes: readonly string[]): readonly string[] {
 }
 
 export function isHaltScope(scope: string): boolean {
+  return isStoredHaltScope(scope) && (scope.includes('/') || scope === 'global' || scope === 'mesh');
+}
+
+/** Version 0.3.0 also accepted a kind with one more character, such as `agents`. Its orders must stay valid, and can be lifted. */
+export function isStoredHaltScope(scope: string): boolean {
   const at = scope.indexOf('/');
   return (
     scope === 'global' ||

@@ -146,6 +146,7 @@ export {
   HALTS_ONLY,
   type HaltSignature,
   isHaltScope,
+  isStoredHaltScope,
   RESUME_STAGES,
   type SignedHaltOrder,
   signHaltOrder,

@@ -10,7 +10,7 @@ import {
   TIMER_MS_MAX,
 } from '../../core/kernel/index.ts';
 import { hostAddress, hostId } from '../../platform/host-address.ts';
-import { aContract, isHaltScope, isToken, formatSubject, withAncestors } from '../../core/protocol/index.ts';
+import { aContract, isStoredHaltScope, isToken, formatSubject, withAncestors } from '../../core/protocol/index.ts';
 import { retentionRule } from '../../runtime/embedded/store/retention.ts';
 import { type AccessRequirement, type FleetActorOptions, TRUST_MAX, TRUST_MIN } from './core/index.ts';
 import { capabilityOf } from './offer.ts';
@@ -56,7 +56,7 @@ const SHARD_RULES: OptionRules<ShardOptions> = {
   role: anId,
   peers: is.recordOf(is.shape({ trust: aTrustLevel, authorities: is.listOf(anId) })),
   requires: is.recordOf(is.shape({ trust: aTrustLevel, authority: anId })),
-  haltScopes: is.listOf(is.rule('a halt scope, such as client/acme', (one) => typeof one === 'string' && isHaltScope(one))),
+  haltScopes: is.listOf(is.rule('a halt scope, such as client/acme', (one) => typeof one === 'string' && isStoredHaltScope(one))),
   retention: retentionRule,
   onActive: is.function,
   onChange: is.function,

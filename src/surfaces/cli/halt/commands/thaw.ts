@@ -1,4 +1,5 @@
 /** `skein thaw`: lifts the freezes of a target. Other halts stay in force. */
+import { isStoredHaltScope } from '../../../../core/protocol/halt-order.ts';
 import { haltScope, thaw } from '../../../../operations/halts.ts';
 import { haltTarget } from '../../../../operations/targets.ts';
 import type { Parsed } from '../../../shared/flags.ts';
@@ -12,7 +13,7 @@ export async function thawCommand(flags: Parsed, surface: Surface): Promise<Exit
   const meshExit = await freezeMesh('thaw', flags, surface);
   if (meshExit !== null) return meshExit;
   const request = {
-    scope: haltScope(flags.words[0]),
+    scope: haltScope(flags.words[0], isStoredHaltScope),
     reason: flags.text('reason') ?? undefined,
     key: operatorKeyPath(flags, surface),
   };
