@@ -37,7 +37,7 @@ export { anEmbeddings, loadLocalModels } from './embedding-options.ts';
 export { type Cipher, openValue, sealValue, passphraseCipher } from './shared/cipher.ts';
 export type { SharedRows } from './shared/rows.ts';
 export { type PendingLearnRequest, pendingDirectory, pendingFiles } from './pending-learns.ts';
-export { type MemoryTarget, memoryTargets, searchedScopes, withMemory } from './targets.ts';
+export { type MemoryTarget, memoryTargets, searchedScopes, unsearchedScopeGaps, withMemory } from './targets.ts';
 export type {
   AddMemoryOptions,
   ConversationMessage,

@@ -33,7 +33,17 @@ export async function withMemory<T>({ options, stored }: MemoryTarget, use: (mem
   }
 }
 
+const SCOPES_MAX = 64;
+
 /** The scopes that a search covers by default: the first 64, without federations' control scopes. */
 export function searchedScopes(all: readonly string[]): string[] {
-  return all.filter((each) => !each.startsWith('control/')).slice(0, 64);
+  return all.filter((each) => !each.startsWith('control/')).slice(0, SCOPES_MAX);
+}
+
+/** A sentence for `gaps` if `searchedScopes` leaves out some of these scopes. */
+export function unsearchedScopeGaps(all: readonly string[]): string[] {
+  const left = all.filter((each) => !each.startsWith('control/')).slice(SCOPES_MAX);
+  return left.length === 0
+    ? []
+    : [`only ${SCOPES_MAX} of ${SCOPES_MAX + left.length} scopes were searched: name a scope, such as ${left[0]}, to search it`];
 }

@@ -1,6 +1,6 @@
 /** Searches several memory stores at once. */
 import type { memory } from '../../core/contracts/index.ts';
-import { type MemoryTarget, searchedScopes, withMemory } from '../../features/memory/index.ts';
+import { type MemoryTarget, searchedScopes, unsearchedScopeGaps, withMemory } from '../../features/memory/index.ts';
 import { findScope, memoryFailure } from './targets.ts';
 import { userScopes } from './users.ts';
 
@@ -51,6 +51,7 @@ function recallOne(
     const scopes = user !== null ? userScopes(all, user) : scope === null ? searchedScopes(all) : [scope];
     if (user !== null && scopes.length === 0) return { found: [], gaps: ['this user has no memories'] };
     const recalled = await opened.recall({ ...request, scopes });
-    return { ...recalled, found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })) };
+    const gaps = [...recalled.gaps, ...(user === null && scope === null ? unsearchedScopeGaps(all) : [])];
+    return { ...recalled, gaps, found: recalled.found.map((each) => (host === undefined ? each : { ...each, host })) };
   });
 }

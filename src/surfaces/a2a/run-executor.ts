@@ -192,7 +192,8 @@ export class RunExecutor implements AgentExecutor {
     if (signal.aborted || this.#isEnding) return;
     if (document === null || document.schema !== 'skein.run-summary.v1')
       return publisher.status(TaskState.TASK_STATE_FAILED, document === null ? 'the run exited without a result' : document.what);
-    const patch = document.landed === 0 ? [] : [text(await readPatch(document), 'text/x-patch', `skein-${document.run}.patch`)];
+    const diff = document.landed === 0 ? undefined : await readPatch(document);
+    const patch = typeof diff === 'string' ? [text(diff, 'text/x-patch', `skein-${document.run}.patch`)] : [];
     const report: Part = {
       content: { $case: 'data', value: document },
       metadata: undefined,
@@ -206,7 +207,7 @@ export class RunExecutor implements AgentExecutor {
     );
     await publisher.status(
       document.landed > 0 ? TaskState.TASK_STATE_COMPLETED : TaskState.TASK_STATE_FAILED,
-      outcomeText(document),
+      diff === null ? `${outcomeText(document)}\n${omittedPatchText(document)}` : outcomeText(document),
     );
   }
 
@@ -375,8 +376,18 @@ function text(value: string, mediaType = 'text/plain', filename = ''): Part {
   return { content: { $case: 'text', value }, metadata: undefined, filename, mediaType };
 }
 
-async function readPatch({ repository, base, tip }: RunSummary): Promise<string> {
+function omittedPatchText({ base, tip }: RunSummary): string {
+  const command = `git diff --binary ${base.commit} ${tip.commit}`;
+  return `The patch is not attached, because it exceeds ${PATCH_BYTES_MAX / 2 ** 20} MiB. In the repository, run: ${command}`;
+}
+
+/** Resolves with null if the patch is too large. */
+async function readPatch({ repository, base, tip }: RunSummary): Promise<string | null> {
   const range = ['diff', '--binary', '--no-ext-diff', '--no-textconv', base.commit, tip.commit];
-  const { stdout } = await promisify(execFile)('git', range, { cwd: repository, maxBuffer: PATCH_BYTES_MAX });
-  return stdout;
+  try {
+    return (await promisify(execFile)('git', range, { cwd: repository, maxBuffer: PATCH_BYTES_MAX })).stdout;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ERR_CHILD_PROCESS_STDIO_MAXBUFFER') return null;
+    throw error;
+  }
 }

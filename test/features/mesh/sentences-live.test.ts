@@ -59,6 +59,7 @@ test('questions about people, jobs, broadcasts and the last hour are answered fr
   expect((await say('who is on call?')).text).toBe('no one is on call now');
   await desk.answer({ verb: 'on-call', name: 'ann', windows: [{ days: [0, 1, 2, 3, 4, 5, 6], from: 0, to: 1_440 }] });
   expect((await say('who is on call?')).text).toBe('ann is on call for judgment');
+  await expect(mesh.askPerson('x'.repeat(4097), 'judgment')).rejects.toThrow('has 4097 characters, and the limit is 4096');
   await mesh.askPerson('may we deploy?', 'judgment');
   expect((await say('which jobs are running?')).text).toContain('may we deploy?');
   expect((await say('who got the last broadcast?')).text).toBe('no broadcast has been recorded');

@@ -1,10 +1,13 @@
 /** Tasks of other agents before the protocol's own handler, with runs that end when the test says so. */
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setImmediate as settled } from 'node:timers/promises';
 import * as core from '@a2a-js/sdk';
 import * as server from '@a2a-js/sdk/server';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { identityOf, type KeptRecords } from '../../../src/index.ts';
 import { DurableTaskStore, RunExecutor } from '../../../src/surfaces/a2a/run-executor.ts';
 import type { Call, Calls } from '../../../src/surfaces/shared/calls.ts';
@@ -41,6 +44,7 @@ async function serving(left: object | null = null, flags: readonly string[] = []
   return {
     started,
     state: (id: string) => kept.get(id)!.status.state,
+    stored: (id: string) => JSON.stringify(kept.get(id)),
     send: async (taskId = '') => {
       const asked = { message: { ...words, taskId, messageId: crypto.randomUUID() }, configuration: { returnImmediately: true } };
       const { id } = (await handler.sendMessage(sdk.SendMessageRequest.fromJSON(asked), context)) as core.Task;
@@ -91,6 +95,21 @@ it('fails a task of before whose patch cannot be made, and goes on', async () =>
     tip: { commit: 'b' },
   });
   await expect.poll(() => state('old'), { timeout: 10_000 }).toBe('TASK_STATE_FAILED');
+});
+
+it('completes a task whose patch is too large, and says how to get the patch', async () => {
+  const repository = mkdtempSync(join(tmpdir(), 'skein-a2a-'));
+  onTestFinished(() => rmSync(repository, { recursive: true }));
+  const git = (args: string[], input = '') => execFileSync('git', args, { cwd: repository, input, encoding: 'utf8' }).trim();
+  git(['init', '--quiet']);
+  const blob = git(['hash-object', '-w', '--stdin'], `${'x'.repeat(1023)}\n`.repeat(8200));
+  const [base, tip] = [git(['mktree']), git(['mktree'], `100644 blob ${blob}\tlarge\n`)];
+  const { send, end, state, stored } = await serving();
+  const id = await send();
+  const summary = { schema: 'skein.run-summary.v1', run: '1', landed: 1, tasks: [], exit: { why: 'landed' } };
+  await end({ ...summary, repository, base: { commit: base }, tip: { commit: tip } });
+  await expect.poll(() => state(id), { timeout: 30_000 }).toBe('TASK_STATE_COMPLETED');
+  expect(stored(id)).toContain(`exceeds 8 MiB. In the repository, run: git diff --binary ${base} ${tip}`);
 });
 
 it('resumes a run within the money of the day', async () => {

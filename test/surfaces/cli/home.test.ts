@@ -99,6 +99,7 @@ describe('halt', () => {
     await flowOf('desk');
     for (const target of ['agent/wrok', 'agent:desk/wrok', 'venue/y', 'host/flow/dsek', 'fleet/later'])
       expect(await skein('halt', target)).toMatchObject({ code: 1, unknown: expect.arrayContaining(['host/flow/desk']) });
+    expect(await skein('halt', 'agents')).toMatchObject({ code: 2, what: expect.stringContaining('is not a halt target') });
     expect(await text('halt', 'agent/wokr')).toContain('nothing was stopped; did you mean agent/work?');
     const { flow } = await flowOf('later');
     await flow.send(Job, { does: 'nothing' });
@@ -278,6 +279,14 @@ describe('memory', () => {
       code: 2,
       what: expect.stringContaining('did you mean one?'),
     });
+  });
+
+  test('a recall says so if it leaves out scopes', async () => {
+    const memory = await keep(openMemory({ home }));
+    await Promise.all(Array.from({ length: 70 }, (_, n) => memory.learn({ text: `kettle ${n}` }, { user: `u${n}` })));
+    expect((await skein('memory', 'recall', 'kettle')).gaps).toContainEqual(
+      expect.stringMatching(/only 64 of 7\d scopes were searched/),
+    );
   });
 
   test("a fleet's memory is not confused with its shard of the same name", async () => {

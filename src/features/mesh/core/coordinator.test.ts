@@ -4,6 +4,7 @@ import type { Json } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { Coordinator } from './coordinator.ts';
 import { MeshPlacement } from './placement.ts';
+import { Restores } from './restores.ts';
 
 const places = new MeshPlacement({
   shape: { sectors: 2, clustersPerSector: 1, agentsPerCluster: 30 },
@@ -45,4 +46,20 @@ test('what a class is excluded from holds for newcomers and after a restart, unt
   expect(coordinator.excluded).toEqual([]);
   expect(sensors(coordinator)).toBe(all + 30);
   expect(sensors(started())).toBe(all + 30);
+});
+
+test('a request to restore more agents than one message holds reaches all of them', () => {
+  const large = new MeshPlacement({
+    shape: { sectors: 1, clustersPerSector: 70, agentsPerCluster: 30 },
+    root: 'host:m/root',
+    regions: ['host:m/root'],
+    hosts: ['host:m/1'],
+  });
+  const agents = Array.from({ length: 2100 }, (_, agent) => agent);
+  const region = { places: large, agents: [], registry: { state: [], context: [] }, me: 0, nextId: () => 1 };
+  const sent: mesh.Restore[] = [];
+  const out = { send: ({ data }: { data: mesh.Restore }) => sent.push(data) } as unknown as Effects;
+  new Restores(region as never).request(agents, false, 1, out);
+  expect(sent.map((one) => one.agents.length)).toEqual([1024, 1024, 52]);
+  expect(sent.flatMap((one) => one.agents)).toEqual(agents);
 });

@@ -17,6 +17,13 @@ interface GoodContext {
   readonly from: number;
 }
 
+/** The agents of one request. */
+interface Group {
+  readonly host: number;
+  readonly good: GoodContext;
+  readonly agents: number[];
+}
+
 export class Restores {
   readonly #region: Region;
   readonly #pending = new Map<string, mesh.Restore>();
@@ -31,7 +38,8 @@ export class Restores {
    */
   request(agents: readonly number[], reload: boolean, now: number, out: Effects): void {
     const { places } = this.#region;
-    const groups = new Map<string, { readonly host: number; readonly good: GoodContext; readonly agents: number[] }>();
+    const groups: Group[] = [];
+    const lastGroups = new Map<string, Group>();
     const contextByCluster = new Map<number, GoodContext>();
     for (const agent of agents) {
       const cluster = places.topology.clusterOf[agent]!;
@@ -39,12 +47,14 @@ export class Restores {
       if (peerContext === undefined) contextByCluster.set(cluster, (peerContext = this.#goodContext(cluster)));
       const host = places.hostOf(cluster);
       const key = `${host}/${peerContext.context}`;
-      let group = groups.get(key);
-      if (group === undefined || group.agents.length === RESTORED_AT_ONCE)
-        groups.set(key, (group = { host, good: peerContext, agents: [] }));
+      let group = lastGroups.get(key);
+      if (group === undefined || group.agents.length === RESTORED_AT_ONCE) {
+        lastGroups.set(key, (group = { host, good: peerContext, agents: [] }));
+        groups.push(group);
+      }
       group.agents.push(agent);
     }
-    for (const { host, good: peerContext, agents: each } of groups.values()) {
+    for (const { host, good: peerContext, agents: each } of groups) {
       const id = `restore/${this.#region.me}/${now}/${this.#region.nextId()}`;
       const data: mesh.Restore = {
         id,

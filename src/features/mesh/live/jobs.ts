@@ -19,6 +19,7 @@ import { JOB_MINUTES } from './timing.ts';
 /** The most pipeline jobs whose next stage is remembered. */
 const STAGES_KEPT = 1_000;
 const PERSON_MINUTES = 60;
+const TEXT_CHARS_MAX = 4_096;
 
 export class Jobs {
   readonly #parts: MeshParts;
@@ -43,10 +44,12 @@ export class Jobs {
   ): Promise<Begun> {
     // A pipeline with an external program is driven from here, stage by stage, because it must wait for jobs. Any other pipeline
     // is a single operation.
-    if (stages?.some((each) => this.#parts.programs.includes(each)) === true) return this.#stage(text, '', stages, options);
+    if (stages?.some((each) => this.#parts.programs.includes(each)) === true)
+      return this.#stage(checkJobText(text), '', stages, options);
     if (stages !== undefined)
       return { ...(await this.#operations.run('act', 'pipeline', { text }, { ...options, stages })), jobs: [] };
     const capability = options.capability ?? this.#parts.programs[0];
+    if (this.#hasProgram(capability)) checkJobText(text);
     const needs = capability === undefined ? {} : { capability };
     const outcome = await this.#operations.run('act', 'direct', { text }, { ...options, ...needs });
     return { ...outcome, jobs: await this.#startJobs(text, capability, outcome, options) };
@@ -58,17 +61,25 @@ export class Jobs {
 
   /** Picks a sample of agents by asking them, and then starts a job for each. */
   async consult(text: string, options: WorkOptions & { readonly sample?: number }): Promise<Begun> {
+    if (this.#hasProgram(options.capability)) checkJobText(text);
     const outcome = await this.#ask(text, { sample: 1, ...options });
     return { ...outcome, jobs: await this.#startJobs(text, options.capability, outcome, options) };
   }
 
   askPerson(text: string, capability: string, minutes: number = PERSON_MINUTES): Promise<Job | string> {
+    checkJobText(text);
     return this.#assign({ text, capability, scopes: [], answer_by: Date.now() + minutes * 60_000 });
   }
 
   alarm(detail: string): Promise<Job | string> {
     const limitMs = PERSON_MINUTES * 60_000;
-    return this.#assign({ text: detail, capability: 'judgment', everybody: true, scopes: [], answer_by: Date.now() + limitMs });
+    return this.#assign({
+      text: shortenVisibly(detail),
+      capability: 'judgment',
+      everybody: true,
+      scopes: [],
+      answer_by: Date.now() + limitMs,
+    });
   }
 
   /** Waits for the job and any later pipeline stages, and returns the final result. */
@@ -120,7 +131,11 @@ export class Jobs {
    * answer.
    */
   async #stage(text: string, before: string, [capability, ...rest]: readonly string[], options: WorkOptions): Promise<Begun> {
-    const outcome = await this.delegate(before === '' ? text : `${text}\n\n${before}`, { ...options, capability: capability! });
+    const whole = before === '' ? text : `${text}\n\n${before}`;
+    const outcome = await this.delegate(this.#hasProgram(capability) ? shortenVisibly(whole) : whole, {
+      ...options,
+      capability: capability!,
+    });
     if (rest.length === 0 || outcome.result.status !== 'SUCCESS') return outcome;
     const next = (answer: string): Promise<Begun> => this.#stage(text, `${capability} said:\n${answer}`, rest, options);
     const [job] = outcome.jobs;
@@ -139,7 +154,7 @@ export class Jobs {
     { picture }: Told,
     { minutes = JOB_MINUTES, timeoutMs = minutes * 60_000 }: WorkOptions,
   ): Promise<readonly Job[]> {
-    if (picture === null || capability === undefined || !this.#parts.programs.includes(capability)) return [];
+    if (picture === null || capability === undefined || !this.#hasProgram(capability)) return [];
     const { clusterOf, sectorOf } = this.#parts.places.topology;
     const started: Job[] = [];
     for (const agent of picture.agents) {
@@ -157,8 +172,12 @@ export class Jobs {
     return started;
   }
 
+  #hasProgram(capability: string | undefined): boolean {
+    return capability !== undefined && this.#parts.programs.includes(capability);
+  }
+
   async #assign(request: Omit<mesh.Assign, 'by' | 'offset_min'>): Promise<Job | string> {
-    const assign = { ...request, text: request.text.slice(0, 4_096), by: 'operator', offset_min: offsetMinutes() };
+    const assign = { ...request, by: 'operator', offset_min: offsetMinutes() };
     const done = (await this.#parts.root.say(mesh.AssignIntent, assign)) as
       | { readonly job: number }
       | { readonly refused: string };
@@ -175,6 +194,19 @@ export class Jobs {
   #query<A>(question: JobQuery): Promise<A> {
     return this.#parts.root.ask(JOB_ACTOR, question) as Promise<A>;
   }
+}
+
+function checkJobText(text: string): string {
+  if (text.length <= TEXT_CHARS_MAX) return text;
+  throw new InvalidOptionError(
+    `the text of a job has ${text.length} characters, and the limit is ${TEXT_CHARS_MAX}: put it in a file, and name that`,
+  );
+}
+
+/** For a text that the mesh has composed, so that no caller could shorten it. */
+function shortenVisibly(text: string): string {
+  const note = `... (shortened from ${text.length} characters)`;
+  return text.length <= TEXT_CHARS_MAX ? text : text.slice(0, TEXT_CHARS_MAX - note.length).toWellFormed() + note;
 }
 
 /** Local time minus UTC, now. */

@@ -3,7 +3,7 @@
  * entry that a search found. A caller with the operator role sees what `skein memory recall` sees. Anyone else sees only the
  * scope `universal`, because all other scopes count as private.
  */
-import { MemoryRefused, memoryTargets, searchedScopes, withMemory } from '../../../features/memory/index.ts';
+import { MemoryRefused, memoryTargets, searchedScopes, unsearchedScopeGaps, withMemory } from '../../../features/memory/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
@@ -100,7 +100,7 @@ export const MEMORY_ROUTES: readonly Route[] = [
           const { tags, changed: changedAt, values: versions, sources, origin, imported } = record;
           return { ...hit, tags, changedAt, versions, sources, origin, importedAuthor: imported?.author ?? null };
         });
-        return { items, gaps: [...gaps, ...withheld], scopes: all };
+        return { items, gaps: [...gaps, ...withheld, ...(scope === undefined ? unsearchedScopeGaps(all) : [])], scopes: all };
       }).catch((error: unknown) => {
         throw error instanceof MemoryRefused && error.reason === 'denied' ? new ApiError(403, 'denied', error.message) : error;
       });
