@@ -139,6 +139,25 @@ function sharedCases(newTopic, servers) {
   );
 
   it(
+    'reports a gap if it starts from the latest record in a fleet that has run before',
+    async () => {
+      const [topic, home] = [await newTopic(), newProject().homeOf('a')];
+      const agents = [agent('see', { inputs: [Item] }, () => {})];
+      await (await fleet({ name: 'audit', agents }).open({ home })).close();
+      await topic.publish(json([1]));
+      const source = { ...topic.source, from: 'latest' };
+      const first = await read(source, home);
+      await until(async () => /^skein_connector_lag\{.*\} 0$/m.test(await first.running.metrics()));
+      await first.running.drain();
+      await topic.publish(json([2]));
+      const { running, receives } = await read(source, home);
+      expect(await receives(2)).toEqual([2]);
+      expect(await letters(running)).toEqual([expect.stringMatching(/has a gap: it has no position, and starts at the latest/)]);
+    },
+    LONG,
+  );
+
+  it(
     'reports a gap after a restore from before it took over from another reader',
     async () => {
       const topic = await newTopic();
@@ -169,6 +188,7 @@ function sharedCases(newTopic, servers) {
       await until(async () => (await topic.acknowledged()) !== null);
       await topic.publish(json([3]));
       expect(await first.receives(3)).toEqual(start === 'latest' ? [3] : [2, 3]);
+      expect(await letters(first.running)).toEqual([]);
       await first.running.drain();
       await topic.publish(json([4]));
       expect(await (await read(source, home)).receives(4)).toEqual([4]);
@@ -409,6 +429,48 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a source', () => {
         await until(() => seen.includes(3));
         await running.settled();
         expect(sorted(seen)).toEqual([2, 3]);
+      },
+      LONG,
+    );
+
+    it(
+      'reports no gap if it starts from the latest record in a new cluster',
+      async () => {
+        const topic = await newStream();
+        await topic.publish(json([1]));
+        const { running, receives } = await read(
+          { ...topic.source, from: 'latest' },
+          await servers.create({ partitions: 2, leaseMs: 30_000 }),
+        );
+        await until(async () => (await topic.acknowledged()) !== null);
+        await topic.publish(json([2]));
+        expect([await receives(2), await letters(running)]).toEqual([[2], []]);
+      },
+      LONG,
+    );
+
+    it.each(['embedded', 'in a cluster'])(
+      'skips the records that wait at a full queue while their user is erased, %s',
+      async (mode) => {
+        const [topic, gate, seen] = [await newStream(), Promise.withResolvers(), []];
+        const contract = defineContract('note', Item.schema, { user: 'id' });
+        const see = agent('see', { inputs: [contract], order: 'all', waitingMax: 8 }, async ({ n }) => {
+          await gate.promise;
+          seen.push(n);
+        });
+        await topic.publish(range(41).map((n) => JSON.stringify({ n, id: n === 39 ? 'u1' : 'u2' })));
+        const definition = fleet({ name: 'audit', agents: [see], sources: [{ ...topic.source, contract }] });
+        const running = await (mode === 'embedded'
+          ? definition.open({ home: newProject().homeOf('a'), onEvent: () => {} })
+          : (await servers.create({ partitions: 2, leaseMs: 30_000 })).open(definition, { node: 'a' }));
+        onTestFinished(() => running.close());
+        await until(async () => (await running.status()).pressed);
+        await running.forgetUser('u1');
+        gate.resolve(null);
+        await until(
+          async () => seen.includes(40) && /^skein_source_skipped_records_total\{.*\} 1$/m.test(await running.metrics()),
+        );
+        expect([seen, await letters(running)]).toEqual([[...range(39), 40], []]);
       },
       LONG,
     );

@@ -1,4 +1,9 @@
-/** Backpressure for a flow's `send`: admits callers in arrival order while the agents' queues have capacity. */
+/**
+ * Backpressure for a flow's `send`: admits callers in arrival order while the agents' queues have capacity, and lets an erasure
+ * withdraw the sends that are still waiting.
+ */
+import { CancelledError, HighChurnMap } from '../../core/kernel/index.ts';
+import { userHash } from '../../core/protocol/user-key.ts';
 
 const CREDIT_MAX = 2_048; // more would overflow the host's inbox, whose retries change the order
 
@@ -66,5 +71,52 @@ export class Admission {
       this.reject(error);
     }
     this.#isPolling = false;
+  }
+}
+
+/** A send that has not been acknowledged yet. */
+export interface WaitingSend {
+  /** Set once its user is erased. It must then go no further. */
+  withdrawal: CancelledError | null;
+  /** The hash of the blob that has its payload. */
+  blob?: string | undefined;
+  /** Set once it has left for the actor, and can no longer be withdrawn. */
+  hasEntered?: true;
+}
+
+interface TrackedSend {
+  readonly user: string;
+  readonly send: WaitingSend;
+  readonly outcome: Promise<unknown>;
+  readonly reject: (error: Error) => void;
+}
+
+/** The sends of end users that are not stored yet. An erasure would not find them, and they would bring the user's data back. */
+export class WaitingSends {
+  readonly #sends = new HighChurnMap<TrackedSend, true>();
+
+  /** Calls `run` at once. The result rejects as soon as the send is withdrawn. `user` is a `userKey`. */
+  track<T>(user: string | undefined, run: (send: WaitingSend) => Promise<T>): Promise<T> {
+    const send: WaitingSend = { withdrawal: null };
+    const outcome = run(send);
+    if (user === undefined) return outcome;
+    return new Promise((resolve, reject) => {
+      const tracked = { user, send, outcome, reject };
+      this.#sends.set(tracked, true);
+      void outcome.then(resolve, reject).finally(() => this.#sends.delete(tracked));
+    });
+  }
+
+  /**
+   * Withdraws the sends of the user with this hash, before it returns. Resolves with their blobs, once the sends that had already
+   * entered are stored.
+   */
+  async withdraw(user: string): Promise<string[]> {
+    const own = [...this.#sends.keys()].filter((one) => userHash(one.user) === user);
+    const waiting = own.filter(({ send }) => send.hasEntered !== true);
+    for (const { send, reject } of waiting)
+      reject((send.withdrawal ??= new CancelledError('the message was cancelled, because its user was erased while it waited')));
+    await Promise.allSettled(own.flatMap(({ send, outcome }) => (send.hasEntered === true ? [outcome] : [])));
+    return waiting.flatMap(({ send }) => send.blob ?? []);
   }
 }

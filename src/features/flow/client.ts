@@ -32,7 +32,7 @@ import {
 } from '../../core/kernel/index.ts';
 import { packTrace, type RecordWrite } from '../../core/ports/index.ts';
 import { aContract, referencedBlob, type Contract, isContract, scopeKey } from '../../core/protocol/index.ts';
-import { Admission } from './admission.ts';
+import { Admission, type WaitingSend, WaitingSends } from './admission.ts';
 import { contractsNamed, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 import {
   FLOW_ACTOR,
@@ -164,6 +164,7 @@ export class FlowClient {
       this.signal(id, name, decodeValue(data), key, person === undefined ? {} : { person }),
     decide: (decision, correlation) => this.guard(() => this.#decide(decision, correlation as Id)),
   };
+  readonly waitingSends: WaitingSends = new WaitingSends();
   readonly #tails: StreamTails;
   readonly #port: FlowPort;
   /** The contracts that may be sent, by type. */
@@ -511,7 +512,10 @@ export class FlowClient {
     return traceSend(this.#port.traceSource, input, async (trace) => {
       const { id, idempotencyKey, options } = input;
       const commit = (choice: ChooseAddress | Promise<ChooseAddress>): Promise<Receipt> =>
-        this.#commit(contract, input, choice, causation, packTrace(trace));
+        // A sink keeps its copies of outputs out of an erasure by itself, and they never wait.
+        this.waitingSends.track(contract.wrapsOutput === true ? undefined : userOfInput(contract, input), (send) =>
+          this.#commit(contract, input, choice, causation, packTrace(trace), send),
+        );
       // An input without a key needs no namespace, and neither does a request of a gather, whose id Skein has chosen.
       const user = idempotencyKey === id || (input.to ?? options?.to) !== undefined ? undefined : userOfInput(contract, input);
       if (user !== undefined && options?.name !== undefined && !this.#hasUsers && input.isIdCommon !== true)
@@ -540,6 +544,7 @@ export class FlowClient {
     choice: ChooseAddress | Promise<ChooseAddress>,
     causation: Id | null,
     traceparent: string,
+    send: WaitingSend,
   ): Promise<Receipt> {
     const { type, value, to, options } = input;
     // The envelope's `subject` carries the send options or, without options, the addressed agent.
@@ -547,21 +552,27 @@ export class FlowClient {
     if (choice instanceof Promise) choice.catch(noop);
     const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
     const prepare = (): Promise<[Json, ChooseAddress]> =>
-      Promise.all([storePayload(this.#port.blobs, value, type, contract), choice]);
+      send.withdrawal === null
+        ? Promise.all([storePayload(this.#port.blobs, value, type, contract), choice])
+        : Promise.reject(send.withdrawal);
     const [stored, choose] = canSendAtOnce ? [value, choice] : await this.#sends.add(prepare);
+    send.blob = referencedBlob(stored)?.sha256;
     const { id, idempotencyKey, parts } = choose(stored);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
     if (checksum !== undefined) return isReceiptForOther(`${id} ${checksum}`, type, stored) ? { id, conflict: true } : { id };
     if (this.#isStopping) throw closingError();
-    const say = (): Promise<unknown> =>
+    const say = (): Promise<unknown> => {
+      if (send.withdrawal !== null) return Promise.reject(send.withdrawal);
+      send.hasEntered = true;
       // A message whose own contract is not durable is wrapped in `TakeAnyIntent`, which is.
-      this.#noteUse(
+      return this.#noteUse(
         options?.name,
         contract.durability === 'durable'
           ? this.#port.say(contract, stored, sendOptions)
           : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
       );
+    };
     const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(say));
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);

@@ -119,6 +119,7 @@ export {
 export { calledId, warnOfConflict } from './key-conflict.ts';
 export { ambiguousId, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
+export { type WaitingSend, WaitingSends } from './admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
 export type { Input } from './input.ts';
 export { beforeReturn } from './before-return.ts';

@@ -120,6 +120,57 @@ export const SOURCE = `import { agent, defineContract, fleet, Type } from 'skein
 
 /** `newPlace` resolves with a place from `places.ts` that also has `holders(text)`. */
 export function erasureTests(newPlace) {
+  it('an erasure cancels the sends of its user that wait at a full queue, and no others', async () => {
+    const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
+    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
+      await gate.promise;
+      seen.push(data.text);
+    });
+    const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
+    const client = await place.connect({ name: 'shop' });
+    const tell = (who, note, sender = app) =>
+      sender.send(Tell, { who, text: note }).then(
+        () => 'sent',
+        ({ code }) => code,
+      );
+    // A cluster's node holds back what exceeds one batch, so the user has sends in both places.
+    const notes = Array.from({ length: 30 }, (_, n) => `${n} `.padEnd(n < 20 ? 3 : 60_000, 'y'));
+    const ofBob = notes.slice(0, 20).map((note) => tell('bob', note));
+    const ofAnn = [tell('ann', 'Quixobar', client), tell('ann', 'Quixobar'), tell('ann', `Quixobar ${LARGE}`)];
+    ofBob.push(...notes.slice(20).map((note) => tell('bob', note)));
+    ofAnn.push(tell('ann', 'Quixobar'));
+    await expect.poll(async () => (await client.status()).pressed, { timeout: 60_000 }).toBe(true);
+    await expect.poll(async () => (await place.holders('Quixobar')).length, { timeout: 60_000 }).toBeGreaterThan(0); // the blob
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await Promise.all(ofAnn)).toEqual(Array(4).fill('cancelled'));
+    gate.resolve(null);
+    expect(await Promise.all([...ofBob, tell('ann', 'later')])).toEqual(Array(31).fill('sent'));
+    await app.settled();
+    expect(seen).toEqual([...notes, 'later']);
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
+  it('an erasure cancels the sends of its user that wait in or behind the backlog', async () => {
+    const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
+    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
+      await gate.promise;
+      seen.push(data.who);
+    });
+    const definition = fleet({ name: 'shop', agents: [slow] });
+    await (await place.open(definition)).drain();
+    const client = await place.connect({ name: 'shop', queueWhenDown: true });
+    for (let n = 0; n < 13; n++) await client.send(Tell, { who: n < 12 ? 'bob' : 'ann', text: n < 12 ? '' : 'Quixobar' });
+    const app = await place.open(definition);
+    const behind = client.send(Tell, { who: 'ann', text: 'Quixobar' }).catch(({ code }) => code);
+    await expect.poll(async () => (await client.status()).pressed, { timeout: 60_000 }).toBe(true);
+    await app.forgetUser('ann');
+    expect(await behind).toBe('cancelled');
+    gate.resolve(null);
+    await client.send(Tell, { who: 'eve', text: '' });
+    await app.settled();
+    expect([seen, await place.holders('Quixobar')]).toEqual([[...Array(12).fill('bob'), 'eve'], []]);
+  });
+
   it('a payload that two users have sent is erased with the second of them', async () => {
     const place = await newPlace();
     const app = await place.open(shop());

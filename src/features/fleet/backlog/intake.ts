@@ -7,7 +7,7 @@
  * it is a *conflict*, which means that another message has the same id or idempotency key but different data.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
+import { CancelledError, MessageFailedError, errorMessage } from '../../../core/kernel/index.ts';
 import type { Receipt } from '../../flow/index.ts';
 import { unlessAborted } from '../client/abort.ts';
 import { isTransientPartitionError } from '../partition/requests.ts';
@@ -135,6 +135,8 @@ export class Intake {
   async #setAsideIfRejected(row: BacklogRow, name: string, outcome: PromiseSettledResult<Receipt>): Promise<void> {
     if (outcome.status === 'fulfilled' && outcome.value.conflict !== true) return;
     if (outcome.status === 'rejected' && isTemporary(outcome.reason)) throw outcome.reason;
+    // The erasure of its user has withdrawn it, and deleted its row.
+    if (outcome.status === 'rejected' && outcome.reason instanceof CancelledError) return;
     const detail =
       outcome.status === 'fulfilled'
         ? `the queued message ${name} was not taken, and is kept: message ${outcome.value.id} has its id or idempotency key, but different data`

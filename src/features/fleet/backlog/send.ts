@@ -3,6 +3,7 @@
  * Such a client chooses the message's id itself, and may give an idempotency key too.
  */
 import { boundedKey, getField, InvalidOptionError } from '../../../core/kernel/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
 import { acceptInput } from '../../flow/client.ts';
 import type { Input } from '../../flow/input.ts';
 import { namedUser } from '../../flow/core/index.ts';
@@ -15,7 +16,10 @@ import { isGeneratedId } from './generated-id.ts';
 export type SendWithChosenId = (message: { readonly type: string; readonly data: unknown } & SendOptions) => Promise<Receipt>;
 
 /** Returns a function that validates such a message against the fleet's inputs and passes it to `submit`. */
-export function createChosenIdSender(definition: FleetDefinition, submit: (input: Input) => Promise<Receipt>): SendWithChosenId {
+export function createChosenIdSender(
+  definition: FleetDefinition,
+  submit: (input: Input, contract: Contract) => Promise<Receipt>,
+): SendWithChosenId {
   const inputs = new Map([...definition.inputs, ...definition.offers].map((one) => [one.type, one]));
   const hasUsers = Object.keys(userFields(definition)).length > 0;
   return async ({ type, data, key, user, ...options }) => {
@@ -34,6 +38,6 @@ export function createChosenIdSender(definition: FleetDefinition, submit: (input
     const isIdCommon = !hasUsers && user !== undefined && isGeneratedId(options.id ?? '', { type, key, field, user });
     const input: Input = isIdCommon ? { ...accepted, isIdCommon } : accepted;
     // Using the client's key also deduplicates the message against those that other senders sent under the same key.
-    return submit(key === undefined ? input : { ...input, idempotencyKey: boundedKey(key) });
+    return submit(key === undefined ? input : { ...input, idempotencyKey: boundedKey(key) }, contract);
   };
 }

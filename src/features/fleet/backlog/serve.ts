@@ -1,7 +1,9 @@
 /** Connects a running fleet to its backlog, the durable queue for messages that clients sent while the fleet was down. */
+import { WaitingSends } from '../../flow/admission.ts';
 import type { Input } from '../../flow/input.ts';
 import type { Receipt } from '../../flow/index.ts';
 import type { MessageAccess } from '../../flow/message-access.ts';
+import { userOfInput } from '../../flow/user-addresses.ts';
 import type { FleetDefinition } from '../types.ts';
 import { Intake, type IntakeOptions } from './intake.ts';
 import { type MessageLookupMethods, includingBacklog, type BacklogAwareMethods } from './lookup.ts';
@@ -23,15 +25,29 @@ export interface ServedBacklog {
   readonly served: BacklogAwareMethods & { readonly access: MessageAccess; readonly sendAfterBacklog: SendWithChosenId };
   /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;
+  /** Withdraws the sends of the user with this hash that wait behind the backlog. */
+  withdraw(user: string): Promise<string[]>;
 }
 
 export function serveBacklog(
   definition: FleetDefinition,
   { flow, access: acceptedAccess, submit, ...options }: ServeOptions,
 ): ServedBacklog {
-  const send = createChosenIdSender(definition, submit);
+  const send = createChosenIdSender(definition, (input) => submit(input));
   const intake = new Intake({ ...options, send });
   const { methods, access } = includingBacklog(flow, acceptedAccess, intake, definition);
-  const sendAfterBacklog: SendWithChosenId = (message) => intake.takeAll().then(() => send(message));
-  return { methods, served: { ...methods, access, sendAfterBacklog }, start: () => intake.start() };
+  const waiting = new WaitingSends();
+  const sendAfterBacklog = createChosenIdSender(definition, (input, contract) =>
+    waiting.track(userOfInput(contract, input), async (one) => {
+      await intake.takeAll();
+      if (one.withdrawal !== null) throw one.withdrawal;
+      return submit(input);
+    }),
+  );
+  return {
+    methods,
+    served: { ...methods, access, sendAfterBacklog },
+    start: () => intake.start(),
+    withdraw: (user) => waiting.withdraw(user),
+  };
 }

@@ -2,7 +2,7 @@
  * Answers the requests of `connectFleet` and the CLI on a fleet's command socket. A client repeats a request until it gets a
  * final answer, and the request's `token` identifies the repeats, so that they take effect only once.
  */
-import { InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
+import { CancelledError, InvalidOptionError, type Json, SkeinError } from '../../../core/kernel/index.ts';
 import type { ControlAnswer, ControlRequest } from '../../../runtime/embedded/index.ts';
 import { findRecipient, signalSender } from '../../flow/chosen-ids.ts';
 import { ANSWER_PREFIX, FLOW_ACTOR } from '../../flow/core/index.ts';
@@ -27,6 +27,7 @@ import { encodeError, type FleetAnswer, type FleetRequest, type FleetSummary, ty
 
 // A request that takes longer than this is answered with `pending`, well before the client times out, and the client repeats it.
 const ANSWER_MS = 2_000;
+const WITHDRAWN_KEPT_MS = 600_000;
 const PAGE_CHARS = 1_000_000; // the size limit of a page of outputs; a page always has at least one
 
 /**
@@ -193,7 +194,14 @@ export class CommandServer {
   #send(flow: ServedFlow, { op: _op, token, afterBacklog, ...message }: SendRequest): Promise<unknown> {
     const send = (): Promise<unknown> =>
       afterBacklog === true ? flow.sendAfterBacklog(message) : this.#sendNow(flow, message, token);
-    const sending = this.#sending.get(token) ?? send().finally(() => this.#sending.delete(token));
+    const known = this.#sending.get(token);
+    if (known !== undefined) return known;
+    const sending = send();
+    const forget = (): void => void this.#sending.delete(token);
+    // An erasure may withdraw the send between two repeats of the request. The next repeat must not send it anew.
+    void sending.then(forget, (error: unknown) =>
+      error instanceof CancelledError ? void setTimeout(forget, WITHDRAWN_KEPT_MS).unref() : forget(),
+    );
     this.#sending.set(token, sending);
     return sending;
   }

@@ -119,7 +119,11 @@ export async function clusterBackend(context: BackendContext, store: string): Pr
       const [clusterBacklog, embeddedBacklog] = [await postgresBacklog(node, stopping.signal), fileBacklog(home, name)];
       const backlog = serve(clusterBacklog, () => node.holds(partitionHost(name, 0)));
       const users = addPlugin(
-        startUsers(node, definition, partitions, { memories: memory.replicas, backlogs: [clusterBacklog, embeddedBacklog] }),
+        startUsers(node, definition, partitions, {
+          memories: memory.replicas,
+          backlogs: [clusterBacklog, embeddedBacklog],
+          senders: [backlog],
+        }),
       );
       const answerToken = serveTokens({
         definition,

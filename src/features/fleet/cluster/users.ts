@@ -22,8 +22,8 @@ const NODE_TIMEOUT_MS = 120_000;
 export function startUsers(
   node: ClusterNode,
   definition: FleetDefinition,
-  { users: partitions, otherFleets }: Partitions,
-  { memories, backlogs }: Pick<NodeData, 'memories'> & Pick<Holders, 'backlogs'>,
+  { users: partitions, otherFleets, withdraw }: Partitions,
+  { memories, backlogs, senders = [] }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
 ): NodePlugin & { readonly methods: UserService; start(): Promise<void> } {
   const { home } = node;
   const directory = dirname(recordPath(home, definition.name));
@@ -51,7 +51,7 @@ export function startUsers(
     fields: userFields(definition),
     isCluster: true,
   });
-  const own = { home, fleet: definition.name, directory, memories };
+  const own = { home, fleet: definition.name, directory, memories, senders: [...senders, { withdraw }] };
   /** Erases the memories that a restore has brought back. An id stays pending if only another region's replica has it. */
   const forgetPending = async (): Promise<string[]> => {
     const ids = await readPendingMemories(node.database, definition.name);

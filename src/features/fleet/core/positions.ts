@@ -52,7 +52,10 @@ export const SavePositions: Contract<PositionChange> = defineContract(
   }),
 );
 
-/** Answers a query for a source with its positions. A position never moves back within an epoch, so a late save is harmless. */
+/**
+ * Answers a query for a source with its positions. A position never moves back within an epoch, so a late save is harmless. The
+ * reply to a change without positions says whether the store was opened before.
+ */
 export class PositionActor implements Actor<ActorInput, string, readonly SourcePosition[]> {
   readonly name: string = POSITION_ACTOR;
   readonly recordVersion = 1;
@@ -63,9 +66,10 @@ export class PositionActor implements Actor<ActorInput, string, readonly SourceP
     for (const { key, value } of records) this.#positions.set(key, value as SourcePosition);
   }
 
-  handle(input: ActorInput, _context: Context, out: Effects): void {
+  handle(input: ActorInput, context: Context, out: Effects): void {
     if (input.kind !== 'message') return;
     const { source, positions } = input.envelope.data as PositionChange;
+    if (positions.length === 0) out.answer(context.incarnation > 1);
     for (const position of positions) {
       const key = `${source}/${position.partition}`;
       const before = this.#positions.get(key);

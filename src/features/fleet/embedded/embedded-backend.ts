@@ -82,7 +82,10 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
         nodes: [
           {
             name: `the memory of ${name}`,
-            ask: (task) => askOwnNode({ home, fleet: name, shard, directory, memories: [memory] }, task),
+            ask: async (task) => {
+              const senders = [await backlog, (await host.client).waitingSends];
+              return askOwnNode({ home, fleet: name, shard, directory, memories: [memory], senders }, task);
+            },
           },
         ],
         backlogs: [backlogFile],

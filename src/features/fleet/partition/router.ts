@@ -145,6 +145,11 @@ export class FleetRouter {
     });
   }
 
+  /** Withdraws the inputs of the user with this hash that this node has yet to deliver. */
+  withdraw(user: string): Promise<string[]> {
+    return this.#sender.withdraw(user);
+  }
+
   /** The committed state of an agent for an ordering key, or null if it has none. */
   readState(agent: FlowAgent, key: string): Promise<Json> {
     const encodedKey = canonicalJson(key);

@@ -21,6 +21,7 @@ import {
   hashToPartition,
 } from '../../flow/core/index.ts';
 import type { Receipt } from '../../flow/index.ts';
+import { type WaitingSend, WaitingSends } from '../../flow/admission.ts';
 import { idempotencyKeyForName } from '../../flow/client.ts';
 import { userOfInput } from '../../flow/user-addresses.ts';
 import { decodeError } from '../client/wire.ts';
@@ -43,6 +44,7 @@ export type ClaimKeys = (claims: readonly KeyClaim[]) => Promise<readonly number
 
 interface PendingInput extends PromiseWithResolvers<Receipt> {
   input: SentInput;
+  readonly waiting: WaitingSend;
   partition: number;
   readonly chars: number;
   /**
@@ -77,6 +79,9 @@ export class Sender {
   readonly #queues: PendingInput[][] = [];
   /** The last unacknowledged input of each lane. */
   readonly #last = new Map<string, PendingInput>();
+  readonly #waiting = new WaitingSends();
+  /** The batches in flight, each with the controller that ends its retries. */
+  readonly #inFlight = new Map<readonly PendingInput[], AbortController>();
 
   constructor(link: PartitionLink, layout: Layout, agents: readonly FlowAgent[], claim: ClaimKeys) {
     this.#link = link;
@@ -89,6 +94,18 @@ export class Sender {
 
   /** Chooses the input's partition and queues the input. Resolves when the partition has acknowledged it. */
   send(contract: Contract, input: SentInput): Promise<Receipt> {
+    const user = userOfInput(contract, input);
+    return this.#waiting.track(user, (waiting) => this.#send(contract, input, user, waiting));
+  }
+
+  /** Withdraws the inputs of the user with this hash. A batch that has one of them is sent again without it. */
+  withdraw(user: string): Promise<string[]> {
+    const withdrawn = this.#waiting.withdraw(user);
+    for (const [batch, retries] of this.#inFlight) if (batch.some(isWithdrawn)) retries.abort();
+    return withdrawn;
+  }
+
+  #send(contract: Contract, input: SentInput, user: string | undefined, waiting: WaitingSend): Promise<Receipt> {
     const layout = this.#layout;
     // An input that names an agent (`to`) goes only to that agent. Otherwise it skips the shard agents that only offer its
     // contract, because those get requests through the broker, a system agent. `placementAgent` routes an input for the broker to
@@ -99,7 +116,6 @@ export class Sender {
         input.to === undefined ? agent.isShard !== true || receivedTypes(agent).has(input.type) : agent.name === input.to,
       )
       .map((agent) => ({ name: placementAgent(agent, input.type, input.value) ?? agent.name, order: agent.order }));
-    const user = userOfInput(contract, input);
     const key = readLane(contract, input.value, user);
     // If the data chooses the region, another user's claim must not draw the input into a different one.
     const isRegional = this.#receivers.get(input.type)!.some(({ regions }) => regions?.[input.type] !== undefined);
@@ -113,6 +129,7 @@ export class Sender {
     const send: PendingInput = {
       ...Promise.withResolvers<Receipt>(),
       input,
+      waiting,
       partition: owner ?? hashToPartition(layout, receivers[0]!, name ?? input.idempotencyKey),
       chars: JSON.stringify(input).length,
       needsClaim: name === undefined && layout.count > 1 && contract.orderingKey !== null && input.idempotencyKey !== input.id,
@@ -174,22 +191,46 @@ export class Sender {
   async #sendAll(partition: number): Promise<void> {
     const queue = this.#queues[partition]!;
     while (queue.length > 0) {
-      const batch = takeBatch(queue.slice(0, BATCH_MAX), ({ chars }) => chars);
-      const owners = new Set(batch.flatMap(({ lanes }) => lanes.map(([, owner]) => owner)));
-      const request = {
-        op: 'send',
-        inputs: batch.map(({ input }) => input),
-        via: [...owners].filter((one) => one !== partition),
-      } as const;
-      try {
-        for (const [i, outcome] of (await this.#link.requestUntilAnswered<Outcome<Receipt>[]>(partition, request)).entries())
-          if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
-          else batch[i]!.resolve(outcome.value);
-      } catch (error) {
-        for (const { reject } of batch) reject(error);
-      }
-      for (const send of queue.splice(0, batch.length))
+      // A withdrawn input keeps its place until its turn, because later inputs of its lanes wait for it.
+      const taken = takeBatch(queue.slice(0, BATCH_MAX), ({ chars }) => chars);
+      const batch = taken.filter((send) => !isWithdrawn(send));
+      if (batch.length > 0 && !(await this.#sendBatch(partition, batch))) continue;
+      for (const send of queue.splice(0, taken.length)) {
+        if (isWithdrawn(send)) send.reject(send.waiting.withdrawal);
         for (const [lane] of send.lanes) if (this.#last.get(lane) === send) this.#last.delete(lane);
+      }
     }
   }
+
+  /** Settles the inputs. Resolves with false instead if a withdrawal has interrupted the request. */
+  async #sendBatch(partition: number, batch: readonly PendingInput[]): Promise<boolean> {
+    const owners = new Set(batch.flatMap(({ lanes }) => lanes.map(([, owner]) => owner)));
+    const request = {
+      op: 'send',
+      inputs: batch.map(({ input }) => input),
+      via: [...owners].filter((one) => one !== partition),
+    } as const;
+    const [{ closed }, retries] = [this.#link, new AbortController()];
+    const onClosed = (): void => retries.abort(closed.reason);
+    if (closed.aborted) onClosed();
+    closed.addEventListener('abort', onClosed);
+    this.#inFlight.set(batch, retries);
+    try {
+      const outcomes = await this.#link.requestUntilAnswered<Outcome<Receipt>[]>(partition, request, retries.signal);
+      for (const [i, outcome] of outcomes.entries())
+        if ('error' in outcome) batch[i]!.reject(decodeError(outcome.error));
+        else batch[i]!.resolve(outcome.value);
+    } catch (error) {
+      if (retries.signal.aborted && !closed.aborted) return false;
+      for (const { reject } of batch) reject(error);
+    } finally {
+      closed.removeEventListener('abort', onClosed);
+      this.#inFlight.delete(batch);
+    }
+    return true;
+  }
+}
+
+function isWithdrawn({ waiting }: PendingInput): boolean {
+  return waiting.withdrawal !== null;
 }

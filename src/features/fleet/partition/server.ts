@@ -78,6 +78,11 @@ export class PartitionServer {
     return { ...status, open: status.open + inTransit };
   }
 
+  /** Withdraws the inputs of the user with this hash that wait for capacity here. */
+  withdraw(user: string): Promise<string[]> {
+    return this.#served.client.waitingSends.withdraw(user);
+  }
+
   close(): void {
     this.#results.close();
   }

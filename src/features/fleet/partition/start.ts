@@ -80,6 +80,8 @@ export interface Partitions {
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
   readonly otherFleets: Holders['others'];
+  /** Withdraws the sends of the user with this hash that wait on this node. Resolves with the hashes of their blobs. */
+  readonly withdraw: (user: string) => Promise<string[]>;
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
 }
@@ -238,6 +240,10 @@ export async function startPartitions(
         name: `the partition ${partitionHost(fleet, number)}`,
         ask: (task) => runJob((job) => link.request(number, { op: 'user', task, ...job })),
       })),
+    withdraw: async (user) =>
+      (
+        await Promise.all([router, ...Array.from(openPartitions, ({ server }) => server)].map((one) => one.withdraw(user)))
+      ).flat(),
     otherFleets: {
       offering: async (type) => ({ fleets: await tables.findOfferers(type), shards: [] }),
       ask: (name, task) => askRemoteFleet((request) => calls.requestBriefly(name, request), task),

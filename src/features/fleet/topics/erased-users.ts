@@ -26,9 +26,9 @@ export class ErasedUsers {
     this.#fileBytes = bytes;
   }
 
-  /** Whether the data names a user who was erased after `timestamp`. A Kafka record without a timestamp has -1. */
+  /** Whether the data names a user who was erased after `timestamp`. */
   covers(data: unknown, timestamp: number): boolean {
     const user = this.#times.size === 0 ? undefined : namedUser(this.#contract, data);
-    return user !== undefined && timestamp > 0 && timestamp < (this.#times.get(userHash(user)) ?? 0);
+    return user !== undefined && timestamp < (this.#times.get(userHash(user)) ?? 0);
   }
 }

@@ -6,7 +6,7 @@ import { connectInHome } from '../client/connection.ts';
 import type { SourceStart } from '../core/index.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
-import { describeInheritedGap } from './start-mark.ts';
+import { describeInheritedGap, reportSkipToLatest } from './start-mark.ts';
 import type { FleetTopic, TopicRecord } from './types.ts';
 
 const CONNECT_MS = 2_000;
@@ -32,7 +32,10 @@ export async function readFleet({ fleet, contract, from }: FleetTopic, session: 
   let mark = decodeMark(await log.start(markName, undefined));
   // A subscription that has already read an output continues there.
   const isNew = stored === undefined && mark === undefined && cursor === Math.max(0, (await range()).first - 1);
-  if (isNew && from === 'latest') cursor = await log.start(name, from);
+  if (isNew && from === 'latest') {
+    if ((await range()).last > 0) await reportSkipToLatest(session);
+    cursor = await log.start(name, from);
+  }
   // The cursor moves before the position does, so it is behind only if the other fleet has lost its recent data.
   const wasReset = stored !== undefined && cursor + 1 < stored.next;
   if (wasReset) await session.reportGap(`the fleet was restored or recreated, and is read again from output ${cursor + 1}`);

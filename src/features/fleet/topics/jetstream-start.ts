@@ -4,7 +4,7 @@ import { sha256Hex } from '../../../core/kernel/index.ts';
 import { CURSOR_ACTOR, type SourcePosition } from '../core/index.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
-import { describeInheritedGap, formatMark, parseMark } from './start-mark.ts';
+import { describeInheritedGap, formatMark, parseMark, reportSkipToLatest } from './start-mark.ts';
 import type { JetStreamSource } from './types.ts';
 
 const CONSUMER_NOT_FOUND = 10_014;
@@ -64,6 +64,7 @@ export async function prepareSource(
   } else if (stored === undefined) {
     if (from !== 'earliest' && info.config.retention === 'workqueue')
       throw new Error(`the stream ${stream} is a work queue, which can only be read from its start: remove "from"`);
+    if (from === 'latest' && last > 0) await reportSkipToLatest(session);
     const start =
       from === 'earliest' ? first : from === 'latest' ? last + 1 : await firstSequenceFrom(streams, info, subject, +from);
     position = startAt(Math.max(1, start));

@@ -115,7 +115,8 @@ class KafkaReader {
       (await client.metadata({ topics: [topic], forceUpdate: true })).topics.get(topic)!;
     const { id: log, partitionsCount: count, partitions } = await describe(this.#lister);
     const [before, isNew] = [this.#leaders, positions.get(0) === undefined];
-    const look = { log, count, isFirstLook: before.length === 0 };
+    const list = this.#lists(Array.from({ length: count }, (_, partition) => ({ partition })));
+    const look = { log, count, isFirstLook: before.length === 0, list };
     const placed = await placePartitions(this.#source, this.#session, this.#group, look);
     const changed = await positions.save(placed);
     if (partitions.map(({ leader }) => leader).join() !== before.join()) {
@@ -194,7 +195,7 @@ class KafkaReader {
   }
 
   /** Lists the offsets of these partitions, and asks the brokers each question only once. */
-  #lists(positions: readonly Position[]): ListOffsets {
+  #lists(positions: readonly Pick<Position, 'partition'>[]): ListOffsets {
     const { topic } = this.#source;
     const partitions = { [topic]: positions.map(({ partition }) => partition) };
     const answers = new Map<string, Promise<number[]>>();

@@ -2,7 +2,7 @@
 import type { KafkaGroup, GroupOffset } from './kafka-group.ts';
 import type { Position } from './positions.ts';
 import type { SourceSession } from './source-session.ts';
-import { describeInheritedGap } from './start-mark.ts';
+import { describeInheritedGap, reportSkipToLatest } from './start-mark.ts';
 import type { KafkaSource } from './types.ts';
 
 const READ_UNCOMMITTED = 0;
@@ -20,10 +20,16 @@ export type ListOffsets = (timestamp: number, isolationLevel: number) => Promise
  */
 export async function placePartitions(
   { topic, from = 'earliest' }: KafkaSource,
-  { positions, reportGap, label, warn }: SourceSession,
+  session: SourceSession,
   group: KafkaGroup,
-  { log, count, isFirstLook }: { readonly log: string; readonly count: number; readonly isFirstLook: boolean },
+  {
+    log,
+    count,
+    isFirstLook,
+    list,
+  }: { readonly log: string; readonly count: number; readonly isFirstLook: boolean; readonly list: ListOffsets },
 ): Promise<Position[]> {
+  const { positions, reportGap, label, warn } = session;
   const first = positions.get(0);
   // A broker before Kafka 2.8 has no topic ids. The client then gives the name or zeros, which prove nothing.
   const isOther = (old: string): boolean => old !== log && ![old, log].some((id) => id === topic || /^[0-]*$/.test(id));
@@ -34,6 +40,11 @@ export async function placePartitions(
   if (first === undefined && [...committed.values()].some(({ mark }) => mark === undefined))
     warn(`${label} has no stored position, and continues at the offsets of its consumer group`);
   const startTime = from === 'earliest' || committed.size > 0 ? 0 : Math.max(0, from === 'latest' ? Date.now() : from.getTime());
+  if (first === undefined && committed.size === 0 && from === 'latest') {
+    // A partition without a leader may have records.
+    const ends = await list(LATEST, READ_UNCOMMITTED).catch(() => []);
+    if (ends.filter((end) => end === 0).length < count) await reportSkipToLatest(session);
+  }
   const placed: Position[] = [];
   for (let partition = 0; partition < count; partition++) {
     const [old, given] = [positions.get(partition), committed.get(partition)];

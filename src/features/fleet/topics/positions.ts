@@ -32,6 +32,11 @@ export class Positions {
     return this.#fleet.hasOlderSources?.() ?? false;
   }
 
+  /** Whether the fleet has run before, so that its store may come from a backup. */
+  async hasRunBefore(): Promise<boolean> {
+    return (await this.#fleet.savePositions({ source: this.#source, positions: [] })) === true;
+  }
+
   get(partition: number): SourcePosition | undefined {
     return this.#stored.get(partition);
   }

@@ -4,7 +4,7 @@
  * before they were read.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { InvalidDataError, errorMessage, getField, sha256Hex } from '../../../core/kernel/index.ts';
+import { CancelledError, InvalidDataError, errorMessage, getField, sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentStatus } from '../../flow/core/index.ts';
 import type { SendOptions } from '../../flow/index.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
@@ -57,16 +57,17 @@ export class SourceRunner {
       reportGap: gapReporter(source, transfer),
       measureLag: (measure) => void (transfer.signal.aborted || (this.#lag = { measure, signal: transfer.signal })),
       deliver: async (records, after) => {
+        const readAt = Date.now();
         if (records.length > 0) await waitForBudget(transfer);
         await transfer.unhalted();
-        erased.refresh();
         const sends: (Send | null)[] = [];
-        for (const record of records) sends.push(await prepare(record));
+        for (const record of records) sends.push(await prepare(record, readAt));
         // Decoding may have taken a while. The sends then start in one turn of the event loop, which keeps their order.
         if (hasDecoder(source)) await transfer.unhalted();
-        await Promise.all(sends.flatMap((send) => (send === null ? [] : [send()])));
+        erased.refresh();
+        const receipts = await Promise.all(sends.flatMap((send) => (send === null ? [] : [send()])));
         await positions.save(after);
-        for (const send of sends) if (send === null) this.#onSkipped();
+        for (const one of [...sends, ...receipts]) if (one === null) this.#onSkipped();
       },
     };
     if ('kafka' in source) return readKafka(source, session);
@@ -85,6 +86,7 @@ async function waitForBudget({ definition: { agents, hasBudget }, fleet, signal 
   while ((await fleet.methods.status()).agents.some(isFull)) await sleep(BUDGET_POLL_MS, undefined, { signal });
 }
 
+/** Resolves with null if the record's user was erased. */
 type Send = () => Promise<unknown>;
 
 /** Returns a function that decodes a record, and resolves with the function that sends it, or with null if it is skipped. */
@@ -93,14 +95,14 @@ function createSender(
   { name, label, definition, fleet }: Transfer,
   positions: Positions,
   erased: ErasedUsers,
-): (record: TopicRecord) => Promise<Send | null> {
+): (record: TopicRecord, readAt: number) => Promise<Send | null> {
   const { contract } = source;
   const field = source.idempotencyField ?? (contract.idempotency === 'id' ? null : contract.idempotency);
   // An invalid record is sent as an `InvalidRecord`, which becomes a dead letter. Its content is left out if any contract of the
   // fleet has a user field or encrypted fields. Erasure and encryption could not find those fields in a record that does not
   // match its contract.
   const mayStore = Object.keys(userFields(definition)).length + encryptedFields(definition).length === 0;
-  return async ({ id, position, traceparent = '', raw }) => {
+  return async ({ id, position, traceparent = '', raw }, readAt) => {
     const key = `${name}/${id}`;
     const options: SendOptions = { traceparent, origin: positions.origin(raw.partition, raw.offset) };
     const reject = (error: unknown): Promise<unknown> => {
@@ -110,12 +112,12 @@ function createSender(
       return fleet.methods.send(InvalidRecord, invalid, { ...options, key: `invalid/${key}` });
     };
     let data: unknown;
+    let accepted: unknown;
     let identity: unknown;
     try {
       data = await decodeRecord(source, raw);
       if (data === undefined) return null;
-      const accepted = acceptPayload(data, contract.type, contract);
-      if (erased.covers(accepted, raw.timestamp)) return null;
+      accepted = acceptPayload(data, contract.type, contract);
       // Records whose field is null are no repeats of each other.
       identity = field === null ? undefined : (getField(accepted, field) ?? undefined);
     } catch (error) {
@@ -123,10 +125,15 @@ function createSender(
       if ((Object(error) as { readonly retryable?: unknown }).retryable === true) throw error;
       return () => reject(error);
     }
-    return () =>
-      fleet.methods
-        .send(contract, data, { ...options, key: identity === undefined ? key : `${contract.type}/${JSON.stringify(identity)}` })
-        .catch((error: unknown) => (error instanceof InvalidDataError ? reject(error) : Promise.reject(error)));
+    return async () => {
+      // A Kafka record without a timestamp has -1.
+      if (erased.covers(accepted, raw.timestamp > 0 ? Math.min(raw.timestamp, readAt) : readAt)) return null;
+      const sendOptions = { ...options, key: identity === undefined ? key : `${contract.type}/${JSON.stringify(identity)}` };
+      return fleet.methods.send(contract, data, sendOptions).catch((error: unknown) => {
+        if (error instanceof CancelledError) return null; // an erasure has withdrawn it
+        return error instanceof InvalidDataError ? reject(error) : Promise.reject(error);
+      });
+    };
   };
 }
 

@@ -4,6 +4,7 @@
  * says where it first started. No mark is written while the cluster has a node of Skein 0.3.0.
  */
 import type { SourceStart } from '../core/index.ts';
+import type { SourceSession } from './source-session.ts';
 
 export function formatMark({ offset, isInherited }: SourceStart): string {
   return `skein ${isInherited ? 'inherited' : 'start'}=${offset}`;
@@ -17,4 +18,15 @@ export function parseMark(text: string | null | undefined): SourceStart | undefi
 /** Describes the gap of a fleet whose backup is older than an inherited start. `place` names that start. */
 export function describeInheritedGap(place: string): string {
   return `the fleet was restored from before it stored this position, and continues at ${place}. Earlier records that it read after the backup are missing`;
+}
+
+/**
+ * Call before a source that has neither a position nor a mark skips to the latest record. Only in a fleet's first run is it certain
+ * that the source is new: a restore can undo a position, and a mark can expire.
+ */
+export async function reportSkipToLatest({ positions, reportGap }: SourceSession): Promise<void> {
+  if (await positions.hasRunBefore())
+    await reportGap(
+      'it has no position, and starts at the latest record. If the fleet was restored from before this source first connected, the records since then are missing. If the source is new, drop this dead letter',
+    );
 }

@@ -54,7 +54,10 @@ export type Decoder = (record: SourceRecord) => unknown;
 
 /** What a Kafka or JetStream source accepts besides its topic. */
 export interface SourceOptions {
-  /** Where a new source starts. A source that has a position continues there. Default: `earliest`. */
+  /**
+   * Where a new source starts. A source that has a position continues there. In a fleet that has run before, `latest` reports the
+   * skipped records as a gap, because a restore may have undone the position. Default: `earliest`.
+   */
   readonly from?: 'earliest' | 'latest' | Date;
   /**
    * Returns the contract's data or a promise of it, or undefined to skip the record. If it throws, the record is invalid, unless
@@ -82,7 +85,7 @@ export interface FleetTopic {
   readonly fleet: string;
   /** The name of the subscription. Default: derived from both fleets and the contract. */
   readonly name?: string;
-  /** Where a new source starts. Default: `earliest`. */
+  /** Where a new source starts, as in `SourceOptions`. Default: `earliest`. */
   readonly from?: 'earliest' | 'latest';
   /** As in `SourceOptions`. */
   readonly idempotencyField?: string;

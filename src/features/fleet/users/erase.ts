@@ -60,7 +60,7 @@ export interface EraseOptions {
 /**
  * Erases a user in four phases:
  * 1. Records the request on every node, so that it survives a crash.
- * 2. Stops the user's unfinished messages.
+ * 2. Withdraws the user's waiting sends, and stops their unfinished messages.
  * 3. Erases the data, here and in the fleets that their messages called.
  * 4. Records the outcome: `open` if the erasure must be repeated, `left` if some data remains, and otherwise `erased`.
  */
@@ -79,6 +79,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   await requests.all(nodes, { do: 'note', erasure, phase: 'begin' });
   const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
+  const withdrawnBlobs = await withdrawSends(requests, holders, erasure);
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
@@ -98,7 +99,7 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   ]);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
-  const blobs = [...new Set(erased.flatMap((one) => one.blobs))];
+  const blobs = [...new Set([...withdrawnBlobs, ...erased.flatMap((one) => one.blobs)])];
   const outcome =
     open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
   await requests.all(partitions, { do: 'finish', subject, blobs, outcome, by });
@@ -209,6 +210,19 @@ export async function completeErasures(partitions: Holders['partitions']): Promi
   const [first = [], ...others] = (await Promise.all(partitions.map((one) => one.ask({ do: 'erasures' })))) as ErasureNote[][];
   const known = others.map((notes) => ({ times: new Set(notes.map(({ at }) => at)), since: notes[0]?.at ?? Infinity }));
   return first.filter(({ at }) => known.every(({ times, since }) => times.has(at) || at < since));
+}
+
+/**
+ * Cancels the user's sends that wait at a full queue, and returns the hashes of their blobs. It must precede `stopWork`, which
+ * makes room in the queues. A cluster needs a second round for the sends that were between two nodes during the first.
+ */
+async function withdrawSends(requests: HolderRequests, { nodes, isCluster }: Holders, erasure: ErasureNote): Promise<string[]> {
+  // A node of an earlier release answers null.
+  const round = async (): Promise<string[]> =>
+    (await requests.all<string[] | null, NodeTask>(nodes, { do: 'note', erasure, phase: 'withdraw' })).flatMap(
+      (one) => one ?? [],
+    );
+  return [...(await round()), ...(isCluster ? await round() : [])];
 }
 
 /**

@@ -72,6 +72,7 @@ export interface UserMethods {
   /**
    * Erases an end user: cancels their open messages, and removes their memories, messages, steps, state, streams, outputs and dead
    * letters, also from the history. The ledger still verifies. It can be repeated, and a crash does not lose it.
+   * A `send` of theirs that waits at a full queue rejects with `CancelledError`.
    * Common memories that their messages wrote are named in `unreached`, or erased with `{ common: true }`.
    *
    * @example
@@ -158,7 +159,13 @@ export interface OtherFleets {
 
 /** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
 export type NodeTask =
-  | { readonly do: 'note'; readonly erasure: ErasureNote; readonly learned?: readonly string[]; readonly phase?: 'begin' | 'end' }
+  /** The phase `withdraw` cancels the user's sends that wait on the node, and returns the hashes of their blobs. */
+  | {
+      readonly do: 'note';
+      readonly erasure: ErasureNote;
+      readonly learned?: readonly string[];
+      readonly phase?: 'begin' | 'withdraw' | 'end';
+    }
   | { readonly do: 'erase'; readonly subject: Subject }
   | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
