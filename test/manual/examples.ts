@@ -49,6 +49,8 @@ export interface Block {
   readonly heading: string;
   /** From the info string: `ts title="flow.ts"` or `ts flow.ts`. */
   readonly file: string | undefined;
+  /** Every `name=value` or `name="value"` of the info string. */
+  readonly attributes: Readonly<Record<string, string>>;
 }
 
 /**
@@ -69,7 +71,9 @@ export function blocksOf(address: string): Block[] {
     }
     if (!inside || node.type !== 'code_block' || node.info === null) continue;
     const file = (/\btitle="([^"]+)"/.exec(node.info) ?? /^\S+\s+([^\s=]+)$/.exec(node.info))?.[1];
-    blocks.push({ language: node.info.split(/\s/)[0]!, text: node.literal ?? '', heading, file });
+    const pairs = [...node.info.matchAll(/(\w+)=(?:"([^"]*)"|(\S+))/g)];
+    const attributes = Object.fromEntries(pairs.map(([, name, quoted, bare]) => [name, quoted ?? bare]));
+    blocks.push({ language: node.info.split(/\s/)[0]!, text: node.literal ?? '', heading, file, attributes });
   }
   if (!inside) throw new Error(`${page} has no heading #${anchor}`);
   return blocks;
@@ -103,6 +107,8 @@ export interface Result {
 
 export interface Running {
   readonly ended: Promise<Result>;
+  /** What it has printed so far. */
+  output(): Omit<Result, 'code'>;
   /** Waits until stdout or stderr matches. Throws, with the output, if the process ends first. */
   waitFor(pattern: RegExp): Promise<RegExpExecArray>;
   /** Signals the process and its children (default: SIGTERM), and waits for the process to end. */
@@ -182,8 +188,8 @@ function install(root: string): Record<string, string> {
   writeFile(join(root, 'home/.gitconfig'), '[user]\nname = Reader\nemail = reader@example.com\n[init]\ndefaultBranch = main\n');
   symlinkSync(CHECKOUT, join(root, 'node_modules/skein'));
   symlinkSync(process.execPath, join(root, 'bin/node'));
-  const cli = `'${process.execPath}' --conditions=skein-source '${join(CHECKOUT, 'src/surfaces/cli/bin.ts')}'`;
-  writeFile(join(root, 'bin/skein'), `#!/bin/sh\nexec ${cli} "$@"\n`);
+  const node = `'${process.execPath}' --conditions=skein-source \${GUIDE_TERMINAL:+--import "$GUIDE_TERMINAL"}`;
+  writeFile(join(root, 'bin/skein'), `#!/bin/sh\nexec ${node} '${join(CHECKOUT, 'src/surfaces/cli/bin.ts')}' "$@"\n`);
   return {
     PATH: `${join(root, 'bin')}:${process.env.PATH ?? ''}`,
     HOME: join(root, 'home'),
@@ -239,6 +245,7 @@ function launch([program, ...args]: string[], cwd: string, env: Record<string, s
   });
   return {
     ended,
+    output,
     async waitFor(pattern) {
       for (;;) {
         const { stdout, stderr } = output();
