@@ -1,10 +1,10 @@
 /**
  * `npm run bench -- [--record] [name...]` runs bench/<name>.bench.ts and prints its table. Each benchmark gets a process of its own,
- * so that one does not warm up or load another. `--record` also writes the table into docs/performance.md. Exits with 1 when a
+ * so that one does not warm up or load another. `--record` also writes the table into its page. Exits with 1 when a
  * benchmark fails or misses a target. A benchmark's default export returns its measurements.
  */
 import { spawn } from 'node:child_process';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 import { checkMeasurements, type Measurement, missesTarget, table } from './bench/measurement.ts';
 
 const SUFFIX = '.bench.ts';
-const PAGE = 'docs/performance.md';
+const PAGES = ['docs/performance.md', 'bench/*.md'];
 const directory = join(process.cwd(), 'bench');
 
 /** The child's side. It answers on file descriptor 3, because stdout belongs to the benchmark. */
@@ -37,15 +37,16 @@ function machine(): string {
   return `${cpu}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${process.platform}, Node ${process.versions.node}`;
 }
 
-/** Replaces what stands between the benchmark's markers in the performance page. */
+/** Replaces what stands between the benchmark's markers, in the page that has them. */
 function record(name: string, text: string): void {
-  const page = readFileSync(PAGE, 'utf8');
   const marker = `<!-- bench: ${name} -->\n`;
-  const start = page.indexOf(marker);
-  const end = page.indexOf('<!-- end -->', start);
-  if (start === -1 || end === -1)
-    throw new Error(`${PAGE} has no section for ${name}: add "${marker.trim()}" and "<!-- end -->"`);
-  writeFileSync(PAGE, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
+  for (const path of globSync(PAGES)) {
+    const page = readFileSync(path, 'utf8');
+    const start = page.indexOf(marker);
+    const end = page.indexOf('<!-- end -->', start);
+    if (start !== -1 && end !== -1) return writeFileSync(path, `${page.slice(0, start)}${marker}\n${text}\n\n${page.slice(end)}`);
+  }
+  throw new Error(`no page has a section for ${name}: add "${marker.trim()}" and "<!-- end -->" to ${PAGES.join(' or ')}`);
 }
 
 async function runAll(wanted: readonly string[], shouldRecord: boolean): Promise<void> {
