@@ -1,10 +1,10 @@
-/** The examples of docs/guides/memory-sync.md, as a reader runs them. */
+/** The examples of docs/reference/memory-sync.md, as a reader runs them. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from '../manual/examples.ts';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { hasRedis, startRedis } from '../runtime/redis/server.ts';
 
-const page = blocksOf('docs/guides/memory-sync.md');
+const page = blocksOf('docs/reference/memory-sync.md');
 
 async function output(file, variable, server) {
   onTestFinished(() => server.stop());

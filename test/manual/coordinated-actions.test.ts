@@ -6,9 +6,9 @@ import { idle, PATIENT, SAFE, Switch } from '../features/fleet/mesh/meshes.ts';
 import { opened, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/mesh.md');
+const page = blocksOf('docs/reference/mesh-actions.md');
 
-test('the quick start switches the agents of a fleet and a joined process', async ({ annotate }) => {
+test('the example switches the agents of a fleet and a joined process', async ({ annotate }) => {
   await annotate('starts three processes, and waits for the target time');
   const project = scratchProject();
   project.write(page);
@@ -16,7 +16,7 @@ test('the quick start switches the agents of a fleet and a joined process', asyn
   const cache = project.start(blockOf(page, { file: 'cache.ts' }));
   await cache.waitFor(/joined/);
   const { stdout, stderr } = await project.run(blockOf(page, { file: 'switch.ts' }));
-  expect(stdout, stderr).toBe(blockOf(page, { heading: 'Quick start', language: 'text' }).text);
+  expect(stdout, stderr).toBe(blockOf(page, { heading: 'Act from a program', language: 'text' }).text);
   await cache.waitFor(/cleared for version 2/);
   await running.waitFor(/gateway\.2 now serves routes-2/);
 
@@ -25,25 +25,6 @@ test('the quick start switches the agents of a fleet and a joined process', asyn
   await cache.waitFor(/reconnecting/);
   await cache.stop();
   expect((await running.stop()).code).toBe(0);
-});
-
-test('a member on another machine joins with a token from the CLI', async ({ annotate }) => {
-  await annotate('starts five processes, and waits for the target time');
-  const project = scratchProject();
-  project.write(page);
-  const running = await up(project, 'fleet.ts --listen 127.0.0.1:0');
-  const [url] = await running.waitFor(/http:\/\/127\.0\.0\.1:\d+/);
-  const { token } = JSON.parse(
-    (await project.run(blockOf(page, { heading: 'Members on other machines', language: 'sh' }))).stdout,
-  );
-  const sensor = project.start(blockOf(page, { file: 'sensor.ts' }), { env: { FLEET_URL: url, MEMBER_TOKEN: token } });
-  await sensor.waitFor(/joined/);
-  expect((await project.run(blockOf(page, { file: 'switch.ts' }))).stdout).toContain('sensor-7 committed');
-  await sensor.waitFor(/switched to \{ version: 2 \}/);
-  const { stdout } = await project.run(blockOf(page, { heading: 'Keys', language: 'sh' }));
-  expect(JSON.parse(stdout).revoked).toMatchObject([{ members: ['sensor-7'] }]);
-  expect((await running.stop()).code).toBe(0);
-  await sensor.stop();
 });
 
 test.skipIf(spawnSync('python3', ['--version']).status !== 0)('the Python example (needs python3)', async ({ annotate }) => {

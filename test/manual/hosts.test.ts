@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/hosts.md');
+const page = blocksOf('docs/reference/hosts.md');
 
 it('handles a message once, also after a restart, and leaves a ledger that verifies', async () => {
   const project = scratchProject({ git: true });

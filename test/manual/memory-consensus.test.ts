@@ -1,8 +1,8 @@
-/** The examples of docs/guides/memory-sync.md#agree-on-critical-facts, as a reader runs them. */
+/** The examples of docs/reference/memory-consensus.md, as a reader runs them. */
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/memory-sync.md#agree-on-critical-facts');
+const page = blocksOf('docs/reference/memory-consensus.md');
 
 it('agrees on the first fact, and tells the second that it lost', async () => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { heading: 'Try it on one machine' }));

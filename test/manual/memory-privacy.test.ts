@@ -1,10 +1,10 @@
-/** The examples of docs/guides/memory-privacy.md, as a reader runs them. */
+/** The examples of docs/reference/memory-privacy.md, as a reader runs them. */
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { filesHolding } from '../features/memory/erased-text.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/memory-privacy.md');
+const page = blocksOf('docs/reference/memory-privacy.md');
 
 it.each([
   [{ language: 'sh', containing: 'memory forget' }, '"copies": 1'],

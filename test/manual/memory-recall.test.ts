@@ -1,10 +1,10 @@
-/** The examples of docs/guides/memory.md. */
+/** The examples of docs/reference/memory-recall.md. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { engram, searchIn } from '../features/memory/recall-index.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const PAGE = 'docs/guides/memory.md';
+const PAGE = 'docs/reference/memory-recall.md';
 
 it('search.ts prints what its comments say', async () => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(blocksOf(PAGE), { file: 'search.ts' }));

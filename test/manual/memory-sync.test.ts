@@ -1,8 +1,8 @@
-/** The examples of docs/guides/memory-sync.md, as a reader runs them. */
+/** The examples of docs/reference/memory-sync.md, as a reader runs them. */
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/memory-sync.md');
+const page = blocksOf('docs/reference/memory-sync.md');
 
 async function succeeds(project, example) {
   const { code, stdout, stderr } = await project.run(example);

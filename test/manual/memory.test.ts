@@ -1,13 +1,13 @@
-/** The examples of the memory guides, as a reader runs them. */
+/** The examples of the memory reference, as a reader runs them. */
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = [
-  'memory.md',
+  'memory-usage.md',
   'memory-sync.md#resolve-conflicts',
   'memory-sync.md#share-with-other-agents',
   'memory-privacy.md#encrypt',
-].flatMap((section) => blocksOf(`docs/guides/${section}`));
+].flatMap((section) => blocksOf(`docs/reference/${section}`));
 const shell = (containing) => blockOf(page, { language: 'sh', containing });
 
 async function succeeds(project, example, options) {
@@ -18,7 +18,8 @@ async function succeeds(project, example, options) {
 
 it('learns, recalls, syncs with a clone and resolves the conflict on both', async () => {
   const project = scratchProject({ git: true });
-  expect(await succeeds(project, shell('memory recall node'))).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
+  await succeeds(project, "skein memory learn 'the build needs node 24' --tag build --fact 'node version = 24'");
+  expect(await succeeds(project, 'skein memory recall node build')).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
   await succeeds(project, shell('git clone'));
   const conflicts = async (cwd) => JSON.parse(await succeeds(project, 'skein memory conflicts', { cwd })).conflicts;
   const open = await conflicts('../other-clone');
@@ -28,9 +29,7 @@ it('learns, recalls, syncs with a clone and resolves the conflict on both', asyn
 });
 
 it.each([
-  ['user.ts', /^\[ 'Loves the pizza at Roma' \]\n$/],
   ['remember.ts', /^\[ 'the staging database is reset on Mondays' \]\nKnown\n- the staging database/],
-  ['worker.ts', /^the queue is drained at midnight\n$/],
   ['merge.ts', /^\[ 'the build needs node 24' \]\n$/],
   ['team.ts', /^the cache is cold after a deploy\n$/],
 ])('%s finds what it learned', async (file, expected) => {

@@ -1,12 +1,26 @@
-/** The examples of the guide to operating a mesh, and the exit codes that it promises. */
+/** The examples of the reference for operating a mesh, and the exit codes that it promises. */
 import { expect, onTestFinished, test } from 'vitest';
 import { calls, endpoint } from '../features/run/model-agent/endpoint.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = [
-  ...blocksOf('docs/guides/mesh.md#act-and-gather-from-the-command-line'),
-  ...blocksOf('docs/guides/numbered-mesh.md#sentences'),
-];
+const page = blocksOf('docs/reference/numbered-mesh.md#sentences');
+
+const MEMBERS = `
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+
+const Switch = defineContract('switch', Type.Object({ version: Type.Integer() }));
+const Vote = defineContract('vote', Type.Object({ amount: Type.Number() }), { result: Type.Boolean() });
+
+const gateway = agent('gateway', { actions: [Switch], instances: 3 }, {
+  prepare({ version }) {
+    if (version < 1) throw new Error(\`version \${version} does not exist\`);
+  },
+  commit: ({ version }, _prepared, { member }) => console.error(\`\${member} serves version \${version}\`),
+});
+const reviewer = (name: string, limit: number) => agent(name, { offers: [Vote] }, ({ amount }) => amount <= limit);
+
+export default fleet({ name: 'shop', agents: [gateway, reviewer('sales', 500), reviewer('finance', 100)] });
+`;
 
 function documentsOf(stdout) {
   return stdout.match(/^\{$[^]*?^\}$/gm).map((text) => JSON.parse(text));
@@ -19,11 +33,15 @@ const commandIn = (project) => async (line, options) => {
 };
 
 test("a fleet's members are listed, act, answer and are healed", async () => {
-  const project = scratchProject({ files: page });
+  const project = scratchProject({ files: { 'members.ts': MEMBERS } });
   const run = commandIn(project);
   const fleet = project.start('skein up members.ts');
   await fleet.waitFor(/"started"/);
-  const example = await project.run(blockOf(page, { containing: 'mesh act' }));
+  const example = await project.run(`
+    skein mesh act switch '{"version":2}' --margin 3s
+    skein mesh gather vote '{"amount":80}' --quorum 2 --agree-on .
+    skein mesh members
+  `);
   expect(example.code, example.stdout + example.stderr).toBe(0);
   const [acted, gathered, { members }] = documentsOf(example.stdout);
   expect(acted).toMatchObject({ ok: true, decision: 'commit', counts: { invited: 3, committed: 3 } });
@@ -52,7 +70,7 @@ test("a fleet's members are listed, act, answer and are healed", async () => {
 }, 300_000);
 
 test("a fleet's members take a broadcast, a question and a task", async () => {
-  const blocks = blocksOf('docs/guides/mesh.md#broadcast-ask-and-delegate');
+  const blocks = blocksOf('docs/reference/mesh-operations.md#broadcast-ask-and-delegate');
   const project = scratchProject({ files: blocks });
   const fleet = project.start('skein up desk.ts');
   await fleet.waitFor(/"started"/);
@@ -76,7 +94,7 @@ test("a fleet's members take a broadcast, a question and a task", async () => {
 }, 300_000);
 
 test('a person answers a vote over the HTTP API', async () => {
-  const blocks = blocksOf('docs/guides/mesh.md#a-person-as-a-member');
+  const blocks = blocksOf('docs/reference/mesh-operations.md#a-person-as-a-member');
   const project = scratchProject({ files: blocks, env: { SKEIN_API_TOKEN: 'p'.repeat(40) } });
   const fleet = project.start('skein up refunds.ts --listen 127.0.0.1:0');
   const [origin] = await fleet.waitFor(/http:\/\/127\.0\.0\.1:\d+/);

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/numbered-mesh.md');
+const page = blocksOf('docs/reference/numbered-mesh.md');
 const UP = /skein\.mesh-up\.v1/;
 
 test('the quick start broadcasts, asks, shows the status and stops the mesh', async () => {

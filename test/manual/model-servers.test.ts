@@ -7,7 +7,7 @@ test.for([0, 1])(
   'a request to proxy %i is answered by one of the servers, which it names',
   { timeout: 60_000 },
   async (example) => {
-    const page = blocksOf('docs/guides/model-servers.md');
+    const page = blocksOf('docs/reference/model-servers.md');
     const servers = await Promise.all([endpoint(says('Hi')), endpoint(says('Hi'))]);
     onTestFinished(async () => void (await Promise.all(servers.map((server) => server.close()))));
     const project = scratchProject();

@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { hasNats, NatsServer } from '../runtime/nats/server.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const shop = blockOf(blocksOf('docs/guides/hosts.md#run-hosts-on-multiple-machines'), { file: 'shop.ts' });
+const shop = blockOf(blocksOf('docs/reference/hosts.md#run-hosts-on-multiple-machines'), { file: 'shop.ts' });
 
 it.skipIf(!hasNats)('delivers a sale between hosts with separate state directories (needs nats-server)', async () => {
   const server = await NatsServer.start();

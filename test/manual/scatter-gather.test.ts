@@ -3,12 +3,11 @@ import { agent, defineContract, fleet, Type } from '../../src/index.ts';
 import { opened } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = ['scatter-gather', 'act-and-gather-in-a-handler'].flatMap((section) => blocksOf(`docs/guides/mesh.md#${section}`));
+const page = blocksOf('docs/reference/mesh-gather.md');
 
 test.each([
   ['Scatter-gather', 'vote.ts'],
   ['Who answers', 'search.ts'],
-  ['Act and gather in a handler', 'release.ts'],
 ])('the example under "%s" prints what the page says', async (heading, file) => {
   const idle = agent('idle', { inputs: [defineContract('nothing', Type.Object({}))] }, () => {});
   const env = file !== 'search.ts' ? {} : { SKEIN_HOME: (await opened(fleet({ name: 'search', agents: [idle] }))).home };

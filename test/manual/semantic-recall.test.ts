@@ -1,11 +1,11 @@
-/** The examples of docs/guides/memory.md#semantic-recall, and its statements about the CLI and MCP, against a loopback endpoint. */
+/** The examples of docs/reference/memory-recall.md#semantic-recall, and its statements about the CLI and MCP, against a loopback endpoint. */
 import { Client } from '@modelcontextprotocol/client';
 import { StdioClientTransport } from '@modelcontextprotocol/client/stdio';
 import { expect, it, onTestFinished } from 'vitest';
 import { embeddingsServer } from '../features/memory/embeddings-server.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/memory.md#semantic-recall');
+const page = blocksOf('docs/reference/memory-recall.md#semantic-recall');
 const PATIENT = { SKEIN_EMBEDDINGS_TIMEOUT_MS: '20000' };
 
 function exampleAt({ url }, where) {

@@ -1,10 +1,10 @@
-/** The examples of docs/guides/shards.md, as a reader runs them. */
+/** The examples of docs/reference/open-shard.md, as a reader runs them. */
 import { setTimeout as after } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
 import { readShards } from '../../src/features/shards/inspect.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/shards.md');
+const page = blocksOf('docs/reference/open-shard.md');
 
 it.each([
   ['shards.ts', blockOf(page, { heading: 'Quick start', language: 'text' }).text],
@@ -12,22 +12,22 @@ it.each([
   ['access.ts', 'denied\n'],
   ['state.ts', 'degraded\n'],
   ['health.ts', "down [ 'database' ]\n"],
-])('%s prints what the guide shows', async (file, expected) => {
+])('%s prints what the page shows', async (file, expected) => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file }));
   expect(code, stderr).toBe(0);
   expect(stdout).toBe(expected);
 });
 
-it('the quick start for shards in a fleet prints what its guide shows', async ({ annotate }) => {
+it('a goal changes which shard of a fleet wins', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
-  const guide = blocksOf('docs/guides/fleet-shards.md');
-  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'ops.ts' }));
-  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Quick start', language: 'text' }).text);
+  const guide = blocksOf('docs/reference/fleet-shards.md');
+  const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'goals.ts' }));
+  expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Goals and costs', language: 'text' }).text);
 });
 
-it('the shard of the guide grows to three instances', async ({ annotate }) => {
+it('the shard of the example grows to three instances', async ({ annotate }) => {
   await annotate('runs a fleet in a new process');
-  const guide = blocksOf('docs/guides/fleet-shards.md');
+  const guide = blocksOf('docs/reference/fleet-shards.md');
   const { stdout, stderr } = await scratchProject().run(blockOf(guide, { file: 'grow.ts' }));
   expect(stdout, stderr).toBe(blockOf(guide, { heading: 'Instances', language: 'text' }).text);
 });

@@ -166,7 +166,7 @@ it.for([
 
 it('lets a program define rooms and messages of its own, with their types, as the reference shows', async ({ annotate }) => {
   await annotate('compiles a program against the package and runs it twice');
-  const page = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
   const [, source = ''] = /```ts tally\.ts\n([^]*?)```/.exec(page) ?? [];
   writeFileSync(join(skein.app, 'tally.mts'), source);
   const terms = ['--strict', '--target', 'es2023', '--module', 'nodenext', '--types', 'node', '--typeRoots', TYPES];
@@ -280,7 +280,7 @@ describe('in the project of an application', () => {
 describe.skipIf(!hasNats)('hosts of two directories, as two machines (needs nats-server)', () => {
   it('say which packages they need, and then meet over a server as its page shows', async ({ annotate }) => {
     await annotate('starts a server and two programs on the package');
-    const page = readFileSync(new URL('../../docs/guides/hosts.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../docs/reference/hosts.md', import.meta.url), 'utf8');
     const [, source = ''] = /```ts shop\.ts\n([^]*?)```/.exec(page) ?? [];
     const [, install = ''] = /npm install (@nats-io\S+ @nats-io[^\s`]+)/.exec(page) ?? [];
     const server = await NatsServer.start();

@@ -16,7 +16,7 @@ const PATTERNS = {
   memory: [
     '{src,test}/features/memory/**',
     'test/{chaos,cluster,manual}/memory*',
-    'test/manual/semantic-recall',
+    'test/manual/{guides-memory,semantic-recall}',
     'test/real/{embeddings,local-models}',
     'examples/memory/**',
   ],
@@ -26,7 +26,7 @@ const PATTERNS = {
     'test/{chaos,cluster,manual,features/fleet}/{mesh*,gather,shards}',
     'test/chaos/liars',
     'test/real/python-member',
-    'test/manual/{coordinated-actions,scatter-gather}',
+    'test/manual/{coordinated-actions,guides-mesh,scatter-gather}',
     'examples/{incident,quorum-vote}/**',
   ],
   surfaces: [

@@ -447,7 +447,7 @@ export const FLEET: Commands = {
       ['skein shards status', 'See how they are doing'],
       ['skein shards retire preventive', 'Retire one'],
     ],
-    guide: 'guides/shards.md',
+    guide: 'reference/open-shard.md',
     load: async () => (await import('../shards/command.ts')).shardsCommand,
   },
   cluster: {

@@ -76,7 +76,7 @@ export const MESH: Commands = {
       ['skein mesh conflicts --open --hours 24', "List the last day's unresolved conflicts"],
       ['skein mesh "freeze everything except sector 1"', 'Show a plan; `skein mesh "do it"` runs it'],
     ],
-    guide: 'guides/numbered-mesh.md#operate-it',
+    guide: 'guides/mesh.md',
     load: async () => (await import('../mesh/commands/mesh.ts')).meshCommand,
   },
   broadcast: {
@@ -101,7 +101,7 @@ export const MESH: Commands = {
       ...MEMBER_DELIVERY,
     },
     examples: [["skein broadcast 'Use the new price list' --at +30s", 'Take effect in 30 seconds']],
-    guide: 'guides/numbered-mesh.md',
+    guide: 'guides/mesh.md#broadcast-ask-and-delegate',
     load: async () => (await import('../mesh/commands/broadcast.ts')).broadcastCommand,
   },
   ask: {
@@ -147,7 +147,7 @@ export const MESH: Commands = {
       ["skein ask 'Which schema version do you use?' --sample 500", 'Ask 500 agents'],
       ["skein ask 'Approve the release?' --quorum 95% --minutes 5", 'Stop when 95 % have answered'],
     ],
-    guide: 'guides/numbered-mesh.md',
+    guide: 'guides/mesh.md#broadcast-ask-and-delegate',
     load: async () => (await import('../mesh/commands/ask.ts')).askCommand,
   },
   delegate: {
@@ -189,7 +189,7 @@ export const MESH: Commands = {
       ["skein delegate 'Why did orders drop?' --capability database", 'Pick an agent by capability'],
       ["skein delegate 'Why did orders drop?' --stages database,reasoning", 'Chain two agents'],
     ],
-    guide: 'guides/numbered-mesh.md',
+    guide: 'guides/mesh.md#broadcast-ask-and-delegate',
     load: async () => (await import('../mesh/commands/delegate.ts')).delegateCommand,
   },
   heal: {
@@ -205,7 +205,7 @@ export const MESH: Commands = {
       ['skein heal sector/12', 'Heal one sector'],
       ['skein heal gateway@node1', 'Invite a quarantined member again'],
     ],
-    guide: 'guides/numbered-mesh.md#operate-it',
+    guide: 'reference/mesh-resilience.md',
     load: async () => (await import('../mesh/commands/heal.ts')).healCommand,
   },
   top: {
@@ -219,7 +219,7 @@ export const MESH: Commands = {
     ],
     flags: { once: { type: 'boolean', help: 'Print one snapshot and exit' }, ...FLEET },
     examples: [['skein top', 'Watch until Ctrl-C']],
-    guide: 'guides/numbered-mesh.md#operate-it',
+    guide: 'reference/numbered-mesh.md#operate-it',
     load: async () => (await import('../mesh/commands/top.ts')).topCommand,
   },
 };

@@ -519,7 +519,7 @@ export const INTEGRATIONS: Commands = {
       ['skein models serve http://gpu1:8000 http://gpu2:8000', 'Balance two servers'],
       ['skein models serve http://gpu1:8000 --kv-budget auto', 'Queue requests that do not fit into the KV cache'],
     ],
-    guide: 'guides/model-servers.md',
+    guide: 'reference/model-servers.md',
     load: async () => (await import('../commands/models.ts')).modelsCommand,
   },
   worker: {
