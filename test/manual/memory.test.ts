@@ -19,7 +19,9 @@ async function succeeds(project, example, options) {
 it('learns, recalls, syncs with a clone and resolves the conflict on both', async () => {
   const project = scratchProject({ git: true });
   await succeeds(project, "skein memory learn 'the build needs node 24' --tag build --fact 'node version = 24'");
-  expect(await succeeds(project, 'skein memory recall node build')).toMatch(/skein\.memory-recalled\.v1[^]*the build needs node 24/);
+  expect(await succeeds(project, 'skein memory recall node build')).toMatch(
+    /skein\.memory-recalled\.v1[^]*the build needs node 24/,
+  );
   await succeeds(project, shell('git clone'));
   const conflicts = async (cwd) => JSON.parse(await succeeds(project, 'skein memory conflicts', { cwd })).conflicts;
   const open = await conflicts('../other-clone');

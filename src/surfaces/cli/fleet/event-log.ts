@@ -168,7 +168,10 @@ function fleetOutline({ name, agents, inputs, offers, outputs, timetables }: Fle
 function overview({ definition, home, url, watch }: Extract<ProcessEvent, { kind: 'started' }>, style: Style): string[] {
   const { agents, inputs, offers, timetables } = definition;
   const names = (contracts: typeof inputs): string => contracts.map(({ name }) => name).join(', ');
-  const first = [...inputs, ...offers][0];
+  // A contract that several agents offer can only be gathered, unless they are shards.
+  const canSend = ({ type }: (typeof inputs)[number]): boolean =>
+    agents.filter(({ plan }) => plan.isShard !== true && (plan.offers ?? []).some((offer) => offer.type === type)).length < 2;
+  const first = [...inputs, ...offers].find(canSend);
   const rows = [
     ...agents.map(({ plan: { name, takes, says, actions } }) => [
       'agent',

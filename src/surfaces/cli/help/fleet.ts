@@ -447,7 +447,7 @@ export const FLEET: Commands = {
       ['skein shards status', 'See how they are doing'],
       ['skein shards retire preventive', 'Retire one'],
     ],
-    guide: 'reference/open-shard.md',
+    guide: 'guides/shards.md',
     load: async () => (await import('../shards/command.ts')).shardsCommand,
   },
   cluster: {
