@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { documentOf, jsonLines, up } from '../../features/fleet/running-fleets.ts';
@@ -33,6 +33,7 @@ test('the starter runs and remembers where skein is not installed and package.js
   rmSync(join(project.directory, '../node_modules/skein'));
   expect(await documentOf(project, 'skein init --fleet')).toMatchObject({ written: true });
   expect((await documentOf(project, 'skein init --fleet', 2)).what).toMatch(/already exists/);
+  expect(readFileSync(join(project.directory, 'package.json'), 'utf8')).toBe('{ "type": "commonjs" }');
   const running = await up(project);
   await documentOf(project, `skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`);
   const { result } = await documentOf(project, `echo '{"user":"ada","question":"fleet"}' | skein send ask - --wait`);
@@ -41,6 +42,20 @@ test('the starter runs and remembers where skein is not installed and package.js
   expect(asOther.result.remembered).toEqual([]);
   expect(await documentOf(project, 'skein memory forget --user ada')).toMatchObject({ erased: { length: 2 }, kept: [] });
   expect(await running.stop()).toMatchObject({ code: 0, stderr: '' });
+});
+
+test.each([
+  ['an empty directory', {}, 'module'],
+  ['a directory with a CommonJS script', { 'old.js': 'module.exports = 1;' }, undefined],
+])('in %s, the starter makes a project whose programs import Skein', async (_, present, type) => {
+  const project = scratchProject({
+    files: { ...present, 'client.ts': "import { fleet } from 'skein/fleet'; console.log(typeof fleet);" },
+  });
+  rmSync(join(project.directory, '../node_modules/skein'));
+  await documentOf(project, 'skein init --fleet');
+  const manifest = JSON.parse(readFileSync(join(project.directory, 'package.json'), 'utf8'));
+  expect([manifest.type, manifest.dependencies]).toEqual([type, { skein: 'file:vendor/skein' }]);
+  expect(await project.run('node client.ts')).toMatchObject({ code: 0, stdout: 'function\n' });
 });
 
 test('every entry point resolves to the running copy where skein is not installed', async () => {

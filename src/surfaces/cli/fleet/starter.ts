@@ -1,10 +1,9 @@
-/** `skein init --fleet`: writes a fleet that needs no API key, no git and no other package. */
-import { writeFile } from 'node:fs/promises';
+/** `skein init --fleet`: writes a project with a fleet that needs no API key, no git and no other package. */
 import { join } from 'node:path';
-import { failure } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { InitDocument } from '../../shared/schema.ts';
 import { emit, type ExitCode, type Surface, wantsJson } from '../../shared/surface.ts';
+import { writeProject } from './starter-project.ts';
 
 const STARTER = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
@@ -49,18 +48,18 @@ export async function writeStarter(flags: Parsed, surface: Surface): Promise<Exi
     else surface.stdout.write(STARTER);
     return 0;
   }
-  try {
-    await writeFile(path, STARTER, { flag: 'wx' });
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-    const what = `${path} already exists, and skein init never overwrites it`;
-    throw failure('usage', what, 'skein init --fleet --print shows the starter');
-  }
+  const { written, install } = await writeProject(surface.cwd, {
+    files: new Map([['fleet.ts', STARTER]]),
+    packages: [],
+    start: 'skein up',
+    whenOccupied: 'skein init --fleet --print shows the starter',
+  });
   emit(surface, json, document, () => [
-    `wrote ${path}`,
+    `wrote ${written.join(', ')}`,
     '',
     'Start it:             skein up --watch',
     `In another terminal:  skein send ask '{"user":"ada","question":"What is a fleet?"}' --wait`,
+    ...(install === null ? [] : ['', `To import Skein in your other programs: ${install}`]),
   ]);
   return 0;
 }
