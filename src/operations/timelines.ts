@@ -60,7 +60,14 @@ export async function explainSubject(
     throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
   });
   if (explained.run !== null) return explained;
-  const line = (kind: string, who: string, what: string) => ({ ...explained.lines.at(-1)!, entry: null, kind, who, what });
+  const line = (kind: string, who: string, what: string, plain = what) => ({
+    ...explained.lines.at(-1)!,
+    entry: null,
+    kind,
+    who,
+    what,
+    plain,
+  });
   // If the waits cannot be read, still show the history, with a note.
   const unreadableWaits = (error: unknown): Explained['lines'] => {
     if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
@@ -71,7 +78,14 @@ export async function explainSubject(
   const waitsIn = async (fleet: string): Promise<Explained['lines']> => {
     const { waits, notes } = await explainTimeline(deployment, fleet, subject);
     return [
-      ...waits.map((wait) => line('waiting', `agent ${wait.agent}`, formatWait(wait))),
+      ...waits.map((wait) =>
+        line(
+          'waiting',
+          `agent ${wait.agent}`,
+          `${formatWait(wait)} (message ${wait.message})`,
+          `now, ${wait.agent}: ${formatWait(wait)}`,
+        ),
+      ),
       ...notes.map((note) => line('incomplete', 'explain', note)),
     ];
   };
@@ -140,8 +154,8 @@ async function findBacklogged(deployment: Deployment, fleet: string, id: string)
   return explainBacklogged(deployment.kind === 'directory' ? deployment.home : await deployment.link(), fleet, id);
 }
 
-function formatWait({ kind, message, reason, until, behind }: Wait): string {
+function formatWait({ kind, reason, until, behind }: Wait): string {
   // A sleep may end beyond the range of `Date`. The raw number is shown then.
   const end = until === null ? '' : `, until ${kind === 'rate-limit' ? 'about ' : ''}${new Date(until).toJSON() ?? until}`;
-  return `${reason}${end}${behind.length === 0 ? '' : `: ${behind.join(', ')}`} (message ${message})`;
+  return `${reason}${end}${behind.length === 0 ? '' : `: ${behind.join(', ')}`}`;
 }

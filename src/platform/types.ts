@@ -30,6 +30,10 @@ export interface ExplanationLine {
   /** The actor, agent or operator that made the decision or sent the message. */
   readonly who: string;
   readonly what: string;
+  /** The event in the user's terms. Absent for a step that only shows how Skein works. */
+  readonly plain?: string | undefined;
+  /** With `plain`, the number of the task's attempt that it is about. */
+  readonly attempt?: number | undefined;
 }
 
 export interface Explanation {
@@ -37,6 +41,10 @@ export interface Explanation {
   readonly lines: readonly ExplanationLine[];
   /** The number of further lines that were left out. */
   readonly left: number;
+  /** The record of the subject, if it is a task. */
+  readonly task?: work.TaskRecord;
+  /** With `task`, how the run's records differ from its ledger. */
+  readonly mismatches?: readonly string[];
 }
 
 /**

@@ -55,7 +55,7 @@ function formatLetterEntry(kind: string, key: string, { type, reason, detail, do
 /**
  * Formats an entry about an attempt, or returns null for an unknown shape. `held`, `approved` and `refused` are lists of reasons.
  */
-function formatAttempt(kind: string, body: Body): string | null {
+export function formatAttempt(kind: string, body: Body): string | null {
   if (kind === 'cost') return formatCost(body);
   if (kind === 'effect' && typeof body.landed === 'string') return `landed as ${body.landed}`;
   if (kind !== 'decision') return null;

@@ -6,6 +6,7 @@
  * led to it. This file turns a trace into ordered lines, and verifies the ledger entries behind them.
  */
 import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { displayName } from '../../platform/host-address.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 import type { History } from '../../core/ports/history.ts';
@@ -87,6 +88,7 @@ export async function explainAcross(
     kind,
     who,
     what,
+    plain: who === 'explain' ? what : `${displayName(who)}: ${what}`,
   });
   // Warn that pruning may have removed steps, in either of two cases:
   // - The trace begins before the time up to which a host was pruned.
@@ -156,5 +158,5 @@ function withOutcome({ line, outcome }: TracedEntry, trace: Trace): ExplanationL
   const text = isChanged
     ? `the journaled outcome of ${outcome.key} does not match its hash in ledger entry ${line.entry}`
     : (journaled?.text ?? line.what);
-  return { ...line, what: `${outcome.key} ended: ${text}` };
+  return { ...line, what: `${outcome.key} ended: ${text}`, plain: isChanged ? text : journaled?.plain };
 }

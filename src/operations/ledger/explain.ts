@@ -5,10 +5,11 @@
 import type { JournaledIncarnation, JournalInput, LedgerEntry } from '../../core/ports/index.ts';
 import { decodeLedgerHeader, type LedgerHeader } from '../../core/protocol/index.ts';
 import { work } from '../../core/contracts/index.ts';
-import { type Places, readStore, verifyLedger } from '../../runtime/embedded/index.ts';
+import { type Places, readWithEntries, verifyLedger } from '../../runtime/embedded/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import { decisionLines } from '../../features/run/agents/context/run-context.ts';
 import { readCaller } from '../../features/run/caller.ts';
+import { ledgerDiscrepancies } from '../../features/run/history/verify-records.ts';
 import { viewFromRecords } from '../../features/run/projection.ts';
 import {
   parseEntryBody,
@@ -21,6 +22,7 @@ import {
 import { formatEntry } from './entry-text.ts';
 import { LINES_MAX } from './explain-message.ts';
 import { inputLine } from './input-text.ts';
+import { plainTaskEntry } from './plain-text.ts';
 import type { Explanation, ExplanationLine, Outcome } from '../../platform/types.ts';
 
 const TASKS_MAX = 20; // the most task names listed after a mistyped one
@@ -61,11 +63,13 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
       return { ...line, what: `${line.key} ended: ${what}` };
     });
   const lines = [...inputLines, ...activityResults.values(), ...ledgerLines]
-    .map(({ entry, at, incarnation, commit, kind, who, what }) => ({ entry, at, incarnation, commit, kind, who, what }))
+    .map(({ key: _key, ...line }: ExplanationLine & { readonly key?: string }): ExplanationLine => line)
     .toSorted(byTime);
   const fork = forkOriginLine(logs.entries, subject);
   if (fork !== null) lines.unshift(fork);
-  const tasks = readTasks(places.store(run));
+  const { records, entries } = readWithEntries(places.store(run));
+  const view = viewFromRecords(records);
+  const tasks = view?.tasks ?? [];
   const task = tasks.find(({ spec }) => spec.id === subject);
   const last = lines.at(-1);
   if (last === undefined || (last === fork && task === undefined)) {
@@ -84,13 +88,24 @@ export function explainRun(places: Places, run: string, subject: string): Outcom
   const { agent, calls = [] } = (task === undefined ? null : readCaller(places, run)) ?? {};
   for (const { message, at } of calls.toReversed()) {
     const what = `called with message ${message} of a fleet: skein explain ${message}`;
-    lines.unshift({ ...lines[0]!, at, entry: null, kind: 'caller', who: `agent ${agent}`, what });
+    lines.unshift({
+      ...lines[0]!,
+      at,
+      entry: null,
+      kind: 'caller',
+      who: `agent ${agent}`,
+      what,
+      plain: `${agent} was ${what}`,
+      attempt: undefined,
+    });
   }
   const left = Math.max(0, lines.length - LINES_MAX);
   const shown = lines.slice(0, LINES_MAX);
   // A landing is an entry of the kind `effect`. Without one, end with the task's current state.
-  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect')) shown.push({ ...last, ...outcomeLine(task) });
-  return { ok: true, value: { subject, lines: shown, left } };
+  if (task !== undefined && shown.every(({ kind }) => kind !== 'effect'))
+    shown.push({ ...last, plain: undefined, ...outcomeLine(task) });
+  const record = task === undefined ? {} : { task, mismatches: ledgerDiscrepancies(view!, entries) };
+  return { ok: true, value: { subject, lines: shown, left, ...record } };
 }
 
 /**
@@ -176,7 +191,19 @@ function entryLines(entry: LedgerEntry, subject: string, relatedIds: ReadonlySet
   if (!isAboutSubject) return [];
   const { index, time: at, incarnation, commit } = header;
   const [who, what] = [entryAuthor(header, body), formatEntry(header.kind, entry.body === null ? null : body)];
-  return [{ entry: index, at, incarnation, commit, kind: header.kind, key: String(key), who, what }];
+  return [
+    {
+      entry: index,
+      at,
+      incarnation,
+      commit,
+      kind: header.kind,
+      key: String(key),
+      who,
+      what,
+      ...plainTaskEntry(header.kind, body),
+    },
+  ];
 }
 
 function entryAuthor({ kind, host }: LedgerHeader, body: Readonly<Record<string, unknown>>): string {
@@ -192,9 +219,5 @@ function forkOriginLine([first]: readonly LedgerEntry[], subject: string): Expla
   if (header === null || typeof forked !== 'string') return null;
   const { kind, time: at, incarnation, commit } = header;
   const what = `forked from run ${forked} at entry ${String(entry)}: skein explain ${subject} --run ${forked} shows the earlier steps`;
-  return { entry: 0, at, incarnation, commit, kind, who: `run ${String(run)}`, what };
-}
-
-function readTasks(store: string): readonly work.TaskRecord[] {
-  return viewFromRecords(readStore(store).records)?.tasks ?? [];
+  return { entry: 0, at, incarnation, commit, kind, who: `run ${String(run)}`, what, plain: what };
 }

@@ -110,10 +110,22 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
 }
 
 /** Formats an error and its causes, each with its first stack frame outside Node. */
-function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
-  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
+function formatError(error: ErrorInfo): string {
+  const [{ name, message, cause }, frame] = [error, firstFrame(error)];
   const text = `${name}: ${clip(message)}${frame === undefined ? '' : ` ${frame.trim()}`}`;
   return cause === undefined ? text : `${text}, caused by ${formatError(cause)}`;
+}
+
+/** The name of the file and the line in which an error was thrown. */
+export function throwSite(error: ErrorInfo): string | undefined {
+  return /([^/\s(?]+)(?:\?load=\d+)?(:\d+):\d+\)?$/
+    .exec(firstFrame(error) ?? '')
+    ?.slice(1)
+    .join('');
+}
+
+function firstFrame({ stack = '' }: ErrorInfo): string | undefined {
+  return stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
 }
 
 function formatCompletion(
@@ -139,7 +151,7 @@ function formatResults(results: unknown): readonly string[] {
   return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];
 }
 
-function formatUsage(usage: unknown): readonly string[] {
+export function formatUsage(usage: unknown): readonly string[] {
   const { tokens, usd } = (usage ?? {}) as Body;
   const parts = [
     ...(typeof tokens === 'number' && tokens > 0 ? [`${tokens} tokens`] : []),
@@ -148,7 +160,7 @@ function formatUsage(usage: unknown): readonly string[] {
   return parts.length === 0 ? [] : [`used ${parts.join(' and ')}`];
 }
 
-function preview(value: unknown): string {
+export function preview(value: unknown): string {
   return clip(JSON.stringify(value) ?? 'null');
 }
 

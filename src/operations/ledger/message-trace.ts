@@ -15,6 +15,7 @@ import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/his
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
 import { inputLine } from './input-text.ts';
+import { plainEntry, plainInput, plainRequest } from './plain-text.ts';
 
 /** These two limits bound the work for a conversation between hosts that never ends. */
 const ROUNDS_MAX = 256;
@@ -56,7 +57,8 @@ export class Trace {
    * The outcome of each activity in the journals, as text and as a hash. The key is made of the host, the commit and the
    * activity's key.
    */
-  readonly outcomes: Map<string, { readonly text: string; readonly hash: string }> = new Map();
+  readonly outcomes: Map<string, { readonly text: string; readonly plain: string | undefined; readonly hash: string }> =
+    new Map();
   /** The ids of the subject and of all messages that it caused. `causes` has the ids of the messages that led to it. */
   readonly effects: Set<string> = new Set();
   readonly causes: Set<string> = new Set();
@@ -151,7 +153,11 @@ export class Trace {
     if (input.kind === 'activity') {
       const step = `${host} ${outcomeId(incarnation, commit, input.key)}`;
       if (this.#markSeen(step))
-        this.outcomes.set(step, { text: inputLine(journalInput).what, hash: hashOfOutcome(input.outcome) });
+        this.outcomes.set(step, {
+          text: inputLine(journalInput).what,
+          plain: plainInput(journalInput, host),
+          hash: hashOfOutcome(input.outcome),
+        });
     }
     if (input.kind !== 'message' && input.kind !== 'local') return;
     const name = `${host} ${incarnation}/${commit} ${room} ${input.kind === 'local' ? journalInput.place : input.envelope.id}`;
@@ -162,12 +168,33 @@ export class Trace {
       const [agent = '', message = ''] = String(request['key']).split('/');
       const what = this.#queriedKeys.has(message) ? formatHandlerRequest(request) : null;
       if (what !== null && this.#markSeen(`${name} ${i}`))
-        this.steps.push({ message, line: { entry: null, at, incarnation, commit, kind: 'step', who: `agent ${agent}`, what } });
+        this.steps.push({
+          message,
+          line: {
+            entry: null,
+            at,
+            incarnation,
+            commit,
+            kind: 'step',
+            who: `agent ${agent}`,
+            what,
+            plain: plainRequest(agent, request),
+          },
+        });
     }
     if (input.kind === 'local' || requests.length > 0 || !this.#markSeen(name)) return;
     const { id, causation: cause, correlation, idempotencyKey } = input.envelope;
     const { kind, who, what } = inputLine(journalInput);
-    const line = { entry: null, at, incarnation, commit, kind, who, what: `${what} on ${host}` };
+    const line = {
+      entry: null,
+      at,
+      incarnation,
+      commit,
+      kind,
+      who,
+      what: `${what} on ${host}`,
+      plain: plainInput(journalInput, host),
+    };
     this.messages.push({ id, cause, correlation, idempotencyKey, line });
   }
 
@@ -196,6 +223,7 @@ export class Trace {
         kind,
         who: host,
         what: formatEntry(kind, entry.body === null ? null : body),
+        plain: plainEntry(kind, entry.body === null ? null : body),
       },
     });
   }

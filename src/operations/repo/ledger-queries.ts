@@ -104,7 +104,7 @@ export async function fork(site: Site, from: string, entry: number): Promise<Out
   const view = viewFromRecords(records);
   if (view === null) {
     const what = `run ${from} cannot be forked at entry ${entry}: it had not started yet`;
-    return refuse('refused', what, [], `skein explain TASK --run ${from}`);
+    return refuse('refused', what, [], `skein explain TASK --run ${from} --trace`);
   }
   const run = await allocateRun(site.io, site.repository, view.run.spec.base);
   await ensureBranch(site.io, site.repository, run, view.run.tip);

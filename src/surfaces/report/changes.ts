@@ -6,6 +6,7 @@
  * its commit, `fence` is its number, and `said` is the agent's last message.
  */
 import { stripVTControlCharacters } from 'node:util';
+import { ruleName } from '../../core/structures/plain-names.ts';
 import type { RunView } from '../../features/run/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
 import { attemptCountText, attemptName, byNumber } from '../shared/attempt-text.ts';
@@ -268,7 +269,7 @@ function renderRejection({ task, attempts }: Refusal, data: ReportData, diffBudg
     const found = excerptFromChange(detail, files);
     const isNewExcerpt = found !== null && !shownExcerpts.has(found.at);
     if (found !== null) shownExcerpts.add(found.at);
-    return markup`<p class="meta"><span class="rule">${rule}</span> <b>${short(detail, 400)}</b></p>${isNewExcerpt && renderExcerpt(found)}`;
+    return markup`<p class="meta"><span class="rule">${ruleName(rule)}</span> <b>${short(detail, 400)}</b></p>${isNewExcerpt && renderExcerpt(found)}`;
   });
   const details = attempt.violations.map((violation) => violation.detail);
   const outputExcerpt = shownExcerpts.size > 0 ? null : excerptFromOutput(details, failure);

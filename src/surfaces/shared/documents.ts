@@ -15,7 +15,8 @@ export function runsDocument(rows: readonly RunRow[]): object {
 }
 
 export function explanationDocument(subject: string, { run, lines, left }: Explained): object {
-  return { schema: 'skein.explanation.v1', run, subject, steps: lines.map((line) => ({ ...line, at: iso(line.at) })), left };
+  const steps = lines.map(({ plain: _plain, attempt: _attempt, ...line }) => ({ ...line, at: iso(line.at) }));
+  return { schema: 'skein.explanation.v1', run, subject, steps, left };
 }
 
 export function verificationDocument(verified: Verification): object {

@@ -137,7 +137,7 @@ export { changeNotes } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';
 export { heldTasks } from './held-tasks.ts';
-export { awaitsPerson, stateText } from './summary-text.ts';
+export { awaitsPerson, concernsUser, stateText } from './summary-text.ts';
 export {
   explanationDocument,
   haltDocument,

@@ -38,6 +38,14 @@ export function stopReasonText(reason: string): string {
   return STOP_REASONS[reason] ?? reason;
 }
 
+/**
+ * Whether a run's alert is worth showing. Coding agents keep the machine busy, so Skein's own messages are often slower than their
+ * target, which does not affect the work. The JSON summary and the metrics keep that alert.
+ */
+export function concernsUser({ rule }: { readonly rule: string }): boolean {
+  return rule !== 'message-slo-missed';
+}
+
 /** Whether a run with this `reason` has stopped to wait for a person's review or reply. */
 export function awaitsPerson(reason: string): boolean {
   return reason === 'review' || reason === 'input';

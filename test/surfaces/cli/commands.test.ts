@@ -230,7 +230,7 @@ describe('looking at runs', () => {
   test('runs open says what was tried and where to start from', async () => {
     const { out } = await skein(['runs', 'open', '12'], { ...plain, world: fleetOf(stored()) }).done;
     expect(out).toContain('○ lex  speed up the lexer');
-    expect(out).toContain('      green-turned-red  npm test: parse > empty input was green and is red\n');
+    expect(out).toContain('      check failed  npm test: parse > empty input was green and is red\n');
     expect(out).toContain('      git cherry-pick -n cccccccccccc\n');
   });
 
@@ -289,7 +289,7 @@ describe('land and pr', () => {
     expect(out.split('\n')[0]).toBe('fix the parser');
     expect(out).toContain('| parse: fix the parser | claude | 1 | +14 -3 | fffffffff |');
     expect(out).toContain('- npm test: passed (412 tests passed)');
-    expect(out).toContain('- lex by claude: green-turned-red: npm test: parse > empty input');
+    expect(out).toContain('- lex by claude: check failed: npm test: parse > empty input');
     expect(out).toContain('Cost: unknown of $5.00');
     expect(out).toContain('no pull request was opened: gh is not installed\ngit push -u origin skein/12');
   });

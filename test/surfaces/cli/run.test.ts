@@ -54,7 +54,7 @@ async function whole(
   return { ...(await call.done), world };
 }
 
-const REWRITE = new RegExp(String.raw`\u001b\[\d+A\u001b\[0J`, 'g');
+const REWRITE = new RegExp(String.raw`\r\u001b\[\d+A\u001b\[0J`, 'g');
 const RUN = ['run', 'tasks.md', '--agent', 'claude'];
 const lines = (text: string): string[] => text.split('\n').map((line) => line.replaceAll(/\s+/g, ' ').trim());
 
@@ -66,7 +66,7 @@ describe('skein run on a terminal', () => {
     expect(said).toContain('landed 1 of 3 tasks');
     expect(said).toContain('✓ parse fix the parser claude 1 file +14 -3 fffffffff');
     expect(said).toContain('✗ lex attempt 1 by claude');
-    expect(said).toContain('green-turned-red npm test: parse > empty input was green and is red');
+    expect(said).toContain('check failed npm test: parse > empty input was green and is red');
     expect(said).toContain('suppression-added src/lex.ts: // eslint-disable-next-line');
     expect(out).toMatch(/○ {2}lex .* after 2 attempts$/m);
     expect(said).toContain('‖ docs write down the lexer waiting for lex');
@@ -175,14 +175,14 @@ describe('skein run on a terminal', () => {
 
   test('the live view is rewritten in place and gone at the end', async () => {
     const { err } = await whole(RUN, { env: { NO_COLOR: '1' } });
-    expect(err).toContain('✗ lex rejected: test-disappeared: npm test: lex > keywords\n');
+    expect(err).toContain('✗ lex rejected, test disappeared: npm test: lex > keywords\n');
     expect(err.match(REWRITE)?.length).toBeGreaterThan(1);
     expect(err.endsWith('\u001b[0J')).toBe(true);
   });
 
   test('colour is for exceptions: vermilion for what was refused, violet for a conflict, dim for what is well', async () => {
     const { out, err } = await whole(RUN);
-    expect(out).toContain('\u001b[38;5;202mgreen-turned-red\u001b[0m');
+    expect(out).toContain('\u001b[38;5;202mcheck failed\u001b[0m');
     expect(out).toContain('\u001b[2m✓\u001b[0m');
     expect(err).toContain('\u001b[38;5;141m◆\u001b[0m');
   });

@@ -8,6 +8,8 @@
  *
  * The fleet's `outline` is its stored description, which includes the agents' limits.
  */
+import { displayName } from '../../../platform/host-address.ts';
+import { operationName } from '../../../core/structures/plain-names.ts';
 import { formatDuration } from '../../../core/kernel/duration.ts';
 import { HALT_MODES } from '../../../core/protocol/halt-levels.ts';
 import type { HaltRow } from '../../../platform/halt/types.ts';
@@ -101,7 +103,7 @@ class WaitReader {
       .map(({ id, scope, by, reason }): Cause => ({
         kind: 'halt',
         name: id,
-        reason: `Held by ${id} of ${scope}, ordered by ${by}${reason && `: ${reason}`}`,
+        reason: `Held by ${id} of ${displayName(scope)}, ordered by ${by}${reason && `: ${reason}`}`,
       }));
     if (overview.state === 'stopped') causes.unshift({ kind: 'stopped', reason: 'Waits for the fleet to be started' });
     else if (overview.cluster?.partitions.some(({ name, node }) => node === null && `host/flow/${name}` === ledger) === true)
@@ -120,7 +122,7 @@ class WaitReader {
         return { ...(this.#budgetCause(item, reserve) ?? { kind: 'budget', reason: 'Waits for room in a budget' }), name };
       if (isPause === true) return { kind: 'retry', name, until, reason: `Waits to retry the step "${name}"` };
       if (kind === 'sleep') return { kind, until, reason: 'Sleeps' };
-      if (kind === 'call') return { kind, name, reason: `Waits for another message: ${name}` };
+      if (kind === 'call') return { kind, name, reason: `Waits for another message: ${operationName(name)}` };
       if (name.startsWith(flow.ANSWER_PREFIX))
         return { kind: 'signal', name, until, reason: "Waits for a person's answer in the console's inbox" };
       const what = name.startsWith(flow.CALLBACK_PREFIX) ? 'a callback' : `the signal "${name}"`;

@@ -4,6 +4,7 @@
  */
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
+import { violationText } from '../../../core/structures/plain-names.ts';
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo, Places } from '../../../runtime/embedded/index.ts';
@@ -101,7 +102,7 @@ export async function landRun(
   if (haltAfterChecks !== null) return { ok: false, problem: haltAfterChecks };
   if (checked instanceof Error) throw checked;
   if (checked.violations.length > 0) {
-    const details = checked.violations.map((violation) => `${violation.rule}: ${violation.detail}`);
+    const details = checked.violations.map(violationText);
     return refuse(
       'refused',
       `the changes of run ${run} fail the checks on the current ${report.branch}`,

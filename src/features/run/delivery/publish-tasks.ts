@@ -5,6 +5,7 @@
  *
  * Each branch only adds to what the remote has, so it is never force-pushed.
  */
+import { violationText } from '../../../core/structures/plain-names.ts';
 import { hint } from '../../../core/kernel/edit-distance.ts';
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
@@ -184,10 +185,7 @@ class TaskPublisher {
           await service.checkHalts(); // report a halt as such if it interrupted the checks
           throw error;
         });
-        const details = [
-          ...violations.map(({ rule, detail }) => `${rule}: ${detail}`),
-          ...(untested === undefined ? [] : [untested]),
-        ];
+        const details = [...violations.map(violationText), ...(untested === undefined ? [] : [untested])];
         if (built.commit !== pushed && details.length > 0)
           throw failure(
             'refused',

@@ -2,6 +2,7 @@
  * Builds the title and Markdown body of a pull request from the records of a run. Text from users and agents is escaped, so that
  * it stays plain text.
  */
+import { ruleName } from '../../../core/structures/plain-names.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
 import type { RunView } from '../types.ts';
@@ -136,7 +137,7 @@ function formatRejections({ spec, attempts }: Task): string[] {
   return changes.flatMap(({ agent, violations }) =>
     violations.slice(0, VIOLATIONS_SHOWN).map(({ rule, detail }, at) => {
       const more = at === VIOLATIONS_SHOWN - 1 ? violations.length - VIOLATIONS_SHOWN : 0;
-      return `- ${escapeMarkdown(spec.id)} by ${escapeMarkdown(agent)}: ${rule}: ${escapeMarkdown(shortened(detail, 300))}${more > 0 ? ` (and ${more} more)` : ''}`;
+      return `- ${escapeMarkdown(spec.id)} by ${escapeMarkdown(agent)}: ${ruleName(rule)}: ${escapeMarkdown(shortened(detail, 300))}${more > 0 ? ` (and ${more} more)` : ''}`;
     }),
   );
 }

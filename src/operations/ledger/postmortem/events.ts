@@ -4,6 +4,7 @@
  * the type of the handled message. `said` lists the messages that the handler emitted, and is present only when the handler
  * completed.
  */
+import { ruleName } from '../../../core/structures/plain-names.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
 import type { HaltRecord } from '../../../core/ports/index.ts';
 import { formatEntry } from '../entry-text.ts';
@@ -162,7 +163,7 @@ function taskEvent(body: Body): LedgerEvent | null {
   if (Array.isArray(approved)) return { kind: 'approval', text, subject };
   if (!Array.isArray(refused)) return null;
   if (typeof by === 'string') return { kind: 'rejection', text, subject };
-  const rules = refused.length === 0 ? '' : ` (${displayValue(refused.join(', '))})`;
+  const rules = refused.length === 0 ? '' : ` (${displayValue(refused.map((rule) => ruleName(String(rule))).join(', '))})`;
   return {
     kind: 'failure',
     text: `Attempt ${fence} of ${displayValue(agent)} at task ${displayValue(task)} did not land${rules}.`,

@@ -5,6 +5,7 @@
  * A `LetterStore` has the dead letters of one owner: a run or another host. In `LetterStores`, `main` is the store that the user
  * named or else the newest run's, `hosts` are the others, and `unreadable` describes those that could not be read.
  */
+import { failureName, operationName } from '../../../core/structures/plain-names.ts';
 import { allStores, type LetterStores, type SettledLetters, settleLetters } from '../../../operations/dead-letters.ts';
 import { groupLetters, type LetterFilter, type LetterPlan, planLetters } from '../../../operations/letter-groups.ts';
 import { displayName } from '../../../platform/host-address.ts';
@@ -26,8 +27,8 @@ export async function listGroups(stores: LetterStores, filter: LetterFilter): Pr
     document: { schema: 'skein.dead-letter-groups.v1', groups, unreadable: stores.unreadable },
     text: (style) => [
       ...groups.flatMap(({ id, count, place, agent, step, errorClass, pattern }) => [
-        `${id}  ${style.paint('strong', plural(count, 'dead letter'))}  ${clean(`${place}/${agent}${step === null ? '' : `, step "${step}"`}`)}`,
-        `  ${style.paint('alarm', clean(errorClass))}  ${clean(pattern)}`,
+        `${id}  ${style.paint('strong', plural(count, 'dead letter'))}  ${clean(`${place}/${agent}${step === null ? '' : `, step "${operationName(step)}"`}`)}`,
+        `  ${style.paint('alarm', clean(failureName({ reason: errorClass, detail: '', type: '' })))}  ${clean(pattern)}`,
       ]),
       groups.length === 0 ? 'no dead letter matches' : `skein dlq retry --all --cause ${groups[0]!.id}`,
       ...stores.unreadable.map((line) => style.paint('alarm', clean(line))),

@@ -1,4 +1,5 @@
 /** `skein dlq list`. It reads the letters in pages, and keeps only the newest and the keys of the others. */
+import { contractName, failureKind, failureName, operationName } from '../../../core/structures/plain-names.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import {
   allStores,
@@ -11,7 +12,7 @@ import {
 import { type LetterFilter, visitLetters } from '../../../operations/letter-groups.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ExitCode, Reply, Terminal } from '../../shared/surface.ts';
-import { type Cell, clean, plural, type Style, table } from '../../shared/terminal.ts';
+import { type Cell, clean, plural, type Style, table, wrap } from '../../shared/terminal.ts';
 import { letterOwnerName } from './dlq-groups.ts';
 
 const SHOWN_MAX = 200; // text output only; the JSON document lists all
@@ -88,9 +89,16 @@ async function writeInParts(
   out.write(`\n  ]${tail}\n`);
 }
 
+/** A letter as JSON. `failure` tells a thrown error from an invalid result, which have the same `reason`. */
 export function withTimes(letter: host.DeadLetter): object {
   const history = letter.history.map((one) => ({ ...one, at: iso(one.at) }));
-  return { ...letter, at: iso(letter.at), history };
+  return { ...letter, at: iso(letter.at), history, failure: failureKind(letter) };
+}
+
+/** The message's contract and the agent that it is for, or else the kind of letter. */
+export function letterSubject({ type, kind, audience }: host.DeadLetter): string {
+  const agent = /^host:flow\/[^/]+\/flow\/(.+)$/.exec(audience)?.[1];
+  return type === '' ? kind : `${contractName(type)}${agent === undefined ? '' : ` for ${agent}`}`;
 }
 
 /** One listing for each store, with its newest `keep` letters, oldest first. */
@@ -127,15 +135,24 @@ function listText({ run, letters, keys }: Listing, style: Style): string[] {
   if (keys.length === 0) return [`${letterOwnerName(run)} has no dead letters`];
   const rows = letters.map((letter): Cell[] => [
     { text: clean(shortKey(letter, keys)) },
-    { text: letter.type === '' ? letter.kind : clean(letter.type), tone: 'dim' },
-    { text: letter.reason, tone: 'alarm' },
+    { text: clean(letterSubject(letter)) },
     { text: plural(letter.triesTotal, 'attempt'), tone: 'dim' },
     { text: iso(letter.at).slice(0, 16).replace('T', ' '), tone: 'dim' },
-    { text: clean(letter.detail), tone: 'dim' },
   ]);
   const more = keys.length > letters.length ? [`and ${keys.length - letters.length} older; --json lists all`] : [];
-  // `[5, 1]` are the columns to narrow, in that order, if the table is too wide.
-  return [`${letterOwnerName(run)}  ${plural(keys.length, 'dead letter')}`, ...table(style, rows, [5, 1]), ...more];
+  // The error has lines of its own, because a column would cut it.
+  const lines = table(style, rows, [1]).flatMap((line, i) => [
+    line,
+    ...wrap(style, clean(failureText(letters[i]!)), 4).map((part) => style.paint('alarm', part)),
+  ]);
+  return [`${letterOwnerName(run)}  ${plural(keys.length, 'dead letter')}`, ...lines, ...more];
+}
+
+function failureText(letter: host.DeadLetter): string {
+  const [step, isThrown] = [letter.resume?.step, failureKind(letter) === 'thrown'];
+  // A long `detail` was shortened when it was stored.
+  const message = isThrown && letter.error!.message.length > letter.detail.length ? letter.error!.message : letter.detail;
+  return `${failureName(letter)}${step === undefined || !isThrown ? '' : ` in "${operationName(step)}"`}: ${message}`;
 }
 
 /**

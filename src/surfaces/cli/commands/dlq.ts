@@ -5,6 +5,7 @@
  * A `LetterStore` has the dead letters of one owner, and its `settle` retries or drops them. In this file, `run` names the owner:
  * a run's number, or `host/...` for any other host.
  */
+import { failureName } from '../../../core/structures/plain-names.ts';
 import { findLetter, planRetry } from '../../../operations/dead-letters.ts';
 import type { host } from '../../../core/contracts/index.ts';
 import { hostTarget } from '../../../operations/targets.ts';
@@ -15,7 +16,7 @@ import { errorLines } from '../../shared/error-text.ts';
 import { operate } from '../deployment.ts';
 import { readMessageFilter } from '../fleet/filter-flags.ts';
 import { listGroups, describeNextStart, settleAll } from './dlq-groups.ts';
-import { listLetters, withTimes } from './dlq-list.ts';
+import { letterSubject, listLetters, withTimes } from './dlq-list.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { hint } from '../../shared/nearest.ts';
 import { iso } from '../../shared/summary.ts';
@@ -74,24 +75,39 @@ export async function dlqCommand(flags: Parsed, surface: Surface): Promise<Reply
 
 function letterText(run: string, letter: host.DeadLetter, plan: RetryPlan | null, style: Style): string[] {
   const { key, type, room, source, audience, history, triesTotal, bytes } = letter;
-  const routeLines = type === '' ? [] : [`${type} from ${source} to ${audience}`];
+  const isOfFleet = run.startsWith('host/flow/') && letter.kind === 'own';
+  const route = isOfFleet ? `${letterSubject(letter)} in ${displayName(run)}` : `${type} from ${source} to ${audience}`;
+  const routeLines = type === '' ? [] : [route];
+  const data = bytes === null ? null : messageData(bytes);
   const shown =
-    bytes === null
+    data === null
       ? []
       : [
           '',
-          bytes.length > BYTES_SHOWN_MAX
-            ? `${bytes.slice(0, BYTES_SHOWN_MAX)} ... (truncated; --json has the full message)`
-            : bytes,
+          data.length > BYTES_SHOWN_MAX ? `${data.slice(0, BYTES_SHOWN_MAX)} ... (truncated; --json has the full message)` : data,
         ];
   return [
     `${style.paint('strong', clean(key))}  ${run.startsWith('host/flow/') ? '' : `actor ${clean(room)}, `}${plural(triesTotal, 'attempt')}`,
     ...routeLines.map((line) => clean(line)),
-    ...history.map(({ at, reason, detail }) => `  ${iso(at)}  ${style.paint('alarm', reason)}  ${clean(detail)}`),
+    ...history.map(
+      ({ at, reason, detail }) =>
+        `  ${iso(at)}  ${style.paint('alarm', clean(failureName({ reason, detail, type, error: letter.error })))}  ${clean(detail)}`,
+    ),
     ...(letter.error === undefined ? [] : ['', ...errorLines(letter.error).map(clean)]),
     ...shown.map((line) => clean(line)),
     '',
+    ...(letter.resume === undefined ? [] : [`Its history: skein explain ${clean(letter.resume.message)}`]),
     ...(plan === null ? [] : [`On a retry: ${clean(plan.summary)}`]),
     `skein dlq retry ${clean(key)} --run ${displayName(run)}`,
   ];
+}
+
+/** The data of a stored envelope, without its routing fields and signature. An unreadable envelope is returned whole. */
+function messageData(envelope: string): string {
+  try {
+    const { data } = JSON.parse(envelope) as { readonly data?: unknown };
+    return data === undefined ? envelope : `data: ${JSON.stringify(data)}`;
+  } catch {
+    return envelope;
+  }
 }

@@ -1,5 +1,9 @@
-/** `skein explain`: prints the recorded history of a task, a message or a halt, from its first input to its outcome. */
+/**
+ * `skein explain`: prints the history of a task, a message or a halt, from its first input to its outcome. The text tells what
+ * happened in the user's terms. `--trace` and the JSON document have every recorded step.
+ */
 import { participantName } from '../../../operations/halt-text.ts';
+import type { Explained } from '../../../operations/index.ts';
 import { explainTarget } from '../../../operations/targets.ts';
 import { explainSubject } from '../../../operations/timelines.ts';
 import { failure } from '../../../platform/problem.ts';
@@ -7,11 +11,14 @@ import { explanationDocument } from '../../shared/documents.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
 import type { Surface, Reply } from '../../shared/surface.ts';
-import { clean, clock } from '../../shared/terminal.ts';
+import { beside, clean, clock, type Style, wrap } from '../../shared/terminal.ts';
+import { titleBeside } from '../../shared/titles.ts';
 import { operateOnHistory } from '../deployment.ts';
+import { type Passage, taskStory } from '../run/task-story.ts';
 
 /** Kinds of lines that are derived rather than recorded, so that no ledger entry or journal is shown as their source. */
 const DERIVED_KINDS: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomplete', 'waiting']);
+const TIME_CELLS = 7;
 
 export async function explainCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const [subject, named] = [flags.words[0], flags.text('run')];
@@ -24,16 +31,41 @@ export async function explainCommand(flags: Parsed, surface: Surface): Promise<R
   const explained = await operateOnHistory(flags, surface, explainTarget(subject, named), (one) =>
     explainSubject(one, subject, named, flags.text('user')),
   );
-  const { run, lines, left } = explained;
+  const { run, lines, left, task, mismatches = [] } = explained;
   const [isHalt, start] = [subject.startsWith('halt/'), lines[0]!.at];
-  const text: Reply['text'] = (style) => [
-    `${style.paint('strong', clean(subject))}  ${run === null ? '' : `in run ${run}, `}from ${iso(start)}`,
-    ...lines.map((line) => {
-      const source = isHalt || DERIVED_KINDS.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
-      const lead = `${clock(Math.max(0, line.at - start)).padStart(8)}  ${source.padEnd(10)}  ${line.kind.padEnd(16)}`;
-      return `  ${style.paint('dim', lead)}  ${clean(isHalt ? participantName(line.who) : line.who)}: ${clean(line.what)}`;
-    }),
-    ...(left > 0 ? [style.paint('dim', `  and ${left} more`)] : []),
-  ];
+  const text: Reply['text'] = (style) => {
+    // A subject that only Skein's own agents handled has no story.
+    const story = isHalt || flags.on('trace') ? [] : storyOf(explained);
+    const title = task === undefined ? '' : titleBeside(subject, task.spec.title);
+    const heading = [style.paint('strong', clean(subject)), title, `${run === null ? '' : `in run ${run}, `}from ${iso(start)}`];
+    return [
+      heading.filter((part) => part !== '').join('  '),
+      ...(story.length === 0 ? traceLines(lines, isHalt, style) : story.flatMap((one) => passageLines(one, start, style))),
+      ...(left > 0 ? [style.paint('dim', `  and ${left} more recorded steps, which are not shown`)] : []),
+      ...mismatches.map((mismatch) => style.paint('alarm', clean(`warning: ${mismatch}; see skein verify ${run}`))),
+      ...(story.length === 0 ? [] : [style.paint('dim', clean(`every recorded step: ${flags.commandLine('--trace')}`))]),
+    ];
+  };
   return { document: explanationDocument(subject, explained), text };
+}
+
+function storyOf({ run, task, lines }: Explained): Passage[] {
+  if (run !== null) return task === undefined ? [] : taskStory(run, task, lines);
+  return lines.flatMap(({ at, plain }) => (plain === undefined ? [] : [{ at, text: plain }]));
+}
+
+function passageLines({ at, text, details = [] }: Passage, start: number, style: Style): string[] {
+  const time = `${style.paint('dim', clock(at - start).padStart(TIME_CELLS))}  `;
+  return [
+    ...beside(style, time, TIME_CELLS + 2, clean(text), Infinity),
+    ...details.flatMap((detail) => wrap(style, clean(detail), TIME_CELLS + 4)),
+  ];
+}
+
+function traceLines(lines: Explained['lines'], isHalt: boolean, style: Style): string[] {
+  return lines.map((line) => {
+    const source = isHalt || DERIVED_KINDS.has(line.kind) ? '' : line.entry === null ? 'journal' : `entry ${line.entry}`;
+    const lead = `${clock(line.at - lines[0]!.at).padStart(8)}  ${source.padEnd(10)}  ${line.kind.padEnd(16)}`;
+    return `  ${style.paint('dim', lead)}  ${clean(isHalt ? participantName(line.who) : line.who)}: ${clean(line.what)}`;
+  });
 }

@@ -145,7 +145,7 @@ export const AUDIT: Commands = {
     argumentsMax: 1,
     summary: 'Create a run from an earlier state of another run',
     description: [
-      'Copies the state of a run (default: the newest) at one ledger entry into a new run with its own branch. Start the new run with `skein resume`. `skein explain` shows entry numbers.',
+      'Copies the state of a run (default: the newest) at one ledger entry into a new run with its own branch. Start the new run with `skein resume`. `skein explain --trace` shows entry numbers.',
     ],
     flags: {
       at: {

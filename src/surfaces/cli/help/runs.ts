@@ -547,9 +547,12 @@ export const INSPECT: Commands = {
   explain: {
     usage: '<task | message | halt/N>',
     argumentsMax: 1,
-    summary: 'Trace the history of a task, a message or a halt',
-    description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
+    summary: 'Tell the history of a task, a message or a halt',
+    description: [
+      'Tells what happened, from the first input to the outcome: each attempt, what it did, why it failed, and what people decided. `--trace` and the JSON document list every recorded step, with its ledger entry.',
+    ],
     flags: {
+      trace: { type: 'boolean', help: 'List every recorded step, also the internal ones' },
       run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
       user: { type: 'string', value: 'ID', help: 'The end user whose message it is' },
       ...ON_CLUSTER_FLEET,

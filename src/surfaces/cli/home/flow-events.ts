@@ -5,6 +5,7 @@
  * means that the message failed for good. The message is then a dead letter, unless `handed_back` says that the failure was
  * returned to its caller.
  */
+import { operationName } from '../../../core/structures/plain-names.ts';
 import type { RecordedDecision } from '../../../platform/host-decisions.ts';
 
 export interface FlowEvent {
@@ -62,7 +63,14 @@ function describe(body: Body): readonly [FlowEvent['event'], string] {
   if (Array.isArray(said)) return ['completed', said.length === 0 ? '' : `emitted ${[...new Set(said)].join(', ')}`];
   if (gaveUp !== undefined) return ['handed_back' in body ? 'failed' : 'dead-letter', stringOrNull(detail) ?? format(gaveUp)];
   if (failed !== undefined) return ['failed', stringOrNull(detail) ?? format(failed)];
-  if (wait !== undefined) return ['waiting', `${format(wait)}: ${format(on)}`];
+  if (wait !== undefined)
+    return [
+      'waiting',
+      `${format(wait)}: ${[on]
+        .flat()
+        .map((one) => operationName(format(one)))
+        .join(', ')}`,
+    ];
   if (signal !== undefined) return ['signalled', format(signal)];
   if (cancelled !== undefined) return ['cancelled', ''];
   if (requested !== undefined) return ['approval', `${format(approval)} requested: ${format(requested)}`];

@@ -55,7 +55,9 @@ export function attentionLines(attention: readonly Attention[], fleets: readonly
   const entries = attention.map(({ kind, subject, what, next }) => {
     const fleet = owningFleet(subject, fleets);
     const owner = fleet === null ? subject.replace(FLOW_HOST, 'flow ') : `fleet ${fleet}`;
-    const line = kind === 'halt' ? relabelFlowScopes(what) : subject === '' ? what : `${owner}: ${what}`;
+    // An alert starts with the name of its rule, which `next` has too, as the section of the runbook.
+    const plain = kind === 'alert' ? what.replace(/^[a-z-]+: /, '') : what;
+    const line = kind === 'halt' ? relabelFlowScopes(what) : subject === '' ? plain : `${owner}: ${plain}`;
     return [
       style.paint('alarm', `  ${symbol(style, 'open')} ${clean(line)}`),
       ...(next === '' ? [] : [`    ${style.paint('dim', 'next:')}  ${clean(relabelFlowScopes(next))}`]),

@@ -3,6 +3,7 @@
  * review, and a fleet's messages that wait for approval. This file works out which the user means. It handles the changes itself,
  * and leaves the messages to `decideMessages`. `Fleet` is the older name of the type `Runs`.
  */
+import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import type { Fleet } from '../../../operations/repo/index.ts';
 import type { ReviewDecision, RunView } from '../../../features/run/index.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
@@ -139,5 +140,5 @@ function resultLines(decision: ReviewDecision['decision'], task: RunSummary['tas
   if (task.state === 'held')
     return [`${id} was approved, but checking it on the current tip found more to review`, ...heldLines(task, style)];
   if (task.state === 'queued') return [`${id} was approved, but the run stopped before it landed`];
-  return [`${id} was approved, but did not land on the current tip`, ...wrap(style, clean(task.detail), 2)];
+  return [`${id} was approved, but did not land on the current tip`, ...wrap(style, clean(taskDetailText(task.detail)), 2)];
 }

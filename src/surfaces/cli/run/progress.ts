@@ -6,6 +6,8 @@
  * Some stored names differ from the words shown: a task that is `open` was given up ("not done"), and an attempt that is
  * `refused` was rejected. A probe's `says` describes what it looks for, and an attempt's `said` is the agent's last message.
  */
+import { shellWord } from '../../../core/kernel/shell-quote.ts';
+import { violationText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { RunNews, RunView } from '../../../features/run/index.ts';
 import type { work } from '../../../core/contracts/index.ts';
@@ -189,8 +191,9 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       );
   }
   for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run)) {
-    const text = state === 'firing' ? `${symbol(style, 'open')} ${rule}: ${clean(detail)} (${runbook})` : `${rule} is resolved`;
-    news.push(style.paint(state === 'firing' ? 'alarm' : 'dim', clip(style, text, style.width)));
+    const text =
+      state === 'firing' ? `${symbol(style, 'open')} ${clean(detail)} (${runbook})` : `resolved: ${rule.replaceAll('-', ' ')}`;
+    news.push(...wrap(style, text, 0).map((line) => style.paint(state === 'firing' ? 'alarm' : 'dim', line)));
   }
   const earlier = new Map((before?.tasks ?? []).map((task) => [task.spec.id, task]));
   for (const task of after.tasks) {
@@ -208,7 +211,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       }
       const subject = `${clean(task.spec.id)} ${attemptRole(attempt, task.attempts, after.run.spec.evidence?.candidates)}`.trim();
       const first = attempt.violations[0];
-      const because = first === undefined ? '' : `: ${first.rule}: ${clean(first.detail)}`;
+      const because = first === undefined ? '' : `, ${clean(violationText(first))}`;
       if (attempt.outcome === 'refused')
         news.push(style.paint('alarm', clip(style, `${symbol(style, 'refused')} ${subject} rejected${because}`, style.width)));
       if (attempt.outcome === 'agent-failed')
@@ -247,8 +250,12 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
       news.push(style.paint('conflict', clip(style, text, style.width)));
     }
     if (task.state === 'needs-input' && old?.state !== 'needs-input') {
-      const text = `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs input: ${clean(task.detail)}`;
-      news.push(style.paint('conflict', clip(style, text, style.width)));
+      const question = task.messages?.findLast(({ from }) => from === 'agent')?.text ?? task.detail;
+      news.push(
+        style.paint('conflict', `${symbol(style, 'conflict')} ${clean(task.spec.id)} needs input:`),
+        ...question.split('\n').flatMap((line) => wrap(style, clean(line), 4)),
+        `  answer in another terminal: skein reply ${after.run.spec.run} ${clean(shellWord(task.spec.id))} -m TEXT`,
+      );
     }
     if (task.state === 'open' && old?.state !== 'open') {
       const why = task.attempts.length === 0 ? `: ${clean(task.detail)}` : ` after ${attemptCountText(task.attempts)}`;
@@ -296,8 +303,11 @@ export class Painter {
     this.#paintedText = '';
   }
 
-  /** The escape sequence that moves the cursor up to the start of the block and clears everything below. */
+  /**
+   * The escape sequence that moves the cursor up to the start of the block and clears everything below. It returns to the first
+   * column, because the terminal echoes what the user types, such as `^C`.
+   */
   #erase(): string {
-    return this.#paintedLines === 0 ? '' : `\u001b[${this.#paintedLines}A\u001b[0J`;
+    return this.#paintedLines === 0 ? '' : `\r\u001b[${this.#paintedLines}A\u001b[0J`;
   }
 }

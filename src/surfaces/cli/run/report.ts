@@ -11,6 +11,7 @@
  * The array passed to `table` lists the columns to narrow if it is too wide. `beside` wraps text next to a label, given the
  * label's width and the most lines to show.
  */
+import { ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
@@ -290,7 +291,7 @@ function reasons(attempt: Attempt, style: Style): string[] {
   }
   const first = attempt.violations.slice(0, VIOLATIONS_SHOWN);
   const shown = first.flatMap(({ rule, detail }) =>
-    beside(style, `      ${style.paint('alarm', rule)}  `, 8 + rule.length, clean(detail), DETAIL_LINES),
+    beside(style, `      ${style.paint('alarm', ruleName(rule))}  `, 8 + ruleName(rule).length, clean(detail), DETAIL_LINES),
   );
   const more = attempt.violations.length - first.length;
   return more > 0 ? [...shown, `      ${style.paint('dim', `and ${more} more`)}`] : shown;
@@ -357,12 +358,12 @@ function notDoneReason(task: Task, summary: RunSummary): string {
   const state = new Map(summary.tasks.map((other) => [other.id, other.state]));
   switch (task.state) {
     case 'open':
-      if (task.goal !== null && task.detail !== '') return clean(task.detail);
+      if (task.goal !== null && task.detail !== '') return clean(taskDetailText(task.detail));
       return task.attempts.length === 0 ? 'not attempted' : `after ${attemptCountText(task.attempts)}`;
     case 'blocked':
       return `waiting for ${task.needs.filter((need) => state.get(need) !== 'landed').join(', ')}`;
     case 'failed':
-      return clean(task.detail);
+      return clean(taskDetailText(task.detail));
     default:
       if (summary.reason === 'baseline-failed') return 'not started';
       if (awaitsPerson(summary.reason) && task.state === 'waiting' && task.needs.length > 0)

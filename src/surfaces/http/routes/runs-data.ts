@@ -2,6 +2,7 @@
  * Reads the runs of the served git repository for the routes about runs. Here `fleet` is the handle to all runs of a repository.
  * A `RunSnapshot` has all the records of one run (`view`), and says whether a process is running it (`live`).
  */
+import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
@@ -127,7 +128,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
-    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
+    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : taskDetailText(task.detail);
     // The detail depends on the task's state: the reasons for review if it is held, the agent's question if it needs input, and
     // its unfinished dependencies if it is waiting. Otherwise it is the stored detail.
     const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;

@@ -4,6 +4,7 @@
  * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `delivered` says
  * where a run's changes went: into pull requests, or onto the user's checked-out branch (`landing`).
  */
+import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
@@ -25,6 +26,7 @@ import {
   landedStatusText,
   type Task as TaskSummary,
   taskEvidenceLines,
+  concernsUser,
 } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
@@ -267,7 +269,14 @@ function filterTasks(
 
 function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
-  return { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
+  return {
+    id,
+    title,
+    state: displayedTaskState(task),
+    detail: taskDetailText(task.detail),
+    needs,
+    attempts: task.attempts.length,
+  };
 }
 
 function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
@@ -307,7 +316,7 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
-      ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
+      ...summary.alerts.filter((alert) => alert.state === 'firing' && concernsUser(alert)).map(({ detail }) => detail),
     ],
     next: nextCommands(summary, states, delivered.landing?.tasks.size ?? 0),
   };

@@ -3,6 +3,7 @@
  * service that hosts the tickets and pull requests, such as GitHub. Its access token must be kept from the coding agents.
  */
 import { basename, resolve } from 'node:path';
+import { concernsUser } from '../../../shared/summary-text.ts';
 import { buildRunRequest, resolveSettings, skeinFile } from '../../../../features/run/config/index.ts';
 import { removeTokens, openWatchSources } from '../../../../operations/watch/sources.ts';
 import { WATCH_DEFAULTS, watchFleet, withinRateLimits } from '../../../../operations/watch/watch-fleet.ts';
@@ -102,8 +103,7 @@ async function createWatchFleet(
   const watching = `watching ${origin} for ${repository}: ${maxCostUsd} USD per ticket, ${Number(dailyBudgetUsd.toFixed(2))} USD per day`;
   const filtered: EventLog = (event) => {
     if (event.kind === 'started') log({ kind: 'watching', detail: watching });
-    // The alert for slow messages is dropped. Slow messages are normal here, because the coding agents keep the machine busy.
-    else if (event.kind === 'alert' && event.alert.rule === 'message-slo-missed') return;
+    else if (event.kind === 'alert' && !concernsUser(event.alert)) return;
     else if (!UNLOGGED_EVENTS.has(event.kind)) log(event);
   };
   return { definition, home, load: async () => ({ ok: true, value: definition }), log: filtered };

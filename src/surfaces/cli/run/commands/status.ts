@@ -2,6 +2,7 @@
  * `skein status`: shows a run with its tasks, processes, disk use and cost, followed by the other hosts of the state directory.
  * For a mesh or a cluster, it shows their status instead. It changes nothing.
  */
+import { taskDetailText } from '../../../../core/structures/plain-names.ts';
 import type { work } from '../../../../core/contracts/index.ts';
 import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
@@ -14,7 +15,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { headLine } from '../progress.ts';
 import { nextPart, sectionTitle } from '../report.ts';
 import { readRun, type RunStatus } from '../../../shared/reading.ts';
-import { costText, continueCommands, outcomeText, stateText } from '../../../shared/summary-text.ts';
+import { concernsUser, costText, continueCommands, outcomeText, stateText } from '../../../shared/summary-text.ts';
 import { attemptCost, liftCommand, formatHalt, iso } from '../../../shared/summary.ts';
 import { usageLimitText } from '../../../shared/usage-limits.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
@@ -124,7 +125,7 @@ export function statusText(
     { text: clean(task.spec.id) },
     { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
     { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
-    { text: clean(task.detail || (summary.tasks[i]?.completion ?? '')), tone: 'dim' },
+    { text: clean(taskDetailText(task.detail) || (summary.tasks[i]?.completion ?? '')), tone: 'dim' },
   ]);
   lines.push(
     '',
@@ -155,11 +156,11 @@ export function statusText(
     { text: clock(now - process.startedAt), tone: 'dim' },
   ]);
   lines.push(...table(style, rows, [2]));
-  const firing = (view.run.alerts ?? []).filter(({ state }) => state === 'firing');
+  const firing = (view.run.alerts ?? []).filter((alert) => alert.state === 'firing' && concernsUser(alert));
   if (firing.length > 0)
     lines.push('', sectionTitle(style, reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
-  for (const { rule, detail, runbook } of firing)
-    lines.push(style.paint('alarm', `  ${rule}: ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
+  for (const { detail, runbook } of firing)
+    lines.push(style.paint('alarm', `  ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
   const planned = view.run.spec.evidence?.candidates;
   const attemptRows = view.tasks.flatMap((task) =>
     byNumber(task.attempts).map((attempt): Cell[] => [

@@ -2,6 +2,7 @@
  * One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. An `Action` is a button
  * that needs a `role`, shows the dialog `confirm`, calls `run`, and then shows `done` in a toast.
  */
+import { failureName } from '../../../../core/structures/plain-names.ts';
 import {
   Action,
   Badge,
@@ -308,7 +309,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   const about = (
     <>
       <span>
-        {plural(attempts, 'attempt')}, {reason}
+        {plural(attempts, 'attempt')}, {failureName({ reason, detail, type })}
         {retryPending && ', retry pending'}
       </span>
       {timelineLink(fleet, item.correlation)}
@@ -316,7 +317,7 @@ function DeadLetterCard({ item, since }: Extract<Schema<'InboxItem'>, { kind: 'd
   );
   const attempt = (one: FullLetter['history'][number]): View => (
     <li>
-      <Time at={one.at} /> <b>{` ${one.reason} `}</b>
+      <Time at={one.at} /> <b>{` ${failureName({ ...one, type })} `}</b>
       <Clipped text={one.detail} chars={300} />
     </li>
   );
@@ -486,10 +487,9 @@ function HaltCard({ item, since }: Props<Halt>): View {
 }
 
 /** The severity `page` is the urgent one. */
-function AlertCard({ item: { subject, rule, severity, detail, advice, runbook } }: Props<Schema<'Alert'>>): View {
+function AlertCard({ item: { subject, severity, detail, advice, runbook } }: Props<Schema<'Alert'>>): View {
   const about = (
     <>
-      <span>{rule}</span>
       {runbook !== null && (
         <span>
           Runbook: <code>{runbook}</code>

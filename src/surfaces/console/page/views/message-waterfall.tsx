@@ -3,6 +3,7 @@
  * lane is one row of the chart, and a bar is a period within a lane. Here a *run* is one execution of a handler.
  */
 /// <reference lib="es2024.collection" />
+import { operationName } from '../../../../core/structures/plain-names.ts';
 import { type Bar, formatDollars, type Lane, linkHere, plural, type Schema, Time, type View, escapeInvisible } from '../ui.ts';
 import { shortType, stateTone } from './fleets-parts.tsx';
 
@@ -75,7 +76,7 @@ export function spanLabels({ kind, name, agent, model }: Span): { readonly kind:
     label:
       kind === 'approval' || (kind === 'dead-letter' && name.includes('/'))
         ? ''
-        : escapeInvisible(kind === 'step' ? name : shortType(name)),
+        : escapeInvisible(kind === 'step' ? name : operationName(shortType(name))),
   };
 }
 

@@ -2,6 +2,7 @@
  * The page of one task of a run: its state and the reason for it, and each attempt with its checks, diff and transcript. An
  * attempt's `said` is the agent's last message.
  */
+import { ruleName } from '../../../../core/structures/plain-names.ts';
 import {
   Clipped,
   type Column,
@@ -191,7 +192,7 @@ function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
     <Panel title={`Verdict of attempt ${attempt}`}>
       {violations.map(({ rule, detail }) => (
         <p class="tone-bad runs-text">
-          <b class="toned">{rule}</b> {escapeInvisible(detail)}
+          <b class="toned">{ruleName(rule)}</b> {escapeInvisible(detail)}
         </p>
       ))}
       {verdicts.length > 0 && <Checks verdicts={verdicts} />}

@@ -1,0 +1,94 @@
+/**
+ * The words that people read for names that are stored or returned as JSON. Stored names never change, so they are translated
+ * when they are shown. This file imports nothing, because the console's page loads it too.
+ */
+
+const RULE_NAMES: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'green-turned-red': 'check failed',
+    'test-failed': 'test failed',
+    'test-disappeared': 'test disappeared',
+    'test-skipped': 'test skipped',
+    'finding-added': 'new finding',
+    'outside-claim': 'file outside the task',
+    'lock-file': 'lock file changed',
+    'ci-file': 'CI file changed',
+    'suppression-added': 'suppression added',
+    'skip-added': 'skip added',
+    'conflict-markers': 'conflict markers',
+    'empty-change': 'nothing changed',
+    'too-large': 'too large',
+    'unsafe-path': 'unsafe path',
+    'task-check-failed': "task's check failed",
+    'check-could-not-run': 'check could not run',
+    'not-mended': 'check not fixed',
+    'not-reproduced': 'not reproduced',
+    'refused-by-judge': 'goal not met',
+    'affected-test-failed': 'affected test failed',
+    'repository-touched': 'repository modified',
+    secret: 'contains a secret',
+    'rejected-in-review': 'rejected in review',
+    'regeneration-failed': 'regeneration failed',
+    forbidden: 'forbidden by policy',
+  }),
+);
+
+/** The rule that a rejected change broke. An unknown rule is returned as it is. */
+export function ruleName(rule: string): string {
+  return RULE_NAMES.get(rule) ?? rule;
+}
+
+export function violationText({ rule, detail }: { readonly rule: string; readonly detail: string }): string {
+  return `${ruleName(rule)}: ${detail}`;
+}
+
+/** The stored `detail` of a task. After a rejection, it starts with a rule. */
+export function taskDetailText(detail: string): string {
+  return detail.replace(/^[a-z]+(?:-[a-z]+)+(?=: )/, ruleName);
+}
+
+/** The name that the user gave to `defineContract`. A full name outside the domain `app` is returned as it is. */
+export function contractName(type: string): string {
+  const [, name, version] = /^app\.(?:event|intent)\.([^.]+)\.v(\d+)$/.exec(type) ?? [];
+  return name === undefined ? type : version === '1' ? name : `${name}.v${version}`;
+}
+
+/** A handler's step, call or wait. The stored name of a tool's authorization ends in a hash that tells parallel calls apart. */
+export function operationName(name: string): string {
+  return name.replace(/^(?:call )?authorize (.+) [0-9a-f]{8}$/s, 'permission to use $1');
+}
+
+interface Failure {
+  readonly reason: string;
+  readonly detail: string;
+  /** The contract of the message that failed. */
+  readonly type: string;
+  /** What the handler threw last, which may have been in an earlier attempt. */
+  readonly error?: { readonly name: string; readonly message: string } | undefined;
+}
+
+/**
+ * Why a message failed: `thrown`, `invalid-result`, or else the stored `reason`. That reason is `unavailable` for both of the
+ * former, and also for a crash.
+ */
+export function failureKind({ reason, detail, type, error }: Failure): string {
+  if (reason !== 'unavailable') return reason;
+  if (detail.startsWith(`the result of ${type} `)) return 'invalid-result';
+  return error !== undefined && detail.includes(error.message.slice(0, 80)) ? 'thrown' : reason;
+}
+
+const FAILURE_NAMES: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'invalid-result': 'invalid result',
+    invalid: 'invalid data',
+    unavailable: 'failed',
+    'not-for-me': 'wrong receiver',
+    'stale-fence': 'outdated',
+  }),
+);
+
+/** `failureKind` in words, such as `threw TypeError` or `timed out`. */
+export function failureName(failure: Failure): string {
+  const kind = failureKind(failure);
+  return kind === 'thrown' ? `threw ${failure.error!.name}` : (FAILURE_NAMES.get(kind) ?? kind.replaceAll('-', ' '));
+}
