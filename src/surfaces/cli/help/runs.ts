@@ -431,6 +431,7 @@ export const SETUP: Commands = {
     summary: 'Write a commented skein.yaml, or a starter fleet',
     description: [
       'Writes `skein.yaml` with the default limits, and the detected checks as comments. The file is optional. Outside a git repository, or with `--fleet`, writes a starter `fleet.ts` instead. With `--chat`, writes a chat application with a page, which runs on a scripted model or on any OpenAI-compatible endpoint. An existing file is never overwritten.',
+      'If the project has no Skein of its own, a starter also gets a copy in `vendor/skein`, and a `package.json` that names it unless there is one. In a new fleet project, `node_modules/skein` links to the running Skein, so your programs can import it at once; `npm install` switches to the copy.',
     ],
     flags: {
       print: { type: 'boolean', help: 'Print the file instead of writing it' },
@@ -546,9 +547,12 @@ export const INSPECT: Commands = {
   explain: {
     usage: '<task | message | halt/N>',
     argumentsMax: 1,
-    summary: 'Trace the history of a task, a message or a halt',
-    description: ['Lists every recorded step from the first input to the outcome, with its time and who decided it.'],
+    summary: 'Tell the history of a task, a message or a halt',
+    description: [
+      'Tells what happened, from the first input to the outcome: each attempt, what it did, why it failed, and what people decided. `--trace` and the JSON document list every recorded step, with its ledger entry.',
+    ],
     flags: {
+      trace: { type: 'boolean', help: 'List every recorded step, also the internal ones' },
       run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
       user: { type: 'string', value: 'ID', help: 'The end user whose message it is' },
       ...ON_CLUSTER_FLEET,
