@@ -6,7 +6,7 @@ export const EXTRAS: readonly { readonly gives: string; readonly packages: reado
   { gives: 'fleets on PostgreSQL', packages: ['pg'] },
   { gives: 'memory sync through Redis', packages: ['@redis/client'] },
   { gives: 'Kafka sources and sinks', packages: ['@platformatic/kafka'] },
-  { gives: 'skein mcp', packages: ['@modelcontextprotocol/server'] },
+  { gives: 'skein mcp and the memory tools of coding agents', packages: ['@modelcontextprotocol/server'] },
   { gives: 'skein a2a', packages: ['@a2a-js/sdk'] },
   { gives: 'tickets and pull requests on GitHub', packages: ['@octokit/rest'] },
   { gives: 'tickets and merge requests on GitLab', packages: ['@gitbeaker/core'] },

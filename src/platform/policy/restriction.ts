@@ -4,6 +4,7 @@
  * error.
  */
 import { readFileSync } from 'node:fs';
+import { contractName } from '../../core/structures/plain-names.ts';
 import { createGate, makePolicySet, type PolicyGate } from '../../core/governance/index.ts';
 import { errorMessage, nearest } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
@@ -110,8 +111,17 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
   const misspelled = Object.keys(annotations).find((name) => name !== 'approval' && nearest(name, ['approval']) !== null);
   if (misspelled !== undefined) return [`unknown annotation @${misspelled}; did you mean @approval?`];
   const names = [...new Set(messages.flatMap(({ senders, receivers }) => [...senders, ...receivers]))];
-  const unknown = namesIn(json).filter((name) => !names.includes(name));
+  const unknown = namesIn(json, ['Agent', 'Resource']).filter((name) => !names.includes(name));
   if (unknown.length > 0) return unknown.map((name) => `unknown name "${name}"; the names are ${names.join(', ')}`);
+  // Cedar would suggest the action with the most similar spelling, which is never the contract's full name.
+  const misnamed = namesIn(json, ['Action']).flatMap((name) => {
+    const types = messages.map(({ contract }) => contract.type);
+    const full = [...new Set(types.filter((one) => one !== name && [contractName(one), one.split('.')[2]].includes(name)))];
+    return full.length === 0
+      ? []
+      : [`a policy names a contract in full: instead of "${name}", write ${full.map((one) => `Action::"${one}"`).join(' or ')}`];
+  });
+  if (misnamed.length > 0) return misnamed;
   const type = action.entity?.id;
   const message = messages.find(({ contract }) => contract.type === type);
   const handler = handlers.find(({ activity }) => `do ${activity}` === type);
@@ -128,11 +138,13 @@ function findMistakes({ json }: CedarPolicy, { messages, handlers }: Vocabulary)
     : [`the principal and resource of "${type}" are always ${handler!.agent}, not ${wrongName}`];
 }
 
-/** The ids of all `Agent` and `Resource` literals. */
-function namesIn(json: unknown): readonly string[] {
+/** The ids of all entity literals of these types. */
+function namesIn(json: unknown, types: readonly string[]): readonly string[] {
   if (typeof json !== 'object' || json === null) return [];
   const { type, id } = json as { readonly type?: unknown; readonly id?: unknown };
-  return (type === 'Agent' || type === 'Resource') && typeof id === 'string' ? [id] : Object.values(json).flatMap(namesIn);
+  return types.includes(type as string) && typeof id === 'string'
+    ? [id]
+    : Object.values(json).flatMap((part) => namesIn(part, types));
 }
 
 function explainProblem({ policy, message, help }: CedarProblem): string {

@@ -43,5 +43,10 @@ export const SUGGESTIONS: ReadonlyMap<string, string> = new Map(
     dashboard: 'console',
     retry: 'dlq retry',
     ps: 'status',
+    ls: 'runs',
+    list: 'runs',
+    diff: 'review',
+    cost: 'status',
+    spend: 'status',
   }),
 );

@@ -29,6 +29,12 @@ describe('flags', () => {
   test.each([
     [['--max-minuets', '3'], 'usage: skein run has no flag --max-minuets; did you mean --max-minutes?'],
     [['--agnet', 'claude'], 'usage: skein run has no flag --agnet; did you mean --agent?'],
+    [['--parallel', '3'], 'usage: skein run has no flag --parallel; did you mean --max-agents?'],
+    [['-j4'], 'usage: skein run has no flag -j; did you mean --max-agents?'],
+    [
+      ['--model', 'opus'],
+      "usage: skein run has no flag --model; the model is a flag of the agent, as in --agent 'claude --model opus'",
+    ],
     [['-1.5'], 'usage: skein run has no flag -1.5; to pass it as an argument, put it last, after --'],
     [['--frobnicate'], 'usage: skein run has no flag --frobnicate'],
     [['--__proto__'], 'usage: skein run has no flag --__proto__'],

@@ -306,6 +306,12 @@ export const CHECK_SETTINGS: Flags = {
   'no-sandbox': { type: 'boolean', help: 'Run the checks without the sandbox, with your full permissions' },
 };
 
+/** Flags that users expect from other tools, each with the flag of Skein that does the job, and the advice. */
+const EQUIVALENTS: ReadonlyMap<string, readonly [string, string]> = new Map([
+  ...['parallel', 'j', 'jobs', 'concurrency'].map((name) => [name, ['max-agents', 'did you mean --max-agents?']] as const),
+  ['model', ['agent', "the model is a flag of the agent, as in --agent 'claude --model opus'"]],
+]);
+
 /**
  * A validated command line. `words` are the positional arguments. `text` returns a flag's value as given, `all` the values of a
  * repeatable flag, and `on` whether a boolean flag is set.
@@ -358,7 +364,10 @@ export function parseFlags(command: string, args: readonly string[], flags: Flag
           `skein ${command} has no flag ${word}; to pass it as an argument, put it last, after --`,
           `skein help ${command}`,
         );
-      const suggestion = hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
+      const [needed = '', advice] = EQUIVALENTS.get(token.name) ?? [];
+      const suggestion = Object.hasOwn(known, needed)
+        ? `; ${advice}`
+        : hint(token.name, Object.keys(known)).replace('did you mean ', 'did you mean --');
       return usage(`skein ${command} has no flag ${token.rawName}${suggestion}`, `skein help ${command}`);
     }
     if (flag.type === 'boolean' && token.value !== undefined)

@@ -38,6 +38,8 @@ export interface PlanningHistory {
   readonly durations: Durations;
   /** Why the last attempt failed, by task id. */
   readonly failures: ReadonlyMap<string, string>;
+  /** Whether the repository's memory has entries besides the facts of runs. */
+  readonly hasTaughtMemories?: boolean;
 }
 
 /** Extracts the facts of a finished run. */
@@ -93,8 +95,10 @@ export async function forgetRuns(repository: string): Promise<void> {
 export async function loadPlanningHistory(repository: string, tasks: readonly work.TaskSpec[]): Promise<PlanningHistory> {
   if (tasks.length === 0) return { durations: {}, failures: new Map() };
   const known = new Map<string, RunFact>();
+  let hasTaughtMemories: boolean;
   try {
-    const { facts, lastRun } = await rememberedFacts(repository);
+    const { facts, lastRun, others } = await rememberedFacts(repository);
+    hasTaughtMemories = others > 0;
     for (const each of facts) known.set(each.about, each);
     for (const { view } of await finishedRuns(repository, lastRun))
       for (const each of extractRunFacts(view)) known.set(each.about, each);
@@ -110,6 +114,7 @@ export async function loadPlanningHistory(repository: string, tasks: readonly wo
     return fact === undefined ? [] : [{ id: task.id, title: task.title, fact }];
   });
   return {
+    hasTaughtMemories,
     durations: {
       checks: durationsByName('check '),
       agents: durationsByName('agent '),
@@ -169,15 +174,18 @@ async function storeFacts(openedMemory: Memory, run: string, facts: readonly Run
   }
 }
 
-async function rememberedFacts(repository: string): Promise<{ readonly facts: readonly RunFact[]; readonly lastRun: number }> {
+/** `others` counts the entries of the memory that are not facts of runs. */
+async function rememberedFacts(
+  repository: string,
+): Promise<{ readonly facts: readonly RunFact[]; readonly lastRun: number; readonly others: number }> {
   const { home } = repositoryPlaces(repository);
   const lastLearned = Number(await readFile(lastLearnedRunFile(home), 'utf8').catch(() => '0'));
-  if (!hasMemory(home)) return { facts: [], lastRun: lastLearned }; // avoids loading the memory module
+  if (!hasMemory(home)) return { facts: [], lastRun: lastLearned, others: 0 }; // avoids loading the memory module
   const { committedRecords } = await import('../../memory/open.ts');
-  const entries = committedRecords({ home })
+  const all = committedRecords({ home })
     .filter(({ table }) => table === memory.ENGRAM_TABLE)
-    .map(({ value }) => JSON.parse(value) as memory.EngramRecord)
-    .filter(({ tags, author }) => tags.includes(TAG) && author === AUTHOR);
+    .map(({ value }) => JSON.parse(value) as memory.EngramRecord);
+  const entries = all.filter(({ tags, author }) => tags.includes(TAG) && author === AUTHOR);
   const runs = entries.flatMap(({ tags }) => tags.map((tag) => Number(/^run ([1-9]\d*)$/.exec(tag)?.[1] ?? 0)));
   const facts = entries
     .filter(({ changed, archived, subject }) => changed > Date.now() - FACT_LIFETIME_MS && !archived && subject !== null)
@@ -185,7 +193,7 @@ async function rememberedFacts(repository: string): Promise<{ readonly facts: re
       const failure = relation === 'failed' ? text : ''; // only the task's title tells where the reason starts
       return { about: subject!, ms: Number(object), text, failure };
     });
-  return { facts, lastRun: Math.max(lastLearned, ...runs) };
+  return { facts, lastRun: Math.max(lastLearned, ...runs), others: all.length - entries.length };
 }
 
 /** Returns the finished runs with a number above `after`, oldest first. Only the newest `RUNS_MAX` runs are considered. */

@@ -5,6 +5,7 @@
 import { stat } from 'node:fs/promises';
 import { availableParallelism, freemem } from 'node:os';
 import { isAbsolute, join, normalize, resolve } from 'node:path';
+import { unusableProgramNotes } from '../agents/io/presets/resolve-agent.ts';
 import type { work } from '../../../core/contracts/index.ts';
 import { detectSandbox } from '../../../runtime/embedded/index.ts';
 import {
@@ -187,7 +188,7 @@ export async function prepare(
   };
   // If no agent was given, ignore the agents that tasks name, so that the work can still be planned and simulated.
   const planned = agents.value.length > 0 ? tasks.value.list : tasks.value.list.map((task) => ({ ...task, agent: null }));
-  const { durations, failures } = await loadPlanningHistory(opened.top, tasks.value.list);
+  const { durations, failures, hasTaughtMemories } = await loadPlanningHistory(opened.top, tasks.value.list);
   const plan = makePlan(planned, { agents: userAgents, checks, limits, durations, ...routing.value, ...evidence.value.settings });
   if (!plan.ok)
     return refuse('missing', 'the tasks cannot be scheduled', plan.problems, 'correct the task file; nothing was started');
@@ -259,7 +260,8 @@ export async function prepare(
     ...userAgents.flatMap((agent) => modelNote(agent) ?? []),
     // `only` is null for the user's agents. For an agent that a goal brings, it is that goal's name.
     ...spec.agents.flatMap((agent) => (agent.only === null ? placeholderNotes(agent) : [])),
-    ...mcpNotes(userAgents),
+    ...userAgents.flatMap((agent) => unusableProgramNotes(agent, opened.top)),
+    ...(hasTaughtMemories ? mcpNotes(userAgents) : []),
     ...hiddenLoginNotes(spec, process.env),
     ...(identity?.value?.signs === true && sandbox.mode !== 'full' ? [EXPOSED_KEY_NOTE] : []),
     ...opened.notes,

@@ -23,7 +23,7 @@ export {
 export { askModelOnce } from './model/single-turn.ts';
 export { plannedAgentCommand, plannedPresetCommand } from './presets/planned-command.ts';
 export { presetForAgent, PRESETS } from './presets/preset-table.ts';
-export { agentsOnPath, findOnPath, detectLogin, resolveAgent } from './presets/resolve-agent.ts';
+export { agentsOnPath, findOnPath, detectLogin, resolveAgent, unusableProgramNotes } from './presets/resolve-agent.ts';
 export { changeLines, decisionLines, quotedPath, resultLines } from './results-text.ts';
 export { placeholderNotes } from './shell-line.ts';
 export {

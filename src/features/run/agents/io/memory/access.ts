@@ -98,7 +98,9 @@ export function mcpNotes(agents: readonly work.AgentSpec[]): string[] {
     presetForAgent(agent)?.options.some(({ when }) => when?.startsWith('$SKEIN_MCP_')) === true;
   return process.env['SKEIN_AGENT_MEMORY'] === 'off' || !agents.some(usesMcp) || hasMcpServer()
     ? []
-    : ['agents get no tools to recall and propose memories without: npm install @modelcontextprotocol/server@2'];
+    : [
+        'agents get the memories that match their task, but cannot search for more or propose any; to let them, install @modelcontextprotocol/server@2 with npm where Skein is installed (with --global for a global Skein)',
+      ];
 }
 
 function hasMcpServer(): boolean {

@@ -4,7 +4,8 @@
  */
 import { accessSync, constants, existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { delimiter, join, resolve } from 'node:path';
+import { delimiter, isAbsolute, join, resolve } from 'node:path';
+import { nearest } from '../../../../../core/kernel/options.ts';
 import { shellWord } from '../../../../../core/kernel/shell-quote.ts';
 import type { work } from '../../../../../core/contracts/index.ts';
 import { parseAcpCommand } from '../acp/agent.ts';
@@ -153,12 +154,13 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
   if (!request.spec.startsWith('sh:') && /^[A-Za-z][\w-]*$/.test(line)) {
     const names = PRESETS.map((row) => row.name).join(', ');
     const what = `agent "${line}" is not known: it is not a preset (${names}) and not defined under agents: in skein.yaml`;
-    return {
-      ok: false,
-      kind: 'unknown',
-      what,
-      next: `for a program of that name write --agent 'sh:${line}', or --agent 'acp:${line}' if it speaks the Agent Client Protocol`,
-    };
+    const similar = nearest(
+      line.toLowerCase(),
+      PRESETS.map((row) => row.name),
+    );
+    const asProgram = `for a program of that name write --agent 'sh:${line}', or --agent 'acp:${line}' if it speaks the Agent Client Protocol`;
+    const isTypo = similar !== null && findOnPath(line, context.path) === null;
+    return { ok: false, kind: 'unknown', what, next: isTypo ? `did you mean --agent ${similar}?` : asProgram };
   }
   if (line.trim() === '') {
     return {
@@ -176,6 +178,17 @@ function buildAgentSpec(request: AgentRequest, context: ResolveContext): AgentRe
       `pass ${inCode.placeholder} as an argument of its own or on stdin, or read the variable SKEIN_${inCode.placeholder.slice(1, -1).toUpperCase()} in the code`,
     );
   return { ok: true, agent: { ...commonFields, kind: 'shell', argv: ['sh', '-c', command], network: true } };
+}
+
+/** Warns if a shell agent starts with the path of a file that is not executable. Agents start in the root of `repository`. */
+export function unusableProgramNotes({ name, kind, argv }: work.AgentSpec, repository: string): string[] {
+  const [program = ''] = (kind === 'shell' ? splitWords(argv.at(-1)!) : null) ?? [];
+  if (!program.includes('/')) return [];
+  const path = resolve(repository, program);
+  if (!existsSync(path) || (statSync(path).mode & 0o111) !== 0) return [];
+  return [
+    `agent ${name}: ${program} is not executable, so every attempt will fail; run chmod +x ${shellWord(program)}${isAbsolute(program) ? '' : ' and commit it'}`,
+  ];
 }
 
 /** Lists the presets whose program is on PATH, in table order, each with its command line. */
