@@ -12,6 +12,7 @@ export type {
   LiveProcess,
   RunNews,
   RunReading,
+  RunCost,
   RunRow,
   PlannedTask,
   PlanView,

@@ -119,17 +119,15 @@ export function deadLetterAttention(subject: string, count: number, next: string
  */
 export function flowAttention({ name, status }: FlowSnapshot): readonly Attention[] {
   const subject = `host/flow/${name}`;
-  const approvals = status.agents.flatMap(({ name: agent, awaitingApproval: count }): Attention[] =>
-    count > 0
-      ? [
-          {
-            kind: 'approval',
-            subject,
-            what: `${pluralize(count, 'message')} of ${agent} awaiting approval`,
-            next: 'skein review',
-          },
-        ]
-      : [],
+  const held = [
+    ...status.agents.map(
+      ({ name: agent, awaitingApproval: count }) => [count, `${pluralize(count, 'message')} of ${agent}`] as const,
+    ),
+    [status.heldToolCalls, pluralize(status.heldToolCalls ?? 0, 'tool call')] as const,
+    [status.heldOutputs, pluralize(status.heldOutputs ?? 0, 'output')] as const,
+  ];
+  const approvals = held.flatMap(([count = 0, what]): Attention[] =>
+    count > 0 ? [{ kind: 'approval', subject, what: `${what} awaiting approval`, next: 'skein review' }] : [],
   );
   const budgets = [{ name: 'every agent', budget: status.budget }, ...status.agents].flatMap(
     ({ name: who, budget }): Attention[] => {

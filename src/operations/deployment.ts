@@ -15,6 +15,7 @@ import type { LetterQuery, LetterStores } from './dead-letters.ts';
 import type { EntryProofReport, LedgerSource, Period, Postmortem, PrunedHost } from './ledger/index.ts';
 import type { Metrics } from './metrics.ts';
 import type { Fleet } from './repo/index.ts';
+import type { SpendingRange, SpendingSheet } from './spending-sources.ts';
 import type { Status } from './status.ts';
 import type {
   StoredApprovals,
@@ -63,6 +64,8 @@ interface Storage {
   status(subject: string | null): Promise<Status>;
   health(): Promise<Health>;
   metrics(subject: string | null): Promise<Metrics>;
+  /** The records of what was spent, for `readSpending`. */
+  spending(range: SpendingRange): Promise<SpendingSheet>;
   flows(): Promise<Flows>;
   /** Returns null if `subject` names no fleet or flow, in which case it may name a run or a task. */
   flowLogs(subject: string | null): Promise<FlowLogs | null>;

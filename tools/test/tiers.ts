@@ -82,7 +82,7 @@ export const LONG: readonly string[] = [
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/*.test.ts',
   'test/surfaces/http/inbox.test.ts',
-  'test/surfaces/http/{fleets,fleets-cluster}.test.ts',
+  'test/surfaces/http/{fleets,fleets-cluster,spending}.test.ts',
   'test/surfaces/mcp/mcp.test.ts',
   'test/surfaces/{mcp/mcp,a2a/a2a}-fleet.test.ts',
   'test/surfaces/http/records.test.ts',

@@ -57,4 +57,4 @@ export { shellWord, singleQuoted } from './shell-quote.ts';
 export type { findInexactNumber, parseExactJson } from './exact-json.ts';
 export type { naturalExp, naturalLog } from './math.ts';
 export type { isJson } from './is-json.ts';
-export type { estimateFlag } from './cost-estimate.ts';
+export type { estimateFlag, formatSpending } from './cost-estimate.ts';

@@ -82,6 +82,8 @@ export { checkFleet } from './replay.ts';
 export { clusterSource, embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { type Conversation, readConversation } from './inspect/conversation.ts';
+export type { countableMessages } from './search/counts.ts';
+export type { readFleetSpending } from './inspect/spending.ts';
 export { type FleetSeries, readSeries, type SeriesRange } from './inspect/series.ts';
 export { explainWaits, type Wait } from './inspect/waits.ts';
 export { explainBacklogged } from './inspect/backlogged.ts';

@@ -171,6 +171,9 @@ export {
 } from './stream-events.ts';
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
+export type { SpendDetails, SpendingRecord } from './core/index.ts';
+export type { lettersByAgent } from './inspect.ts';
+export type { withBasis } from './usage.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
 export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';

@@ -61,11 +61,15 @@ function readFlow(home: string, store: string): FlowSnapshot | null {
   const flowRecords = records.map((one) => ({ ...one, value: JSON.parse(one.value) as Json }));
   const stored = readStatus(flowRecords);
   if (stored === null) return null;
+  const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${stored.name}`);
+  return { ...stored, pid, halt, asOf, letters: lettersByAgent(store) };
+}
+
+export function lettersByAgent(store: string): Record<string, number> {
   const letters: Record<string, number> = {};
   for (const [audience, count] of countByAudience(store))
     letters[basename(audience)] = (letters[basename(audience)] ?? 0) + count;
-  const halt = pid === null ? null : readFlowHalt(home, `host ${FLOW_REALM}/${stored.name}`);
-  return { ...stored, pid, halt, asOf, letters };
+  return letters;
 }
 
 function storePath(home: string, name: string): string {

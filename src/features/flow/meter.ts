@@ -4,7 +4,7 @@
  */
 import type { Json } from '../../core/kernel/index.ts';
 import type { Contract } from '../../core/protocol/index.ts';
-import type { FlowAgent, Reservation, Spend } from './core/index.ts';
+import type { FlowAgent, Reservation, Spend, SpendDetails } from './core/index.ts';
 
 export interface Meter {
   /** False in a simulation, and with generated inputs. */
@@ -18,7 +18,12 @@ export interface Meter {
    * message is being cancelled. A later attempt starts with this state, so only code inside steps may depend on it. Rejects if
    * the commit fails.
    */
-  checkpoint(state: unknown, spend: Spend, notes: readonly Readonly<Record<string, Json>>[]): Promise<void>;
+  checkpoint(
+    state: unknown,
+    spend: Spend,
+    notes: readonly Readonly<Record<string, Json>>[],
+    details?: SpendDetails,
+  ): Promise<void>;
 }
 
 /** What a metered agent needs in order to clean up what its work has left on a node of a cluster. */

@@ -63,7 +63,7 @@ import { RunEnvironment } from './run-environment.ts';
 import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { withSignal } from './run-signal.ts';
 import { NO_STATE, readState, stateChange, type StoredState } from './state-text.ts';
-import { acceptSpend, withoutOverlap } from './usage.ts';
+import { acceptSpend, spendDetails, withoutOverlap } from './usage.ts';
 import { describeLeftovers } from './unawaited.ts';
 import { decodeValue, encodeValue } from './values.ts';
 
@@ -475,6 +475,7 @@ class HandlerRun implements SuspendedRun {
     void this.#execution.send({
       do: 'spend',
       spend,
+      details: spendDetails(scope, report, spend),
       ...(scope && { at: scope.output.at }),
       ...(outputTokens !== undefined && { outputTokens }),
     });
@@ -491,11 +492,18 @@ class HandlerRun implements SuspendedRun {
       reservation: async () => (await this.#environment.flow?.reservationOf(this.#payload.message.id)) ?? null,
       storedOperations: () =>
         [...this.#execution.log.operations].toSorted(([a], [b]) => a - b).map(([, operation]) => operation.name),
-      checkpoint: async (value, spend, notes) => {
+      checkpoint: async (value, spend, notes, details = {}) => {
         const { blobs, flow } = this.#environment;
         const encoded = encodeValue(value, this.#stateName);
         const state = await stateChange(blobs, NO_STATE, encoded, this.#stateName);
-        const request = { do: 'checkpoint', state, parts: this.#storedState.parts, spend: acceptSpend(spend), notes } as const;
+        const request = {
+          do: 'checkpoint',
+          state,
+          parts: this.#storedState.parts,
+          spend: acceptSpend(spend),
+          details,
+          notes,
+        } as const;
         if (!(await this.#execution.send(request, JSON.stringify(request).length)))
           throwInterrupted('its checkpoint was not committed');
         const text = JSON.stringify(encoded);

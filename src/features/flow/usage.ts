@@ -1,7 +1,7 @@
 /** The argument of `ctx.spend`: how to make it from the token usage that a model reports, and its validation. */
 import { checkArgument, InvalidDataError, is } from '../../core/kernel/index.ts';
 import type { SpendReport } from './context.ts';
-import { findInvalidSpend, type Spend } from './core/budgets.ts';
+import { findInvalidSpend, type Spend, type SpendDetails } from './core/budgets.ts';
 
 const MILLION = 1e6;
 
@@ -79,10 +79,18 @@ export interface StepSpending {
   observed?: Required<Spend>;
   /** From the step's own `ctx.spend`. */
   reported?: Required<Spend>;
+  /** The tokens of observed calls that had no price, and the model of the last such call. */
+  unpriced?: { readonly tokens: number; readonly model: string | undefined };
+}
+
+interface Basis {
+  readonly hasPrice: boolean;
+  readonly isEstimate?: boolean;
 }
 
 const NOTHING: Required<Spend> = { tokens: 0, usd: 0 };
 const sources = new WeakMap<SpendReport, 'observed' | 'separate'>();
+const bases = new WeakMap<SpendReport, Basis>();
 
 /** Marks the report of a call that Skein has observed in a step. The step's own code may report the same call too. */
 export function asObserved(report: SpendReport): SpendReport {
@@ -94,6 +102,29 @@ export function asObserved(report: SpendReport): SpendReport {
 export function asSeparate(report: SpendReport): SpendReport {
   sources.set(report, 'separate');
   return report;
+}
+
+/** Notes whether a report's model has a price, which may be zero, and whether its tokens were estimated. */
+export function withBasis(report: SpendReport, basis: Basis): SpendReport {
+  bases.set(report, basis);
+  return report;
+}
+
+/**
+ * Describes a report for the daily records. `spend` is the part that is charged. If a step reports the cost of calls that Skein
+ * has observed without a price, their tokens are no longer unpriced. Updates `step`.
+ */
+export function spendDetails(step: StepSpending | null, report: SpendReport, spend: Required<Spend>): SpendDetails {
+  const { hasPrice = false, isEstimate = false } = bases.get(report) ?? {};
+  const { tokens: pending = 0, model: observedModel } = step?.unpriced ?? {};
+  const isPriced = hasPrice || (report.usd ?? 0) > 0;
+  const isObserved = sources.get(report) === 'observed';
+  const covered = isPriced && !sources.has(report) ? Math.min(pending, acceptSpend(report).tokens - spend.tokens) : 0;
+  const model = covered > 0 ? observedModel : report.model;
+  if (step !== null && covered > 0) step.unpriced = { tokens: pending - covered, model };
+  if (step !== null && isObserved && !isPriced) step.unpriced = { tokens: pending + spend.tokens, model };
+  const unpricedTokens = isPriced ? 0 - covered : spend.tokens;
+  return { ...(model && { model: model.toWellFormed() }), ...(isEstimate && { isEstimate }), unpricedTokens };
 }
 
 /**

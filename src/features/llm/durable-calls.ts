@@ -10,7 +10,7 @@ import type { ApprovalRequest } from '../flow/approval-store.ts';
 import type { AgentContext, Step, StepOptions } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { failRunningStep, noteStepInput, runningStep } from '../flow/step-runner.ts';
-import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/usage.ts';
 import { failedCall, restoreFailure } from './call-failures.ts';
 import { TURN_HOOKS, type TurnHooks, type WithTurnHooks } from './chat/turn-hooks.ts';
 import { PromptLog } from './prompt-log.ts';
@@ -207,9 +207,10 @@ export class DurableCalls {
       chars += typeof chunk === 'string' ? chunk.length : ((chunk as { delta?: string }).delta?.length ?? 0);
       return isShown ? this.#write(chunk) : Promise.resolve();
     };
-    const spend = (usage: ModelUsage, images = 0): void => {
+    const spend = (usage: ModelUsage, images = 0, isEstimate = false): void => {
       const cost = aiUsage(usage, price);
       const charged = { ...cost, usd: cost.usd + images * (call.pricePerImage ?? 0), model: call.model, provider: call.provider };
+      withBasis(charged, { hasPrice: price !== undefined, isEstimate });
       this.#ctx.spend(call.step === undefined ? asSeparate(charged) : asObserved(charged));
     };
     const signal = combineSignals(stepSignal, call.signal);
@@ -220,12 +221,16 @@ export class DurableCalls {
       const isReported = hasTokens(usage) || call.kind === 'image';
       if (!isReported)
         warnOnce(`the model ${call.model} reports no usage, so budgets count an estimate; turn on its provider's includeUsage`);
-      spend(isReported ? usage : estimateUsage(call.prompt, call.kind === undefined ? answerChars(output) : 0), images);
+      spend(
+        isReported ? usage : estimateUsage(call.prompt, call.kind === undefined ? answerChars(output) : 0),
+        images,
+        !isReported,
+      );
       return output;
     } catch (error) {
       // A provider bills an answer that failed or was cut off. It reports usage only at the end, so this may be an estimate.
       if (hasTokens(reported)) spend(reported);
-      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars));
+      else if (hasBegun || chars > 0 || signal.aborted || wasAccepted(error)) spend(estimateUsage(call.prompt, chars), 0, true);
       throw error;
     }
   }
@@ -233,7 +238,8 @@ export class DurableCalls {
   /** Returns a function that counts usage of the model. Throws if a budget in dollars needs a price that the model lacks. */
   meter(model: string): (usage: ModelUsage) => void {
     const price = this.#findPrice({ model });
-    return (usage) => this.#ctx.spend(asSeparate({ ...aiUsage(usage, price), model }));
+    return (usage) =>
+      this.#ctx.spend(asSeparate(withBasis({ ...aiUsage(usage, price), model }, { hasPrice: price !== undefined })));
   }
 
   /** Runs other code of the application as a step, such as a guardrail. It is retried and restored like a tool. */

@@ -9,7 +9,7 @@ import { checkOptions, errorMessage, InvalidOptionError, is, SkeinError } from '
 import type { SpendReport } from '../flow/context.ts';
 import { NonRetryableError } from '../flow/open.ts';
 import { hasReportedSpend, runningStep } from '../flow/step-runner.ts';
-import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from '../flow/usage.ts';
+import { aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice, withBasis } from '../flow/usage.ts';
 import { watchSdkRequests } from './sdk-requests.ts';
 
 /** The argument of `reportUsage`. It needs at least one of the token counts or `usd`. */
@@ -138,7 +138,7 @@ class ToolUsage {
         throw new InvalidOptionError(`reportUsage: the usage of ${model} needs "inputTokens", "outputTokens" or "usd"`);
       const price = usd === undefined ? findPrice(model) : undefined;
       const cost = aiUsage({ inputTokens, outputTokens }, price);
-      spend(asSeparate({ ...cost, usd: usd ?? cost.usd, model }));
+      spend(asSeparate(withBasis({ ...cost, usd: usd ?? cost.usd, model }, { hasPrice: (usd ?? price) !== undefined })));
       this.#reportedModels.add(model);
       if (runningStep() === undefined)
         this.#warn(model, 'outside a step, so each replay repeats it uncounted; call it in ctx.step');
@@ -172,7 +172,7 @@ class ToolUsage {
     } catch (cause) {
       problem = new NonRetryableError(errorMessage(cause), { cause });
     }
-    spend(asObserved({ ...aiUsage(counts, price), model, provider }));
+    spend(asObserved(withBasis({ ...aiUsage(counts, price), model, provider }, { hasPrice: price !== undefined })));
     if (problem !== undefined) this.#unlessReported(fail.bind(undefined, problem));
   }
 

@@ -2,10 +2,11 @@
  * A read model of a run with the latest value of each committed record. It is updated only after a commit is durable, so commands
  * and reports can read it without querying the actor.
  */
+import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import * as work from '../../core/contracts/work.ts';
-import type { RunView } from './types.ts';
+import type { RunCost, RunView } from './types.ts';
 
 export class RunProjection {
   #run: work.RunRecord | null = null;
@@ -49,6 +50,43 @@ export function viewFromRecords(records: readonly RecordWrite[]): RunView | null
   const projection = new RunProjection();
   projection.apply(records, true);
   return projection.view();
+}
+
+/** What the agent or reviewer that is working on a task has used so far, which the run's totals do not include yet. */
+export interface RunningUsage {
+  readonly agent: string;
+  /** In millionths of a USD. Before its first report, this is the agent's price per attempt, or null if it has none. */
+  readonly cost: number | null;
+  readonly tokens: number;
+  readonly isEstimate?: true;
+}
+
+export function runningUsage({ run }: RunView, { state, metered, attempts }: work.TaskRecord): RunningUsage | null {
+  const [last, { agents, reviewer }] = [attempts.at(-1), run.spec];
+  const isAgent = state === 'working' && last?.cost === null && last.editedBy === undefined && last.automatic === undefined;
+  const agent = isAgent ? agents.find(({ name }) => name === last.agent) : state === 'vetting' && metered ? reviewer : undefined;
+  if (agent === undefined) return null;
+  const cost = metered?.cost ?? agent.attemptPrice;
+  return { agent: agent.name, cost, tokens: metered?.tokens ?? 0, ...estimateFlag([metered]) };
+}
+
+/** The cost of a run as every view shows it, including its running agents. `spent` lacks the `unknownAttempts`. */
+export function runCost(view: RunView): RunCost {
+  const { run, tasks } = view;
+  const running = tasks.flatMap((task) => runningUsage(view, task) ?? []);
+  return {
+    spent: running.reduce((sum, { cost }) => sum + (cost ?? 0), run.spent),
+    ...estimateFlag([...Object.values(run.used ?? {}), ...running]),
+    unknownAttempts: run.unknownCosts + running.filter(({ cost }) => cost === null).length,
+  };
+}
+
+/** The model that an agent's definition names: `model:PROVIDER/NAME`, or the `--model` of an agent program. */
+export function configuredModel(agent: work.AgentSpec | undefined): string | null {
+  if (agent?.kind === 'model') return agent.argv[1]?.replace(/^[^/]*\//, '') ?? null;
+  const argv = agent?.kind === 'preset' ? agent.argv : [];
+  const at = argv.findLastIndex((word) => word === '-m' || word === '--model' || word.startsWith('--model='));
+  return at < 0 ? null : (/^--model=(.+)/.exec(argv[at]!)?.[1] ?? argv[at + 1] ?? null);
 }
 
 function put<T>(rows: Map<string, T>, key: string, record: T | null): void {

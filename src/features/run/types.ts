@@ -120,6 +120,18 @@ export interface RunRow {
   readonly tasks: number;
   readonly landed: number;
   readonly branch: string;
+  /** Absent if the run is unreadable. */
+  readonly cost?: RunCost;
+}
+
+/** What a run has cost so far, including its running agents. */
+export interface RunCost {
+  /** The known cost, in millionths of a USD. */
+  readonly spent: number;
+  /** Set if a part of `spent` was estimated. */
+  readonly isEstimate?: true;
+  /** The attempts that have reported no cost. */
+  readonly unknownAttempts: number;
 }
 
 /** Where a setting came from, in order of precedence. */

@@ -18,7 +18,7 @@ import { collectDecided } from './decisions.ts';
 import { fleetMemory } from './memory.ts';
 import type { ProgressReporter } from './progress.ts';
 import type { Tip } from './remote.ts';
-import { costSoFar, newState, collectRemarks, spendBetween, type TaskState, withCost } from './task-state.ts';
+import { costSoFar, detailsBetween, newState, collectRemarks, spendBetween, type TaskState, withCost } from './task-state.ts';
 import { attemptNotes } from './verdict.ts';
 import { orFail, orRetry, type Workplace } from './workplace.ts';
 
@@ -189,7 +189,9 @@ export class TaskCall {
     if (notes.length === 0 && JSON.stringify(state) === JSON.stringify(this.state)) return;
     // A checkpoint that failed may still have been stored, so a further one could count the same cost twice. They are therefore
     // chained, and none runs after a failure.
-    await (this.#saving = this.#saving.then(() => this.meter.checkpoint(state, spendBetween(this.state, state), notes)));
+    await (this.#saving = this.#saving.then(() =>
+      this.meter.checkpoint(state, spendBetween(this.state, state), notes, detailsBetween(this.state, state)),
+    ));
     this.state = state;
   }
 

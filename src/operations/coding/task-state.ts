@@ -7,8 +7,9 @@
  * is counted once however often a step repeats. Costs are in millionths of a USD.
  */
 import type { work } from '../../core/contracts/index.ts';
-import type { Spend } from '../../features/flow/index.ts';
-import { type LandedDecisions, type RunView, spentBy } from '../../features/run/index.ts';
+import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
+import type { Spend, SpendDetails } from '../../features/flow/index.ts';
+import { configuredModel, type LandedDecisions, type RunView, spentBy } from '../../features/run/index.ts';
 import { type CodingRequest, type CodingVerdict, TEXT_CHARS_MAX } from './contract.ts';
 import type { Tip } from './remote.ts';
 import type { StoredChange } from './stored-change.ts';
@@ -38,7 +39,9 @@ export interface TaskState {
   /** Identifies the current run across machines, unlike the run's number. Null if there is no run. */
   readonly runId: string | null;
   /** The usage that has been charged to the fleet, by run id. */
-  readonly counted: Readonly<Record<string, { readonly cost: number; readonly tokens: number }>>;
+  readonly counted: Readonly<
+    Record<string, { readonly cost: number; readonly tokens: number } & Omit<SpendDetails, 'unpricedTokens'>>
+  >;
   /** The cost of the current run so far, including its agent's unfinished attempt. This amount is charged if the run is lost. */
   readonly running: number;
   /** The conversation before the current run. `recent` is the conversation within the current run. */
@@ -125,12 +128,19 @@ export function spendBetween(before: TaskState, after: TaskState): Spend {
 
 /** Raises the counted usage of a run to these totals. It never decreases, so a repeat has no effect. */
 export function withCost(state: TaskState, runId: string, cost: number, view?: RunView): TaskState {
-  const before = state.counted[runId] ?? { cost: 0, tokens: 0 };
+  const before: TaskState['counted'][string] = state.counted[runId] ?? { cost: 0, tokens: 0 };
   const tokens = Object.values(view?.run.used ?? {}).reduce((sum, one) => sum + one.tokens, 0);
-  if (cost <= before.cost && tokens <= before.tokens) return state;
+  const unknownAttempts = Math.max(before.unknownAttempts ?? 0, view?.run.unknownCosts ?? 0);
+  if (cost <= before.cost && tokens <= before.tokens && unknownAttempts === (before.unknownAttempts ?? 0)) return state;
+  const counted = {
+    ...(view === undefined ? before : describeAgents(view)),
+    cost: Math.max(before.cost, cost),
+    tokens: Math.max(before.tokens, tokens),
+    ...(unknownAttempts > 0 && { unknownAttempts }),
+  };
   return {
     ...state,
-    counted: { ...state.counted, [runId]: { cost: Math.max(before.cost, cost), tokens: Math.max(before.tokens, tokens) } },
+    counted: { ...state.counted, [runId]: counted },
   };
 }
 
@@ -216,4 +226,20 @@ export function taskText(text: string, { earlier: remarks, isContinued, notes = 
     // Always keep the last message. If the text is still too long, it is refused later, when the run is prepared.
     if (whole.length <= TEXT_CHARS_MAX || omitted >= parts.length - 1) return whole;
   }
+}
+
+/** Describes the amount of `spendBetween` for the fleet's daily records. */
+export function detailsBetween(before: TaskState, after: TaskState): SpendDetails {
+  const unknown = ({ counted }: TaskState): number =>
+    Object.values(counted).reduce((sum, { unknownAttempts = 0 }) => sum + unknownAttempts, 0);
+  const { model, isEstimate } = Object.entries(after.counted).find(([id, one]) => one !== before.counted[id])?.[1] ?? {};
+  const unknownAttempts = unknown(after) - unknown(before);
+  return { ...(model && { model }), ...(isEstimate && { isEstimate }), unpricedTokens: 0, unknownAttempts };
+}
+
+/** The model of a run, if all its agents have the same, and whether its cost is an estimate. */
+function describeAgents({ run }: RunView): Pick<SpendDetails, 'model' | 'isEstimate'> {
+  const { agents, reviewer } = run.spec;
+  const [model, ...others] = new Set([...agents, ...(reviewer === undefined ? [] : [reviewer])].map(configuredModel));
+  return { ...(model && others.length === 0 && { model }), ...estimateFlag(Object.values(run.used ?? {})) };
 }

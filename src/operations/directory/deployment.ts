@@ -27,6 +27,7 @@ export function directoryDeployment(
     status: async (subject) => (await status()).readStatus(directory, subject),
     health: async () => (await status()).readHealth(home),
     metrics: async (subject) => (await status()).readMetrics(directory, subject),
+    spending: async (range) => (await import('../spending-sources.ts')).directorySpending(home, moved, range),
     flows: async () => (await flows()).openFlows(home),
     flowLogs: async (subject) => (await flows()).openLogs(directory, subject),
     fleet: async (name) => (await flows()).openStoredFleet(home, name),

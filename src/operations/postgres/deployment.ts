@@ -38,6 +38,11 @@ export function postgresDeployment(location: Location, address: ConnectClusterOp
     status: async () => (await status()).readStatus(await link()),
     health: async () => (await status()).readHealth(await link()),
     metrics: async () => (await status()).readMetrics(await link()),
+    async spending(range) {
+      const [{ fleetSpending }, client] = await Promise.all([import('../spending-sources.ts'), link()]);
+      const { name } = client.fleet;
+      return fleetSpending(name, range, async () => (await (await flows()).openStoredFleet(client, name))?.source ?? null);
+    },
     flows: async () => (await flows()).openFlows(await link()),
     flowLogs: async () => (await flows()).openLogs(await link()),
     fleet: async (name) => (await flows()).openStoredFleet(await link(), name),

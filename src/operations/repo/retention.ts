@@ -48,7 +48,13 @@ export async function dropRun(
   try {
     if (stored.ok) {
       const { view } = stored.value;
-      await Promise.all([keepHistory(site.places, view), keepLessons(site, view), keepDecisions(site.places, view)]);
+      const { keepSpending } = await import('../../features/run/history/spending.ts');
+      await Promise.all([
+        keepSpending(site.places, view),
+        keepHistory(site.places, view),
+        keepLessons(site, view),
+        keepDecisions(site.places, view),
+      ]);
     }
   } catch (error) {
     const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;

@@ -13,7 +13,7 @@ import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
 import { refuse } from '../../platform/problem.ts';
-import { viewFromRecords } from '../../features/run/projection.ts';
+import { runCost, viewFromRecords } from '../../features/run/projection.ts';
 import { directorySize } from '../../features/run/plan/disk-space.ts';
 import type { Outcome, Problem } from '../../platform/types.ts';
 import type { AgentMemory, LiveProcess, RunEvidence, RunReading, RunRow, RunView } from '../../features/run/types.ts';
@@ -68,6 +68,7 @@ export async function listRuns(site: Site, isListed: (run: string) => boolean = 
       tasks: view.tasks.length,
       landed,
       branch,
+      cost: runCost(view),
     });
   }
   return rows;

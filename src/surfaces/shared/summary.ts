@@ -12,6 +12,8 @@ import type { Prepared, RunView, SwarmView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
 import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import { completionText } from '../../core/protocol/completion.ts';
+import type { RunCost } from '../../features/run/index.ts';
+import { runCost } from '../../features/run/projection.ts';
 import { completionEvidence } from '../../features/run/verdict/evidence-display.ts';
 import { evidenceDocument } from './evidence-schema.ts';
 import { nextStep } from './next-steps.ts';
@@ -82,10 +84,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
           },
     cost: {
       currency: 'USD',
-      spent: run.spent,
-      ...estimateFlag(Object.values(run.used ?? {})),
-      total: run.unknownCosts > 0 ? 'unknown' : run.spent,
-      unknownAttempts: run.unknownCosts,
+      ...costFields(runCost(view)),
       cap: spec.limits.costMax,
     },
     used: usageByAgent(view),
@@ -409,8 +408,14 @@ export function findingDocument({
   return { kind, title, detail, path, line, show };
 }
 
-/** An attempt's cost, or null if it is unknown. It is 0 until the agent's process starts. */
-export function attemptCost({ state }: work.TaskRecord, { cost, endedAt }: work.AttemptRecord): number | null {
+function costFields({ unknownAttempts, ...known }: RunCost): Omit<RunSummary['cost'], 'currency' | 'cap'> {
+  return { ...known, total: unknownAttempts > 0 ? 'unknown' : known.spent, unknownAttempts };
+}
+
+/** An attempt's cost, or null if it is unknown. It is 0 until the agent's process starts, and then what the agent has reported. */
+export function attemptCost({ state, metered, attempts }: work.TaskRecord, attempt: work.AttemptRecord): number | null {
+  const { cost, endedAt } = attempt;
+  if (state === 'working' && attempt === attempts.at(-1)) return cost ?? metered?.cost ?? null;
   return state === 'preparing' && endedAt === null ? 0 : cost;
 }
 
@@ -448,7 +453,7 @@ export function taskDocument(run: string, task: work.TaskRecord): RunSummary['ta
       endedAt: attempt.endedAt === null ? null : iso(attempt.endedAt),
       durationMs: attempt.durationMs,
       cost: attemptCost(task, attempt) ?? 'unknown',
-      ...estimateFlag([attempt]),
+      ...estimateFlag([attempt, task.state === 'working' && attempt === task.attempts.at(-1) ? task.metered : null]),
       violations: attempt.violations.map(({ rule, detail }) => ({ rule, detail })),
       failure: attempt.outcome === 'agent-failed' ? attempt.failure.trim().slice(0, FAILURE_MAX) : '',
       ...((attempt.said ?? '') === '' ? {} : { said: attempt.said! }),

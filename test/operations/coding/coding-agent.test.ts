@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openRuns } from '../../../src/index.ts';
+import { Deployments, readSpending } from '../../../src/operations/index.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
 import { typedHere } from '../../features/run/process.ts';
@@ -56,6 +57,11 @@ it('holds a conversation, merges and pushes, explains both sides, and forgets wi
   expect(merged).toMatchObject({ state: 'landed', commit: git(origin, 'rev-parse', 'skein/t1'), costUsd: 1 });
   for (const commit of [landed.commit, theirs, main]) git(origin, 'merge-base', '--is-ancestor', commit, 'skein/t1');
   expect([git(origin, 'show', 'skein/t1:notes'), await spent(app)]).toEqual(['one\nalpha\nbeta\nconflict', 1]);
+
+  // The task is also a run, and counts once.
+  const location = { cwd: top, env: {}, home: null, hasRuns: true, openRepository: openRuns };
+  const homes = [at('home'), join(top, '.skein')].map((home) => new Deployments({ ...location, home }).directory());
+  expect((await readSpending(homes, {})).agents.items).toMatchObject([{ name: 'coder', usd: 1 }]);
 
   git(top, 'branch', 'merged', merged.commit);
   expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);

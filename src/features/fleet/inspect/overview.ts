@@ -6,6 +6,7 @@ import type { StoredRecord } from '../../../core/ports/index.ts';
 import { readStore } from '../../../runtime/embedded/store/reading.ts';
 import { type FlowStatus, readStatus, STATUS_TABLES } from '../../flow/core/index.ts';
 import { type FlowHalt, readFlowHalt } from '../../flow/halt-state.ts';
+import { lettersByAgent } from '../../flow/inspect.ts';
 import type { ClusterClient } from '../cluster/client.ts';
 import { type ClusterStatus, readClusterStatus } from '../cluster/control/status.ts';
 import { partitionDirectory } from '../names.ts';
@@ -19,6 +20,8 @@ export interface FleetOverview {
   readonly kind: 'fleet' | 'flow' | 'cluster';
   readonly state: 'running' | 'stopped' | FlowHalt;
   readonly status: FlowStatus;
+  /** The number of dead letters, by agent. */
+  readonly letters: Readonly<Record<string, number>>;
   readonly cluster: Pick<ClusterStatus, 'nodes' | 'partitions'> | null;
 }
 
@@ -33,6 +36,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
     kind: isFleet ? 'fleet' : 'flow',
     state: isRunning ? (readFlowHalt(home, `host flow/${name}`) ?? 'running') : 'stopped',
     status: live ?? (await storedStatus(source.partitions[0]!)),
+    letters: lettersByAgent(store),
     cluster: null,
   };
 }
@@ -40,7 +44,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
 export async function clusterOverview(link: ClusterClient): Promise<FleetOverview> {
   const { flow, nodes, partitions } = await readClusterStatus(link);
   const state = flow.nodes.length === 0 ? 'stopped' : (flow.halt ?? 'running');
-  return { kind: 'cluster', state, status: flow.status, cluster: { nodes, partitions } };
+  return { kind: 'cluster', state, status: flow.status, letters: flow.letters, cluster: { nodes, partitions } };
 }
 
 async function storedStatus(partition: PartitionReader): Promise<FlowStatus> {

@@ -43,7 +43,7 @@ export function limitedMemoryOptions(
     charge(model, spend) {
       const entry = { embedded_with: model, usage: spend };
       const written = flow
-        .then((calls) => calls.charge({ key: `${MEMORY_AGENT}/`, spend, entry }, randomUUID()))
+        .then((calls) => calls.charge({ key: `${MEMORY_AGENT}/`, spend, details: { model }, entry }, randomUUID()))
         .catch((error: unknown) =>
           process.emitWarning(
             `the fleet ${name} has not recorded ${spend.tokens} embedding tokens: ${errorMessage(error)}`,

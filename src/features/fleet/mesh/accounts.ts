@@ -77,7 +77,7 @@ export class MeshAccounts {
     try {
       const exhaustedBudget = await this.#sendCharge(
         id,
-        { entry: { members_of: id, usage: spend }, spend },
+        { entry: { members_of: id, usage: spend }, spend, details: {} },
         sha256Hex(`${key} ${id}`),
       );
       if (exhaustedBudget !== null) stop(exhaustedBudget);

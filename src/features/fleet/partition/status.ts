@@ -11,7 +11,11 @@ export function mergeStatus(parts: readonly FlowStatus[]): FlowStatus {
     ({ name }) => name,
   );
   const wholes = parts.map(({ whole }) => whole);
+  const heldToolCalls = sum(parts, (part) => part.heldToolCalls ?? 0);
+  const heldOutputs = sum(parts, (part) => part.heldOutputs ?? 0);
   return {
+    ...(heldToolCalls > 0 && { heldToolCalls }),
+    ...(heldOutputs > 0 && { heldOutputs }),
     open: sum(parts, ({ open }) => open),
     pressed: parts.some(({ pressed }) => pressed),
     agents: [...agents.values()].map(mergeAgent),

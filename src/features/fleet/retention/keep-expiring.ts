@@ -1,4 +1,4 @@
-/** Periodically deletes the records that a fleet's `retention` makes unnecessary: old outputs, idle states, and entries of the user index. */
+/** Periodically deletes the records that a fleet's `retention` makes unnecessary: old outputs and spending, idle states, and entries of the user index. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
 import { pruneIntervalMs } from '../../../runtime/embedded/store/retention.ts';
@@ -55,6 +55,12 @@ export function keepRecordsExpiring(
   const loops: Promise<void>[] = [];
   if (retention !== undefined)
     loops.push(repeat('pruning the user index', retention.maxAgeMs, (all) => sweepIfDue(all, retention.maxAgeMs)));
+  if (retention !== undefined)
+    loops.push(
+      repeat('expiring daily spending', retention.maxAgeMs, async (all) =>
+        (await import('./spending.ts')).expireSpending(all, retention.maxAgeMs),
+      ),
+    );
   // The first partition has the output log.
   if (retention !== undefined && expiresOutputs)
     loops.push(repeat('expiring outputs', retention.maxAgeMs, (all) => expireOutputs(all[0]!, retention.maxAgeMs)));

@@ -249,6 +249,7 @@ class PartitionEraser {
         this.#noteBlobs(value);
       } else this.#unreached.add(`message ${id} is in use again: erase the user once more`);
     }
+    for await (const record of this.#data.spending()) removed.push(record);
     await this.#remove(removed);
     return removed.length;
   }

@@ -88,6 +88,7 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
     }
   }
   for await (const [write] of data.records(MESSAGE_TABLES)) await add({ write, index: 0 }, null);
+  for await (const write of data.spending()) keep(write);
   const messages: UserExport['messages'][number][] = [];
   const records: Record<string, ExportedRecord[]> = {};
   for (const { table, key, value } of writes.values()) {

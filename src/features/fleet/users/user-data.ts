@@ -15,6 +15,7 @@ import {
   isKeyedByUser,
   PAYLOAD_TABLE,
   STATE_TABLE,
+  USER_SPENDING_TABLE,
   USER_TABLE,
   userFromSession,
   userPrefix,
@@ -127,6 +128,12 @@ export class UserData {
       }
   }
 
+  /** The records of what the user's messages have spent on each day. */
+  async *spending(): AsyncGenerator<StoredWrite> {
+    for await (const write of scanRecords(this.#store, [FLOW_ACTOR, USER_SPENDING_TABLE]))
+      if (this.#isOwnSpending(write)) yield write;
+  }
+
   async states(): Promise<FoundState[]> {
     const found = new Map<string, StoredWrite[]>();
     for await (const part of this.#states.size === 0 ? [] : scanRecords(this.#store, [FLOW_ACTOR, STATE_TABLE]))
@@ -201,7 +208,7 @@ export class UserData {
    * user, that message's id is added to `ids`.
    */
   relationToUser(content: JournalPartContent): Relation | null {
-    if ('write' in content && this.#isLinkedState(content.write)) return 'own';
+    if ('write' in content && (this.#isLinkedState(content.write) || this.#isOwnSpending(content.write))) return 'own';
     // A journaled request to delete the user's states contains their keys.
     if ('element' in content && content.element['user'] === this.#subject.user && 'states' in content.element) return 'own';
     // So does a request to delete idle states.
@@ -236,6 +243,10 @@ export class UserData {
       field === undefined ? {} : { user: field },
     );
     return user !== undefined && time <= this.#subject.at && userHash(user) === this.#subject.user;
+  }
+
+  #isOwnSpending({ table, key, value }: RecordWrite): boolean {
+    return table === USER_SPENDING_TABLE && value !== null && key.includes(`/${this.#subject.user}/`);
   }
 
   #isLinkedState(write: RecordWrite): boolean {

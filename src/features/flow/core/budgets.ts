@@ -35,6 +35,19 @@ export interface Spend {
   readonly usd?: number;
 }
 
+/** What the daily records of spending keep besides the amount. */
+export interface SpendDetails {
+  readonly model?: string;
+  readonly isEstimate?: true;
+  /**
+   * The tokens whose cost is unknown. Default: all, if the amount has no cost. It is negative if the amount is the cost of tokens
+   * that were reported before without one.
+   */
+  readonly unpricedTokens?: number;
+  /** The attempts of a coding agent that reported no cost. */
+  readonly unknownAttempts?: number;
+}
+
 /**
  * A charge for work that was done outside a handler. `key` is the key of the item that pays, which need not exist, and `entry` is
  * written to the ledger.
@@ -45,6 +58,7 @@ export interface Spend {
 export interface Charge {
   readonly key: string;
   readonly spend?: Required<Spend>;
+  readonly details?: SpendDetails;
   readonly entry?: unknown;
   /** A reference to a blob, which is then kept for as long as the journal has this input. */
   readonly blob?: unknown;
@@ -55,6 +69,7 @@ export const ChargeIntent: Contract<Charge> = defineContract(
   Type.Object({
     key: Type.String(),
     spend: Type.Optional(Type.Object({ tokens: Type.Number(), usd: Type.Number() })),
+    details: Type.Optional(Type.Object({ model: Type.Optional(Type.String()) })),
     entry: Type.Optional(Type.Unknown()),
     blob: Type.Optional(Type.Unknown()),
   }),

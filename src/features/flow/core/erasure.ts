@@ -12,6 +12,7 @@ import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
 import type { ErasureRequest } from './erasure-request.ts';
 import { ITEM_TABLE } from './items.ts';
 import { COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
+import { USER_SPENDING_TABLE } from './spending.ts';
 import { PARTS_MAX, STATE_TABLE, STATE_USE_TABLE, stateKey, stateOwner } from './state.ts';
 import { hashStateOwner, USER_TABLE, writersPrefix } from './user-index.ts';
 import { SIGNAL_TABLE } from './waits.ts';
@@ -79,6 +80,7 @@ export class Erasure {
     // This only moves the record to `RETAINED_TABLE`, where the eraser finds it next.
     else if (table === COLD_RETAINED_TABLE) this.#work.coldRetained.requestRecall(key, out);
     else if (table === SIGNAL_TABLE) waits.erase(key, out);
+    else if (table === USER_SPENDING_TABLE) this.#work.spending.remove(table, key, out);
     else if (table !== BREAKER_TABLE) out.put(table, key, null);
     else if (breaker !== undefined) {
       const status = { ...breaker, error: 'the error was erased with its user' };

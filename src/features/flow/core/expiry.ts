@@ -56,7 +56,8 @@ export class Expiry {
   }
 
   handle(request: ExpiryRequest, now: Millis, out: ColdEffects): void {
-    const { idleStates = [], uses = [], index, isSwept, outputs } = request;
+    const { idleStates = [], uses = [], index, isSwept, outputs, spending } = request;
+    for (const old of spending?.keys ?? []) this.#work.spending.remove(spending!.table, old, out);
     if (outputs !== undefined) {
       out.put(USER_TABLE, OUTPUT_MARKS_KEY, outputs.marks);
       this.#work.archive.expireOutputs(outputs.through, now, out);

@@ -60,6 +60,7 @@ import { makeReceipt } from './receipt.ts';
 import { COLD_KEY_TABLE, COLD_RETAINED_TABLE, RETAINED_TABLE } from './retained.ts';
 import { Runs } from './runs.ts';
 import { SAMPLE_TABLE, SERIES_TABLE } from './series.ts';
+import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE } from './spending.ts';
 import { SPAN_TABLE, SPAN_TIMER, WANT_TABLE } from './spans.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { STATE_TABLE, STATE_USE_TABLE, STATEFUL_TABLE } from './state.ts';
@@ -90,6 +91,8 @@ const COLD_TABLES = [
   ATTRIBUTE_TABLE,
   USER_TABLE,
   SAMPLE_TABLE,
+  SPENDING_TABLE,
+  USER_SPENDING_TABLE,
   COLD_RETAINED_TABLE,
   COLD_KEY_TABLE,
 ];
@@ -178,6 +181,7 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       else if (table === 'count') work.counters.load(key, value);
       else if (table === 'outline') outline = value;
       else if (table === SERIES_TABLE) work.series.load(key, value);
+      else if (table === SPENDING_HEAD_TABLE) work.spending.load(value);
       else if (table === RELEASE_TABLE) releases.set(key, value as unknown as Release);
       else if (table === RATE_TABLE) rates.set(key, value);
       else if (table === ORIGIN_TABLE) this.#origins.load(key, value);
@@ -394,10 +398,10 @@ export class FlowActor implements ColdActor<FlowQuestion, FlowAnswer> {
       // Only the journals of earlier releases contain this message.
       for (const report of (data as { readonly requests: readonly Report[] }).requests) this.#runs.report(report, context, out);
     } else if (type === ChargeIntent.type) {
-      const { key, spend, entry } = data as Charge;
+      const { key, spend, details, entry } = data as Charge;
       out.answer(this.#runs.findShortage(key, spend ?? {}, context.now));
       if (entry !== undefined) out.audit({ kind: 'decision', body: entry as Json });
-      if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend }, context, out);
+      if (spend !== undefined) this.#runs.report({ do: 'spend', key, run: 0, spend, ...(details && { details }) }, context, out);
     } else if (type === flow.SignalIntent.type) {
       const { id, name, data: value } = data as flow.Signal;
       const outcome = this.#signal(id, name, value as Json, out);

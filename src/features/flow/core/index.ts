@@ -39,7 +39,10 @@ export {
   findInvalidSpend,
   type Reservation,
   type Spend,
+  addAmounts,
   BUDGET_TABLE,
+  ZERO,
+  type SpendDetails,
   budgetStatus,
   type Account,
   type SharedBudgets,
@@ -106,6 +109,14 @@ export {
   type SeriesHead,
   type SeriesRange,
 } from './series.ts';
+export {
+  dayPrefix,
+  SPENDING_HEAD_TABLE,
+  SPENDING_TABLE,
+  type SpendingHead,
+  type SpendingRecord,
+  USER_SPENDING_TABLE,
+} from './spending.ts';
 export { OUTBOUND_TABLE, type StreamTotals, type TransferBatch, type TransferReceipt } from './streams.ts';
 export {
   type AgentPayload,

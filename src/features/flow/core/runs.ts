@@ -29,7 +29,7 @@ import type { Refusal } from '../../../core/protocol/index.ts';
 import { nextRetry } from '../../../core/structures/index.ts';
 import { OUTPUT_AGENT } from './approvals.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
-import { toAmount, Budgets, type Spend } from './budgets.ts';
+import { toAmount, Budgets, type Spend, type SpendDetails } from './budgets.ts';
 import { CanaryReleases } from './canary-releases.ts';
 import type { Item } from './items.ts';
 import { awaitsAllowance, poolGroup } from './key-limits.ts';
@@ -37,6 +37,7 @@ import { reportLeftovers } from './leftovers.ts';
 import type { AgentQueue } from './agent-queue.ts';
 import { isSystemAgent, MESH_AGENT, WHOLE } from './plan.ts';
 import { RATE_TABLE } from './rate.ts';
+import { anonymousUser } from './users.ts';
 import {
   type AgentPayload,
   type Emitted,
@@ -116,6 +117,7 @@ export class Runs {
       work.options.partition?.budgets,
     );
     work.series.spentBy = (agent) => this.budgets.spentBy(agent);
+    work.spending.spentBefore = () => this.budgets.spentBy(WHOLE);
     work.onWithdrawn = ({ key }, out) => this.budgets.release(key, undefined, out);
     work.onReservedCallEnded = (item, at, out) => this.#releaseReservation(item, at, out);
   }
@@ -242,7 +244,7 @@ export class Runs {
     const work = this.#workload;
     const { now } = context;
     const item = work.items.get(report.key);
-    if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report.spend, now, out);
+    if (report.do === 'spend') return this.#spend(report.key.slice(0, report.key.indexOf('/')), item, report, now, out);
     if (report.do === 'offload') return work.coldRetained.offload(out);
     if (report.do === 'discard') return work.recovery.discardDeadLetter(report.letter, now, out);
     if (item === undefined) return;
@@ -557,7 +559,7 @@ export class Runs {
     // The item has made progress and is no longer a suspect, so other handlers need not wait until its long step has ended.
     record.crashes = undefined;
     this.#workload.suspects.remove(item);
-    this.#spend(agent, item, report.spend, now, out);
+    this.#spend(agent, item, report, now, out);
   }
 
   #changeState(item: Item, change: StateChange, parts: number, out: ColdEffects): void {
@@ -567,7 +569,17 @@ export class Runs {
     if (this.#workload.hasUsers || user !== undefined) linkState(owner, user, out);
   }
 
-  #spend(agent: string, item: Item | undefined, spend: Spend, now: Millis, out: ColdEffects): void {
+  #spend(
+    agent: string,
+    item: Item | undefined,
+    { spend, details }: { readonly spend: Spend; readonly details?: SpendDetails },
+    now: Millis,
+    out: ColdEffects,
+  ): void {
+    // An anonymous user stands for a single input. The journals of earlier releases have no `details`, and must replay unchanged.
+    const { user, correlation = '' } = item?.record ?? {};
+    if (details !== undefined)
+      this.#workload.spending.add(agent, user === anonymousUser(correlation) ? undefined : user, spend, details, now, out);
     this.#workload.series.advance(agent, now, out);
     this.budgets.spend(agent, spend, now, out);
     if (item === undefined) return;

@@ -5,7 +5,7 @@
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { StoredRecord } from '../../../core/ports/index.ts';
 import { QuantileSketch } from '../../../core/structures/quantile.ts';
-import { APPROVAL_TABLE, type ApprovalRecord, countWaiting } from './approvals.ts';
+import { APPROVAL_TABLE, type ApprovalRecord, countWaiting, OUTPUT_AGENT, TOOL_AGENT } from './approvals.ts';
 import { NO_OUTPUTS, type OutputRange, RANGE_TABLE } from './archive.ts';
 import { BUDGET_TABLE, type BudgetStatus, budgetStatus } from './budgets.ts';
 import { BREAKER_TABLE, type BreakerStatus } from './breaker.ts';
@@ -65,6 +65,10 @@ export interface FlowStatus {
   readonly budget: BudgetStatus | null;
   /** The range of sequence numbers of the stored outputs. */
   readonly outputs: OutputRange;
+  /** The tool calls that wait for approval, which no agent's `awaitingApproval` includes. Absent if there are none. */
+  readonly heldToolCalls?: number;
+  /** Likewise, the outputs that wait for approval. */
+  readonly heldOutputs?: number;
 }
 
 /** A stored description of a flow, for readers that have its records but not its code. */
@@ -188,7 +192,17 @@ export function buildFlowStatus({ agents, slo }: Outline, parts: StatusParts): F
     };
   });
   const open = [...queues.values()].reduce((sum, { size }) => sum + size, 0);
-  return { open, pressed, agents: agentStatuses, whole: { done, p50, p95, slo }, budget: budgets.get(WHOLE) ?? null, outputs };
+  const [heldToolCalls, heldOutputs] = [approvals.get(TOOL_AGENT), approvals.get(OUTPUT_AGENT)];
+  const held = { ...(heldToolCalls && { heldToolCalls }), ...(heldOutputs && { heldOutputs }) };
+  return {
+    open,
+    pressed,
+    agents: agentStatuses,
+    whole: { done, p50, p95, slo },
+    budget: budgets.get(WHOLE) ?? null,
+    outputs,
+    ...held,
+  };
 }
 
 /** Computes a flow's name and status from its stored records. Returns null if the flow was never opened. */

@@ -9,7 +9,7 @@
  * - A *timeline* shows a message's history, as in `skein explain`. It is built from the journal.
  */
 import type { ErrorInfo, Id, Json, Millis } from '../../../core/kernel/index.ts';
-import type { Spend } from './budgets.ts';
+import type { Spend, SpendDetails } from './budgets.ts';
 import type { ErasureRequest } from './erasure-request.ts';
 import type { ExpiryRequest } from './expiry-request.ts';
 import type { Attributes, InputOptions } from './input-options.ts';
@@ -264,7 +264,13 @@ export type StepRequest =
   | (Operation & { readonly do: 'abandon'; readonly mayRepeat?: true })
   | { readonly do: 'blame'; readonly positions: readonly number[] }
   | { readonly do: 'patch'; readonly name: string }
-  | { readonly do: 'spend'; readonly spend: Spend; readonly at?: number; readonly outputTokens?: number }
+  | {
+      readonly do: 'spend';
+      readonly spend: Spend;
+      readonly details?: SpendDetails;
+      readonly at?: number;
+      readonly outputTokens?: number;
+    }
   /**
    * Commits state and spending while the handler is still running, for agents that use a meter (see `meter.ts`). `parts` is the
    * number of records in which the state is currently stored.
@@ -274,6 +280,7 @@ export type StepRequest =
       readonly state: StateChange;
       readonly parts: number;
       readonly spend: Spend;
+      readonly details?: SpendDetails;
       readonly notes: readonly Readonly<Record<string, Json>>[];
     }
   /** The handler has called `onAbort`. */

@@ -46,6 +46,7 @@ import {
 import { ColdRetained } from './cold-retained.ts';
 import { handlerFailure, Recovery } from './recovery.ts';
 import { Series } from './series.ts';
+import { Spending } from './spending.ts';
 import type { FlowMessage } from './run-payload.ts';
 import { Counters } from './status.ts';
 import {
@@ -118,6 +119,7 @@ export class Workload implements Lifecycle {
   readonly keyLimits: KeyLimits = new KeyLimits(this);
   readonly counters: Counters = new Counters();
   readonly series: Series = new Series(this.counters);
+  readonly spending: Spending = new Spending();
   readonly partition: Partition | undefined;
   /** The arrival time and loop count of recent inputs, by id. */
   readonly followed: HighChurnMap<Id, TrackedInput> = new HighChurnMap();

@@ -31,7 +31,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
   ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|cluster-key|group)|[^/]+\.pending\/[0-9a-f]{64})$/],
   ['file', /^memory\/proposals\/\d{1,9}\/[0-9a-f-]{50}\.json$|^runs\/\d{1,9}\/(?:memories|memory-supplied)$/],
-  ['file', /^(?:(?:reputation|skills|decisions)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/],
+  ['file', /^(?:(?:reputation|skills|decisions|spending)\/runs\/\d{1,15}-[1-9]\d{0,8}|reputation\/resets\/[0-9a-f]{16})\.json$/],
   ['file', /^skills\/(?:proposed|accepted|rejected)\/[a-z0-9-]{1,64}\/SKILL\.md$/],
   ['file', /^shard-payloads\/\d{1,15}-[0-9a-f]{8}-[0-9a-f]{64}\.json$/],
   ['file', /^(?:watch\/merged-[0-9a-f]{12}|drafts\/\d{1,9}\.[a-z]+)$/],

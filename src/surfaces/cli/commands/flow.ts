@@ -237,6 +237,7 @@ function statisticsRow(
   agents: readonly AgentStatus[],
   dead: number,
   time: Pick<AgentStatus, 'p95' | 'slo'>,
+  held = 0,
 ): Cell[] {
   const [failed, isLate] = [sum(agents, 'failed'), time.slo !== null && time.p95 !== null && time.p95 > time.slo];
   const target = time.slo === null ? '' : ` (target ${formatDuration(time.slo)})`;
@@ -245,7 +246,7 @@ function statisticsRow(
     { text: formatCount(sum(agents, 'done')) },
     {
       text: formatCount(
-        sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval'),
+        held + sum(agents, 'waiting') + sum(agents, 'running') + sum(agents, 'suspended') + sum(agents, 'awaitingApproval'),
       ),
       tone: 'dim',
     },
@@ -267,14 +268,14 @@ function listText(flows: readonly FlowSnapshot[], unreadable: readonly string[],
 /** Renders a table with a row per flow. `fleets` names the flows that are fleets, which the heading counts separately. */
 export function flowTable(flows: readonly FlowSnapshot[], style: Style, fleets: readonly string[] = []): string[] {
   const rows = flows.map((flow): Cell[] => {
-    const { agents, whole } = flow.status;
+    const { agents, whole, heldToolCalls = 0, heldOutputs = 0 } = flow.status;
     const dead = Object.values(flow.letters).reduce((all, one) => all + one, 0);
     const versions = agents.flatMap(({ name, release }) =>
       release?.state === 'trying' ? [`${name} ${versionLabel(release)}: ${release.share} %`] : [],
     );
     const state = runsOn(flow) === null ? `as of ${iso(flow.asOf).slice(0, 16).replace('T', ' ')}` : (flow.halt ?? 'running');
     return [
-      ...statisticsRow(flow.name, agents, dead, whole),
+      ...statisticsRow(flow.name, agents, dead, whole, heldToolCalls + heldOutputs),
       { text: state, tone: runsOn(flow) === null ? 'dim' : flow.halt === null ? 'plain' : 'alarm' },
       { text: clean(versions.join(', ')), tone: 'conflict' },
     ];

@@ -106,11 +106,21 @@ export const RUNNING: Commands = {
     argumentsMax: 1,
     summary: 'Show runs, fleets, shards and memories, and what needs attention',
     description: [
-      'Without an argument, shows the newest run and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost.',
+      'Without an argument, shows the newest run and every fleet, flow, shard and memory of the state directory, running or stopped, with the halts, waiting approvals, dead letters and exhausted budgets. For a run it shows the tasks, processes, memory, disk use and cost. It ends with what runs and fleets have spent today and in the last 7 days.',
       'In the home of a cluster node, or with `--store`, shows the nodes, partitions, queues, halts and budgets of the cluster.',
       'With `mesh`, a sector, a cluster or an agent number, shows the health of that part of the running mesh. If only a fleet is running, `mesh` lists its members.',
     ],
-    flags: { ...HOME, ...ON_CLUSTER_FLEET },
+    flags: {
+      spending: {
+        type: 'string',
+        value: 'DAYS',
+        accepts: integer(1, 366),
+        implicit: '30',
+        help: 'list the spending of the last DAYS days by day, agent, model and user',
+      },
+      ...HOME,
+      ...ON_CLUSTER_FLEET,
+    },
     examples: [
       ['skein status', 'Show everything here'],
       ['skein status support --home /srv/app/.skein', 'Show one fleet of a service'],

@@ -25,6 +25,7 @@ const SECTIONS: readonly Section[] = [
   { id: 'inbox', title: 'Inbox', key: 'i' },
   { id: 'runs', title: 'Runs', key: 'r' },
   { id: 'fleets', title: 'Fleets', key: 'f' },
+  { id: 'spending', title: 'Spending', key: 's' },
   { id: 'memory', title: 'Memory', key: 'm' },
   { id: 'policy', title: 'Policy', key: 'p' },
   { id: 'ledger', title: 'Ledger', key: 'l' },

@@ -35,8 +35,9 @@ const counts = {
   running: Count,
   waiting: Type.Number({ description: 'For a timer, a signal or a call' }),
   approval: Count,
-  completed: Count,
-  failed: Type.Number({ description: 'Messages that ever became dead letters' }),
+  completed: Type.Number({ description: 'Messages that ever completed, including pruned and erased ones' }),
+  failed: Type.Number({ description: 'The messages that the list with `state=failed` has now' }),
+  everFailed: Type.Number({ description: 'Messages that ever became dead letters, including those that were retried' }),
 };
 
 export const FleetRow = Type.Object(

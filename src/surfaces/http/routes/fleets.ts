@@ -1,15 +1,13 @@
 /** The routes that describe the fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import { readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
+import { countMessages, readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
 import { listHosts } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { FleetDetail, FleetList, FleetSeries, ShardList } from './fleets-schemas.ts';
-
-type Counts = Pick<FleetDetail, 'queued' | 'running' | 'waiting' | 'approval' | 'completed' | 'failed'>;
 
 export const FLEET_ROUTES: readonly Route[] = [
   route({
@@ -115,7 +113,8 @@ export const FLEET_ROUTES: readonly Route[] = [
  * and `source.unread` says which parts could not be read.
  */
 async function describeFleet(fleet: StoredFleet) {
-  const [{ source, outline }, { kind, state, status, cluster }] = [fleet, await fleet.overview()];
+  const [{ source, outline }, overview] = [fleet, await fleet.overview()];
+  const [{ kind, state, status, cluster }, counts] = [overview, await countMessages(source, overview)];
   const agents = status.agents.map((agent) => {
     const { name, failed, p50, p95, slo, budget, release } = agent;
     const { inputs = [], outputs = [] } = outline.agents.find((one) => one.name === name) ?? {};
@@ -124,7 +123,7 @@ async function describeFleet(fleet: StoredFleet) {
       name,
       inputs,
       outputs,
-      ...sumCounts([agent]),
+      ...counts(name),
       failedAttempts: failed,
       p50Ms: p50,
       p95Ms: p95,
@@ -144,7 +143,7 @@ async function describeFleet(fleet: StoredFleet) {
     name: outline.name,
     kind,
     state,
-    ...sumCounts(status.agents),
+    ...counts(),
     budget: status.budget,
     readAt: Date.now(),
     inputs: outline.inputs ?? [],
@@ -153,20 +152,6 @@ async function describeFleet(fleet: StoredFleet) {
     nodes,
     partitions: cluster?.partitions ?? [],
     notes: source.unread,
-  };
-}
-
-/** Sums the agents' message counters, and maps their stored names to those of the API. */
-function sumCounts(agents: readonly AgentStatus[]): Counts {
-  const sum = (field: 'waiting' | 'running' | 'suspended' | 'awaitingApproval' | 'done' | 'given_up'): number =>
-    agents.reduce((total, agent) => total + agent[field], 0);
-  return {
-    queued: sum('waiting'),
-    running: sum('running'),
-    waiting: sum('suspended'),
-    approval: sum('awaitingApproval'),
-    completed: sum('done'),
-    failed: sum('given_up'),
   };
 }
 

@@ -18,6 +18,7 @@ import { OUTPUT_ROUTES } from './outputs.ts';
 import { RECORD_ROUTES } from './records.ts';
 import { RUN_ROUTES } from './runs.ts';
 import { SERVER_ROUTES } from './server.ts';
+import { SPENDING_ROUTES } from './spending.ts';
 import { USER_ROUTES } from './users.ts';
 
 export const ROUTES: readonly Route[] = [
@@ -34,6 +35,7 @@ export const ROUTES: readonly Route[] = [
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
   ...USER_ROUTES,
+  ...SPENDING_ROUTES,
   ...MEMBER_ROUTES,
   ...MEMBER_TEXT_ROUTES,
   ...RECORD_ROUTES,

@@ -6,6 +6,7 @@ import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
+import { runCost } from '../../../features/run/projection.ts';
 import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
@@ -92,7 +93,7 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
 /** Summarizes a run. A run that could not be read gets an empty summary with the phase `unreadable`. */
 function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
-    const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
+    const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 'unknown' as const };
     return { row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow }, held: [], questions: [], tasks: [] };
   }
   const { run: record, tasks } = found.value.view;
@@ -109,6 +110,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
       const { by: agent, text: question, at } = messages!.at(-1)!;
       return { run, task: spec.id, title: spec.title, agent, question, since: iso(at) };
     });
+  const cost = runCost(found.value.view);
   const row = {
     run,
     phase: isInterrupted(found.value) ? 'interrupted' : record.phase,
@@ -118,8 +120,8 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     tasks: tasks.length,
     landed: record.landed,
     held: held.length,
-    cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
-    ...estimateFlag(Object.values(record.used ?? {})),
+    cost: cost.unknownAttempts > 0 ? ('unknown' as const) : cost.spent,
+    ...estimateFlag([cost]),
   };
   const landed = new Set(tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : [])));
   const rows = tasks.map((task) => {

@@ -5,6 +5,7 @@
  * where a run's changes went: into pull requests, or onto the user's checked-out branch (`landing`).
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
+import { runCost, runningUsage } from '../../../features/run/projection.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Delivered } from '../../../features/run/index.ts';
@@ -220,7 +221,7 @@ export const RUN_ROUTES: readonly Route[] = [
               evidence: rest.evidence === undefined ? [] : [rest.evidence.label, ...evidenceLines(rest.evidence, 'full')],
               startedAt,
               durationMs,
-              cost,
+              cost: (task.state === 'working' && i === task.attempts.length - 1 ? runningUsage(view, task)?.cost : null) ?? cost,
               ...estimateFlag([rest]),
               change,
               filesTotal,
@@ -274,12 +275,7 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
-  // Include the usage that running agents have reported so far (`metered`), which is not yet part of the run's totals.
-  const usages = [
-    ...Object.values(view.run.used ?? {}),
-    ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),
-  ];
-  const total = (what: 'cost' | 'tokens'): number => usages.reduce((sum, usage) => sum + (usage[what] ?? 0), 0);
+  const usages = [...Object.values(view.run.used ?? {}), ...view.tasks.flatMap((task) => runningUsage(view, task) ?? [])];
   return {
     run,
     phase,
@@ -294,13 +290,11 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
     states,
     columns: countColumns(view.tasks.map((task) => displayedState(phase, displayedTaskState(task)))),
     cost: {
-      spent: Math.max(cost.spent, total('cost')),
-      ...estimateFlag([cost, ...usages]),
-      unknownAttempts: cost.unknownAttempts,
+      ...runCost(view),
       // The budget that the user set, or else the default budget.
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
-    tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },
+    tokens: { used: usages.reduce((sum, { tokens }) => sum + tokens, 0), limit: limits.all?.tokens ?? null },
     landedOn: landedOn(delivered),
     pullRequests: [...delivered.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],

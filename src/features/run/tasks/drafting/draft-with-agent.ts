@@ -73,7 +73,7 @@ class Drafting {
     const places = repositoryPlaces(prepared.repository);
     this.#job = job;
     this.#agent = prepared.agents[0]!;
-    this.#spending = new DraftSpending(run, this.#agent, prepared.limits, places.money);
+    this.#spending = new DraftSpending(run, this.#agent, prepared.limits, places);
     const agentWallTime = prepared.limits.agents?.find(({ name }) => name === this.#agent.name)?.wallTime ?? Infinity;
     this.#deadline = Date.now() + Math.min(prepared.limits.wallTime, agentWallTime);
     this.#draftPath = join(places.home, 'drafts', `${run}.${output.format}`);

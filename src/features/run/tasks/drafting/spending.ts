@@ -6,6 +6,9 @@ import type { work } from '../../../../core/contracts/index.ts';
 import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '../../../../core/budget/allowance.ts';
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
+import type { Places } from '../../../../runtime/embedded/places.ts';
+import { saveCharges } from '../../history/spending.ts';
+import { configuredModel } from '../../projection.ts';
 import type { Spending } from '../../core/outcomes.ts';
 import { recordStandaloneSpending } from '../../plan/daily-budget.ts';
 
@@ -20,18 +23,19 @@ export class DraftSpending {
   readonly #attempts: TaskUsage['attempts'][number][] = [];
   readonly #spec: { readonly run: string; readonly agents: work.AgentSpec[]; readonly limits: work.Limits };
   readonly #agent: work.AgentSpec;
-  readonly #budgetPath: string;
+  readonly #places: Places;
+  readonly #startedAt = Date.now();
+  #saving = Promise.resolve();
   /**
    * Whether the daily budget's store may already have an entry for this job. Such an entry must be updated even if nothing was
    * spent.
    */
   #hasEntry: boolean;
 
-  /** `budgetPath` is the path of the daily budget's store. */
-  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, budgetPath: string) {
+  constructor(run: string, agent: work.AgentSpec, limits: work.Limits, places: Places) {
     this.#spec = { run, agents: [agent], limits };
     this.#agent = agent;
-    this.#budgetPath = budgetPath;
+    this.#places = places;
     this.#hasEntry = limits.costMax !== null; // with a cost limit, a share of the daily budget may already be reserved
   }
 
@@ -80,9 +84,16 @@ export class DraftSpending {
 
   /** `reserved` is the amount that stays set aside in the daily budget for further attempts. */
   async #write(spent: number, reserved: number): Promise<void> {
-    if (spent === 0 && !this.#hasEntry) return;
-    this.#hasEntry = true;
-    await recordStandaloneSpending(this.#budgetPath, this.#spec.run, spent, reserved);
+    if (spent > 0 || this.#hasEntry) {
+      this.#hasEntry = true;
+      await recordStandaloneSpending(this.#places.money, this.#spec.run, spent, reserved);
+    }
+    if (spent + this.tokens + this.unknown === 0) return;
+    const [at, agent, model] = [this.#startedAt, this.#agent.name, configuredModel(this.#agent)];
+    const amounts = { cost: spent, tokens: this.tokens, isEstimate: this.isEstimate, unknownAttempts: this.unknown };
+    const save = (): Promise<void> =>
+      saveCharges(this.#places, String(process.pid), [{ id: `${at}/${this.#spec.run}`, at, agent, model, ...amounts }]);
+    await (this.#saving = this.#saving.then(save, save));
   }
 }
 

@@ -1,6 +1,6 @@
 /** `skein runs`: lists the runs of this repository, shows a run's summary or its unfinished tasks, and removes runs. */
 import type { Fleet } from '../../../../operations/repo/index.ts';
-import type { RunRow } from '../../../../features/run/index.ts';
+import type { RunCost, RunRow } from '../../../../features/run/index.ts';
 import { chosenRun } from '../../../../operations/run-names.ts';
 import { failure, ProblemError, unwrap } from '../../../../platform/problem.ts';
 import { runsDocument } from '../../../shared/documents.ts';
@@ -11,7 +11,7 @@ import { openTasks, runReportLines } from '../report.ts';
 import { stopReasonText } from '../../../shared/summary-text.ts';
 import { iso } from '../../../shared/summary.ts';
 import { emit, type ExitCode, type Reply, type Surface, wantsJson } from '../../../shared/surface.ts';
-import { bytes, type Cell, plural, type Style, table } from '../../../shared/terminal.ts';
+import { bytes, type Cell, costAmount, plural, type Style, table } from '../../../shared/terminal.ts';
 
 const ACTIONS = ['list', 'show', 'open', 'drop', 'prune'];
 const KEEP_RUNS = 20;
@@ -66,6 +66,7 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
       { text: row.phase, tone: row.phase === 'interrupted' || row.phase === 'unreadable' ? 'alarm' : 'dim' },
       { text: row.reason === 'done' ? '' : stopReasonText(row.reason), tone: 'dim' },
       { text: row.tasks === 0 ? 'no tasks' : `${row.landed} of ${plural(row.tasks, 'task')} landed` },
+      { text: row.cost === undefined ? '' : formatRunCost(row.cost) },
       { text: row.startedAt === 0 ? '' : iso(row.startedAt).slice(0, 16).replace('T', ' '), tone: 'dim' },
       { text: row.branch.replace('refs/heads/', ''), tone: 'dim' },
     ]),
@@ -74,6 +75,11 @@ export function listText(rows: readonly RunRow[], style: Style): string[] {
   );
   const interrupted = rows.filter((row) => row.phase === 'interrupted').map((row) => `skein resume ${row.run}`);
   return interrupted.length === 0 ? lines : [...lines, '', ...interrupted];
+}
+
+function formatRunCost(cost: RunCost): string {
+  if (cost.unknownAttempts === 0) return costAmount(cost.spent, cost);
+  return cost.spent === 0 ? 'cost unknown' : `${costAmount(cost.spent, cost)} + unknown`;
 }
 
 async function prune(runs: Fleet, flags: Parsed, json: boolean, surface: Surface): Promise<ExitCode> {

@@ -3,6 +3,7 @@
  * For a mesh or a cluster, it shows their status instead. It changes nothing.
  */
 import type { work } from '../../../../core/contracts/index.ts';
+import type { Status } from '../../../../operations/index.ts';
 import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import { unwrap } from '../../../../platform/problem.ts';
@@ -60,7 +61,17 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
     const { askMesh } = await import('../../mesh/client.ts');
     return askMesh({ verb: 'status', target: normalizeMeshTarget(word) ?? 'mesh' }, flags, surface);
   }
-  const status = await operate(flags, surface, hostTarget(word ?? null), (deployment) => deployment.status(word ?? null));
+  return operate(flags, surface, hostTarget(word ?? null), async (deployment): Promise<Reply> => {
+    const status = await deployment.status(word ?? null);
+    const { spendingLines, statusSpending } = await import('../../home/spending.ts');
+    const spending = await statusSpending(deployment, status, word ?? null, flags.number('spending'));
+    const { document, text } = await statusReply(status, surface);
+    if (spending === null) return { document, text };
+    return { document: { ...document, spending }, text: (style) => [...text(style), ...spendingLines(spending, style)] };
+  });
+}
+
+async function statusReply(status: Status, surface: Surface): Promise<Reply> {
   if (status.kind === 'postgres') {
     const { clusterText } = await import('../../cluster/status.ts');
     return { document: await statusDocument(status, surface), text: (style) => clusterText(status, style) };

@@ -5,6 +5,7 @@ const PATHS = {
   inbox: 'M2.5 11 5 4h10l2.5 7v5h-15zM2.5 11H7l1 2h4l1-2h4.5',
   runs: 'M2 3h9v3H2zM6 8.5h9v3H6zM10 14h8v3h-8z',
   fleets: 'M2 8h4v4H2zM14 3h4v4h-4zM14 13h4v4h-4zM6 10h4M14 5h-4v10h4',
+  spending: 'M2.5 17h15M5 14v-4M10 14V3.5M15 14V7',
   memory: 'M3 5a7 2.5 0 1 0 14 0A7 2.5 0 1 0 3 5v10a7 2.5 0 0 0 14 0V5M3 10a7 2.5 0 0 0 14 0',
   policy: 'M10 2l6.5 2.4v5c0 4-2.8 7-6.5 8.6C6.3 16.4 3.5 13.4 3.5 9.4v-5z',
   ledger: 'M4 2.5h12v15H4zM7 6.5h6M7 10h6M7 13.5h3',

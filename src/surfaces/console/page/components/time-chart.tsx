@@ -13,9 +13,14 @@ export interface TimeChartProps<T> {
   readonly series: readonly { readonly name: string; readonly tone: Tone; readonly value: (point: T) => number | null }[];
   readonly format: (value: number) => string;
   readonly timeOf: (point: T) => string;
+  /** Replaces the formatted value of a point or of the total. */
+  readonly describe?: (point: T) => string;
+  /** The label of the right end. Default: `now`. */
+  readonly end?: string;
 }
 
-export function TimeChart<T>({ title, href, shape, points, total, series, format, timeOf: formatTime }: TimeChartProps<T>): View {
+export function TimeChart<T>(props: TimeChartProps<T>): View {
+  const { title, href, shape, points, total, series, format, timeOf: formatTime, describe, end = 'now' } = props;
   const [chosen, setChosen] = useState<number | null>(null);
   const last = points.length - 1;
   const choose = (index: number): void => setChosen(Math.max(0, Math.min(last, index)));
@@ -52,7 +57,7 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
       <div class="row">
         {series.map(({ name, tone, value }) => (
           <span class={`time-chart-key tone-${tone}`}>
-            <b>{formatValue(value(point ?? total))}</b> {name}
+            <b>{describe?.(point ?? total) ?? formatValue(value(point ?? total))}</b> {name}
           </span>
         ))}
       </div>
@@ -63,7 +68,7 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
         aria-valuemin={0}
         aria-valuemax={last}
         aria-valuenow={chosen ?? last}
-        aria-valuetext={`${formatTime(announced)}: ${series.map(({ name, value }) => `${formatValue(value(announced))} ${name}`).join(', ')}`}
+        aria-valuetext={`${formatTime(announced)}: ${series.map(({ name, value }) => `${describe?.(announced) ?? formatValue(value(announced))} ${name}`).join(', ')}`}
         onPointerMove={onPointerMove}
         onPointerLeave={() => setChosen(null)}
         onKeyDown={onKeyDown}
@@ -78,7 +83,8 @@ export function TimeChart<T>({ title, href, shape, points, total, series, format
         </svg>
       </div>
       <div class="time-chart-row">
-        <span>{formatTime(points[0]!)}</span>now
+        <span>{formatTime(points[0]!)}</span>
+        {end}
       </div>
     </section>
   );

@@ -20,7 +20,6 @@ import { Charts } from './fleets-charts.tsx';
 import {
   type Agent,
   badge,
-  cost,
   type CountedState,
   type Counts,
   duration,
@@ -28,6 +27,7 @@ import {
   messagesLink,
   shortType,
 } from './fleets-parts.tsx';
+import { useFleetSpending } from './spending-summary.tsx';
 
 /** The ids of the graph's nodes for the fleet's inputs and outputs. No agent can have these names. */
 const [INPUTS, OUTPUTS] = ['#inputs', '#outputs'];
@@ -37,12 +37,17 @@ const isSlow = ({ p95Ms, sloMs }: Agent): boolean => (p95Ms ?? 0) > (sloMs ?? In
 
 export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; readonly rateOf: (of: Counts) => string }): View {
   const agentMessagesLink = ({ name }: Agent): string => messagesLink(fleet.name, { agent: name });
+  const spending = useFleetSpending(fleet.name);
+  const spent = ({ name }: Agent): ReturnType<typeof spending> => spending(fleet.name, name);
   const edges = messageEdges(fleet);
   const nodes = fleet.agents.map((agent): GraphNode => {
     const { name, queued, running, approval, budget } = agent;
     const tone =
       budget?.exhausted === true || isSlow(agent) ? 'bad' : approval > 0 ? 'review' : queued + running > 0 ? 'busy' : 'ok';
-    const lines = [`${formatRate(agent)}/s · p95 ${duration(agent.p95Ms)}`, `${formatInteger(queued)} queued · ${cost(agent)}`];
+    const lines = [
+      `${formatRate(agent)}/s · p95 ${duration(agent.p95Ms)}`,
+      `${formatInteger(queued)} queued · ${spent(agent).text}`,
+    ];
     return { id: name, label: name, lines, tone: fleet.state === 'stopped' ? 'idle' : tone, href: agentMessagesLink(agent) };
   });
   const boundaryNodes = [
@@ -76,8 +81,8 @@ export function Agents({ fleet, rateOf: formatRate }: { readonly fleet: Fleet; r
       cell: (agent) =>
         isSlow(agent) ? badge(`${duration(agent.p95Ms)}, over ${duration(agent.sloMs)}`, 'bad') : duration(agent.p95Ms),
     },
-    { title: 'Tokens', kind: 'number', cell: ({ budget }) => formatInteger(budget?.total.tokens ?? 0) },
-    { title: 'Cost', kind: 'number', cell: cost },
+    { title: 'Tokens', kind: 'number', cell: (agent) => spent(agent).tokens },
+    { title: 'Cost, 30 days', kind: 'number', cell: (agent) => <a href={spent(agent).href}>{spent(agent).text}</a> },
     { title: 'Budget', kind: 'wide', cell: renderBudget },
   ];
   const canaries = fleet.agents.filter(({ canary }) => canary !== null);

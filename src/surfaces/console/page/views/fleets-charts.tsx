@@ -4,6 +4,7 @@ import {
   endpoint,
   formatDollars,
   formatDuration,
+  link,
   Load,
   type Schema,
   Select,
@@ -65,7 +66,7 @@ export function Charts({ fleet: { name, agents, notes: fleetNotes } }: { readonl
           <TimeChart
             {...common}
             title="Spend"
-            href={messagesLink(name, { agent })}
+            href={link('/spending', { fleet: name, agent })}
             format={unit === 'usd' ? formatDollars : formatInteger}
             series={[{ name: unit === 'usd' ? 'spent' : unit, tone: 'ok', value: (one) => one[unit] }]}
           />

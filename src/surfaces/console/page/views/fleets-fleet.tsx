@@ -22,6 +22,7 @@ import {
 import { Agents } from './fleets-agents.tsx';
 import { Messages, SendMessage } from './fleets-messages.tsx';
 import { badge, type CountedState, type Counts, count, type Fleet, fleetBadge, messagesLink, notices } from './fleets-parts.tsx';
+import { useFleetSpending } from './spending-summary.tsx';
 
 const RATE_WINDOW_MS = 10_000;
 
@@ -29,6 +30,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
   const fleet = useLive(endpoint('/fleets/{fleet}', { fleet: name }));
   const { data } = fleet;
   const formatRate = useRates(data);
+  const spent = useFleetSpending(name)(name);
   const tab = query['tab'];
   const tabs = [
     { id: 'agents', label: 'Agents' },
@@ -51,9 +53,10 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
           counter('Running', 'running'),
           counter('Waiting', 'waiting'),
           counter('Held for approval', 'approval', 'review'),
-          counter('Completed', 'completed'),
+          { ...counter('Completed', 'completed'), note: 'ever' },
           counter('Failed', 'failed', 'bad'),
-          ...budgetStats(one.budget).map((stat) => ({ ...stat, href: messagesLink(name) })),
+          { label: 'Cost', value: spent.text, note: 'in 30 days', href: spent.href },
+          ...budgetStats(one.budget),
         ]}
       />
       {one.connectors.length > 0 && renderConnectors(one)}
@@ -96,17 +99,18 @@ function useRates(fleet: Fleet | undefined): (of: Counts) => string {
   };
 }
 
-/** The figures for cost and tokens. With a limit, a figure shows how much of it is `used`, and otherwise the `total` so far. */
+/** A figure for each limit of the budget, which shows how much of it is used. */
 function budgetStats(budget: Fleet['budget']): Stat[] {
-  const { limit = null, used = { usd: 0, tokens: 0 }, total = used } = budget ?? {};
-  const per = limit?.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
-  const stat = (label: string, unit: 'usd' | 'tokens', format: (amount: number) => string): Stat => {
-    const maximum = limit?.[unit];
-    if (maximum === undefined) return { label, value: format(total[unit]) };
+  if (budget?.limit == null) return [];
+  const { limit, used } = budget;
+  const per = limit.perMs === undefined ? '' : ` per ${formatDuration(limit.perMs)}`;
+  const stat = (label: string, unit: 'usd' | 'tokens', format: (amount: number) => string): Stat[] => {
+    const maximum = limit[unit];
+    if (maximum === undefined) return [];
     const share = maximum === 0 ? 1 : used[unit] / maximum;
-    return { label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) };
+    return [{ label, value: format(used[unit]), note: `of ${format(maximum)}${per}`, share, ...(share >= 1 && { tone: 'bad' }) }];
   };
-  return [stat('Cost', 'usd', formatDollars), ...(limit?.tokens === undefined ? [] : [stat('Tokens', 'tokens', formatInteger)])];
+  return [...stat('Budget', 'usd', formatDollars), ...stat('Token budget', 'tokens', formatInteger)];
 }
 
 function formatBytes(bytes: number): string {

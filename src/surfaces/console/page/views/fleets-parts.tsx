@@ -1,23 +1,12 @@
 /** The types, badges, links and formatters that the console's views of fleets share. */
-import {
-  Badge,
-  formatDollars,
-  formatDuration,
-  link,
-  Notice,
-  path,
-  type Schema,
-  type Tone,
-  type View,
-  formatInteger,
-} from '../ui.ts';
+import { Badge, formatDuration, link, Notice, path, type Schema, type Tone, type View, formatInteger } from '../ui.ts';
 
 export type FleetRow = Schema<'FleetRow'>;
 export type Fleet = Schema<'FleetDetail'>;
 export type Agent = Schema<'FleetAgent'>;
 /** The message counts of a fleet, or of one of its agents. */
 export type Counts = Omit<FleetRow, 'kind' | 'state'>;
-export type CountedState = Exclude<keyof Counts, 'name' | 'budget'>;
+export type CountedState = Exclude<keyof Counts, 'name' | 'budget' | 'everFailed'>;
 
 const TONES: readonly (readonly [Tone, RegExp])[] = [
   ['ok', /^(completed|approved|promoted|up|active)$/],
@@ -61,7 +50,6 @@ export function messagesLink(
 
 export const count = (value: number | null): string => (value === null ? '–' : formatInteger(value));
 export const duration = (ms: number | null): string => (ms === null ? '–' : formatDuration(ms));
-export const cost = ({ budget }: Counts): string => formatDollars(budget?.total.usd ?? 0);
 
 /** Why the console cannot send, signal or cancel messages of this fleet, or false if it can. */
 export function whyUnreachable(fleet: FleetRow | undefined): string | false {

@@ -4,8 +4,9 @@
  */
 import { type Area, type Column, Empty, endpoint, link, PageHeader, Panel, path, Table, usePaged, type View } from '../ui.ts';
 import { FleetView } from './fleets-fleet.tsx';
-import { badge, cost, count, duration, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
+import { badge, count, duration, fleetBadge, type FleetRow, notices } from './fleets-parts.tsx';
 import { MessageView } from './fleets-timeline.tsx';
+import { useFleetSpending } from './spending-summary.tsx';
 import './fleets.css';
 
 const SHARDS = endpoint('/shards');
@@ -26,7 +27,6 @@ const FLEET_COLUMNS: readonly Column<FleetRow>[] = [
   },
   { title: 'Completed', kind: 'number', cell: (one) => counter(one, 'completed', one.completed) },
   { title: 'Failed', kind: 'number', cell: (one) => counter(one, 'failed', one.failed) },
-  { title: 'Cost', kind: 'number', cell: cost },
 ];
 
 const SHARD_COLUMNS: readonly Column<Shard>[] = [
@@ -48,6 +48,12 @@ function counter({ name }: FleetRow, state: string, value: number): View {
 function FleetList(): View {
   const fleets = usePaged(endpoint('/fleets'), { pace: 'live' });
   const shards = usePaged(SHARDS, { pace: 'live', param: 'shards' });
+  const spent = useFleetSpending();
+  const cost: Column<FleetRow> = {
+    title: 'Cost, 30 days',
+    kind: 'number',
+    cell: ({ name }) => <a href={spent(name).href}>{spent(name).text}</a>,
+  };
   const empty = <Empty title="No fleets yet" command="skein init --fleet && skein up" />;
   return (
     <>
@@ -61,7 +67,7 @@ function FleetList(): View {
       <Table
         label="Fleets and flows"
         paged={fleets}
-        columns={FLEET_COLUMNS}
+        columns={[...FLEET_COLUMNS, cost]}
         empty={empty}
         href={({ name }: FleetRow) => link(path`/fleets/${name}`)}
       />

@@ -14,6 +14,9 @@ export { RUNS } from './runs.tsx';
 export { FLEETS } from './fleets.tsx';
 export { SEARCH } from './search.tsx';
 
+// Spending
+export { SPENDING } from './spending.tsx';
+
 // Memory, policy and ledger
 export { LEDGER } from './ledger.tsx';
 export { MEMORY } from './memory.tsx';

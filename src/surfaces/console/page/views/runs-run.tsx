@@ -167,7 +167,9 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
     counter('Not done', 'not-done', 'bad'),
     {
       label: cost.unknownAttempts === 0 ? 'Cost' : `Known cost (${formatInteger(cost.unknownAttempts)} unreported)`,
-      value: formatCost(cost.spent) + (cost.isEstimate ? ' (estimated)' : ''),
+      value:
+        formatCost(cost.spent === 0 && cost.unknownAttempts > 0 ? 'unknown' : cost.spent) +
+        (cost.isEstimate ? ' (estimated)' : ''),
       ...limitProgress(cost.spent, cost.limit, formatCost),
     },
     { label: 'Tokens reported', value: formatInteger(tokens.used), ...limitProgress(tokens.used, tokens.limit, formatInteger) },
