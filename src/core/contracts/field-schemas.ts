@@ -3,7 +3,7 @@
  * instead of floats, because they are signed, hashed and compared.
  */
 import type { TSchema, TUnsafe } from 'typebox';
-import { Type } from '../protocol/index.ts';
+import { Type } from '../protocol/schema.ts';
 
 export const closed = { additionalProperties: false } as const;
 

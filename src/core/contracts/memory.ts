@@ -7,7 +7,9 @@
  * envelope's source, never a field of the message.
  */
 import type { Static, TSchema } from 'typebox';
-import { type Contract, builtInContract, Type } from '../protocol/index.ts';
+import type { Contract } from '../protocol/index.ts';
+import { builtInContract } from '../protocol/contract.ts';
+import { Type } from '../protocol/schema.ts';
 import { closed, Count, Key, Permille, recordSchema, Span, Time, Identity, ShortText } from './field-schemas.ts';
 import type { Metadata, MetadataFilter } from './memory-metadata.ts';
 

@@ -79,7 +79,8 @@ export type { FoundMessage, Hits, MessagePosition, SearchOptions } from './searc
 export { clusterOverview, embeddedOverview, type FleetOverview } from './inspect/overview.ts';
 export { type RetryPlan, planRetry } from './inspect/retry-plan.ts';
 export { checkFleet } from './replay.ts';
-export { clusterSource, embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
+export { clusterSource } from './inspect/cluster-source.ts';
+export { embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { type Conversation, readConversation } from './inspect/conversation.ts';
 export type { countableMessages } from './search/counts.ts';

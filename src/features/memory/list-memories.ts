@@ -1,7 +1,7 @@
 /** Lists the memory stores of a state directory without opening them: the default store, and those opened with a `host` name. */
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { memory } from '../../core/contracts/index.ts';
+import * as memory from '../../core/contracts/memory.ts';
 import { listHosts, type StoredHost } from '../../platform/stored-hosts.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';

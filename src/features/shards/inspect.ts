@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as after } from 'node:timers/promises';
-import { fleet } from '../../core/contracts/index.ts';
+import * as fleet from '../../core/contracts/fleet.ts';
 import { errorMessage } from '../../core/kernel/errors.ts';
 import { askHost } from '../../platform/host-commands.ts';
 import { refuse } from '../../platform/problem.ts';

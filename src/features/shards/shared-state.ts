@@ -2,10 +2,11 @@
  * A shard's committed copy of the entities, which are sets of named fields that are replicated among all shards. It serves
  * lookups, subscriptions and the health graph. Callers get copies.
  */
-import { fleet } from '../../core/contracts/index.ts';
+import * as fleet from '../../core/contracts/fleet.ts';
 import { isPlainObject, type Json, setField } from '../../core/kernel/index.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
-import { HEALTH_NODE, type HealthNode, rollUpHealth } from './core/index.ts';
+import type { HealthNode } from './core/index.ts';
+import { HEALTH_NODE, rollUpHealth } from './core/health.ts';
 import type { Entity, EntityFilter } from './types.ts';
 
 /**

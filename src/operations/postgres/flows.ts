@@ -19,7 +19,8 @@ import {
 import type { ClusterClient } from '../../features/fleet/index.ts';
 import { clusterOverview } from '../../features/fleet/inspect/overview.ts';
 import { clusterVitals } from '../../features/fleet/monitoring/vitals.ts';
-import { clusterSource, readOutline } from '../../features/fleet/inspect/source.ts';
+import { clusterSource } from '../../features/fleet/inspect/cluster-source.ts';
+import { readOutline } from '../../features/fleet/inspect/source.ts';
 import { approvingSigners } from '../../features/flow/approval-signature.ts';
 import { loadPayload } from '../../features/flow/payloads.ts';
 import { failure } from '../../platform/problem.ts';

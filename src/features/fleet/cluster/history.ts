@@ -19,7 +19,7 @@ import { sweepBlobs } from '../../../runtime/postgres/prune-blobs.ts';
 import { keepAllHashes } from '../../../runtime/postgres/prune-collapse.ts';
 import { pruneThroughOwner } from '../../../runtime/postgres/prune-request.ts';
 import { nodeWitnessPath, witnessLedgers } from '../../../runtime/postgres/witness.ts';
-import { clusterPartition } from '../inspect/source.ts';
+import { clusterPartition } from '../inspect/cluster-source.ts';
 import { indexInBackground } from '../search/indexer.ts';
 import { watchEvictions } from './evicted-letters.ts';
 import { expireClaims } from './memory-claims.ts';

@@ -2,7 +2,7 @@
  * Reads a stored table of the flow actor (the engine that runs a fleet's agents) in pages, so that a large one does not block the
  * event loop.
  */
-import { FLOW_ACTOR } from '../../flow/core/index.ts';
+import { FLOW_ACTOR } from '../../flow/core/plan.ts';
 import type { PartitionReader } from './source.ts';
 
 const PAGE_RECORDS = 2000;

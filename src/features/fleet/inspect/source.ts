@@ -1,13 +1,11 @@
-/** Read access to what the partitions of a fleet or flow have committed, in SQLite or PostgreSQL. It needs no running host. */
+/** Read access to what the partitions of a fleet or flow have committed. It needs no running host. `cluster-source.ts` offers the same for PostgreSQL. */
 import { existsSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { History } from '../../../core/ports/history.ts';
 import type { LedgerEntry, StoreQuery } from '../../../core/ports/index.ts';
-import { noteKey } from '../../../core/protocol/checkpoint.ts';
 import { type Blobs, fileBlobs } from '../../../runtime/embedded/blobs.ts';
-import { sha256 } from '../../../runtime/embedded/crypto/sha256.ts';
 import type { StoreCipher } from '../../../runtime/embedded/crypto/store-cipher.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
 import { SqliteHistory } from '../../../runtime/embedded/store/history.ts';
@@ -16,10 +14,8 @@ import { type EntryProof, issueProof } from '../../../runtime/embedded/store/pro
 import { queryStore, readStore } from '../../../runtime/embedded/store/reading.ts';
 import { searchFile } from '../../../runtime/embedded/store/search-file.ts';
 import type { SearchTables } from '../../../runtime/embedded/store/search-tables.ts';
-import * as postgres from '../../../runtime/postgres/index.ts';
-import { issueProof as issueStoredProof, recordedKeys } from '../../../runtime/postgres/ledger-proofs.ts';
-import { FLOW_ACTOR, type FlowAgent, type PersonAccess } from '../../flow/core/index.ts';
-import type { ClusterClient } from '../cluster/client.ts';
+import type { FlowAgent, PersonAccess } from '../../flow/core/index.ts';
+import { FLOW_ACTOR } from '../../flow/core/plan.ts';
 import { partitionDirectory } from '../names.ts';
 
 export interface PartitionReader {
@@ -100,40 +96,6 @@ export function embeddedPartition(directory: string, realm: string, name: string
     prove: (index) => nextTurn().then(() => issueProof(path, index)),
     keys: async () => readPublicKeyFile(path).split('\n').filter(Boolean),
     openSearch: () => searchFile(path),
-  };
-}
-
-export async function clusterSource(link: ClusterClient): Promise<FleetSource> {
-  const { databases, unreached } = await link.stores();
-  await Promise.all(databases.map(postgres.migrateHistory));
-  const heads = await postgres.locatedHeads(databases, link.fleet.name, link);
-  const partitions = heads.map((head) => clusterPartition(link.fleet.name, head));
-  return { partitions, unread: unreached.map(({ problem }) => problem) };
-}
-
-export function clusterPartition(fleet: string, head: postgres.LocatedHead): PartitionReader {
-  const { database, id, cipher } = head;
-  const decrypt = (text: string): string => cipher?.decrypt(text) ?? text;
-  return {
-    ledger: postgres.ledgerName(head),
-    host: `flow/${head.host}`,
-    history: new postgres.PostgresHistory(database, head, { withWrites: true }),
-    blobs: postgres.postgresBlobs(database, fleet, AbortSignal.abort(), cipher),
-    records: async (query) =>
-      (await postgres.readRecords(database, id, query)).map(({ key, value }) => ({
-        key,
-        value: JSON.parse(decrypt(value)) as Json,
-      })),
-    ledgerLength: async () => (await postgres.readLedgerHead(database, head))?.length ?? 0,
-    entries: async (index, count) =>
-      (await postgres.readLedger(database, id, { index, count }))
-        .filter(({ header }) => header.length > 0)
-        .map((entry) => ({ ...entry, body: entry.body && postgres.decrypted(head, entry.body) })),
-    decrypt,
-    cipher: cipher ?? null,
-    prove: async (index) => issueStoredProof(database, (await postgres.readLedgerHead(database, head)) ?? head, index),
-    keys: async () => (await recordedKeys(database, head)).map((key) => noteKey(key, sha256)),
-    openSearch: () => postgres.postgresSearch(database, head),
   };
 }
 

@@ -1,6 +1,10 @@
 /** Reads what a fleet or flow has spent on a range of days. It reads only the records of those days. */
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
-import * as flow from '../../flow/core/index.ts';
+import type * as flow from '../../flow/core/index.ts';
+import { BUDGET_TABLE, ZERO, addAmounts } from '../../flow/core/budgets.ts';
+import { FLOW_ACTOR, WHOLE } from '../../flow/core/plan.ts';
+import { SAMPLE_TABLE } from '../../flow/core/series.ts';
+import { SPENDING_HEAD_TABLE, SPENDING_TABLE, USER_SPENDING_TABLE, dayPrefix } from '../../flow/core/spending.ts';
 import { readTable } from './read-table.ts';
 import type { FleetSource, PartitionReader } from './source.ts';
 
@@ -25,16 +29,16 @@ export async function readFleetSpending(
     source.partitions.map(async (partition): Promise<FleetSpending> => {
       // Each amount is read before the one that includes it, so that it cannot exceed that while the fleet is spending.
       const earlier = user === undefined ? await readEarlier(partition, from) : null;
-      const byUser = query.byUser && user === undefined ? await readDays(partition, flow.USER_SPENDING_TABLE, from, until) : [];
-      const totals = await readDays(partition, flow.SPENDING_TABLE, from, until);
+      const byUser = query.byUser && user === undefined ? await readDays(partition, USER_SPENDING_TABLE, from, until) : [];
+      const totals = await readDays(partition, SPENDING_TABLE, from, until);
       if (user === undefined) {
         const sampled = (earlier ?? []).filter(({ at }) => at >= from && at < until);
         const note = 'Of what an earlier release of Skein spent, only the last 30 days are included, without models or users.';
         return { totals: [...totals, ...notRecorded(sampled, totals)], byUser, notes: earlier === null ? [] : [note] };
       }
       const [own, hash] = [[] as flow.SpendingRecord[], userHash(userKey(user))];
-      for (const day of new Set(totals.map(({ at }) => flow.dayPrefix(at))))
-        own.push(...(await readTable<flow.SpendingRecord>(partition, flow.USER_SPENDING_TABLE, `${day}${hash}/`)).values()); // oxlint-disable-line no-await-in-loop -- one day at a time
+      for (const day of new Set(totals.map(({ at }) => dayPrefix(at))))
+        own.push(...(await readTable<flow.SpendingRecord>(partition, USER_SPENDING_TABLE, `${day}${hash}/`)).values()); // oxlint-disable-line no-await-in-loop -- one day at a time
       return { totals: own, byUser: own, notes: [] };
     }),
   );
@@ -46,9 +50,9 @@ export async function readFleetSpending(
 }
 
 async function readDays(partition: PartitionReader, table: string, from: number, until: number): Promise<flow.SpendingRecord[]> {
-  const [records, end] = [[] as flow.SpendingRecord[], flow.dayPrefix(until)];
-  for (let after = flow.dayPrefix(from); ;) {
-    const page = await partition.records({ room: flow.FLOW_ACTOR, table, prefix: '', after, limit: PAGE }); // oxlint-disable-line no-await-in-loop -- page by page
+  const [records, end] = [[] as flow.SpendingRecord[], dayPrefix(until)];
+  for (let after = dayPrefix(from); ;) {
+    const page = await partition.records({ room: FLOW_ACTOR, table, prefix: '', after, limit: PAGE }); // oxlint-disable-line no-await-in-loop -- page by page
     const inRange = page.filter(({ key }) => key < end);
     records.push(...inRange.map(({ value }) => value as unknown as flow.SpendingRecord));
     if (inRange.length < PAGE) return records;
@@ -61,11 +65,11 @@ async function readDays(partition: PartitionReader, table: string, from: number,
  * fleet's charts, which cover 30 days. Otherwise returns null.
  */
 async function readEarlier(partition: PartitionReader, from: number): Promise<flow.SpendingRecord[] | null> {
-  const accounts = await readTable<flow.Account>(partition, flow.BUDGET_TABLE);
-  const [head] = (await readTable<flow.SpendingHead>(partition, flow.SPENDING_HEAD_TABLE)).values();
-  const { total = flow.ZERO, at = 0 } = accounts.get(flow.WHOLE) ?? {};
+  const accounts = await readTable<flow.Account>(partition, BUDGET_TABLE);
+  const [head] = (await readTable<flow.SpendingHead>(partition, SPENDING_HEAD_TABLE)).values();
+  const { total = ZERO, at = 0 } = accounts.get(WHOLE) ?? {};
   if (!(head?.hasEarlier ?? total.tokens + total.nanoUsd > 0) || (head?.since ?? at) < from) return null;
-  const stored = await readTable<flow.Sample>(partition, flow.SAMPLE_TABLE, '30d/');
+  const stored = await readTable<flow.Sample>(partition, SAMPLE_TABLE, '30d/');
   return [...Map.groupBy(stored, ([key]) => key.split('/')[1]!)].flatMap(([agent, records]) => {
     const samples = records.map(([, sample]) => sample).toSorted((a, b) => a.at - b.at);
     return samples.map((sample, i) => {
@@ -80,7 +84,7 @@ function notRecorded(sampled: readonly flow.SpendingRecord[], records: readonly 
   const group = ({ at, agent }: flow.SpendingRecord): string => `${Math.floor(at / DAY_MS)} ${agent}`;
   const recorded = Map.groupBy(records, group);
   return [...Map.groupBy(sampled, group)].flatMap(([key, parts]) => {
-    const [all, known] = [parts, recorded.get(key) ?? []].map((list) => list.reduce(flow.addAmounts, flow.ZERO));
+    const [all, known] = [parts, recorded.get(key) ?? []].map((list) => list.reduce(addAmounts, ZERO));
     const [tokens, nanoUsd] = [Math.max(0, all!.tokens - known!.tokens), Math.max(0, all!.nanoUsd - known!.nanoUsd)];
     return tokens + nanoUsd === 0 ? [] : [{ ...parts[0]!, tokens, nanoUsd, unpricedTokens: nanoUsd === 0 ? tokens : 0 }];
   });

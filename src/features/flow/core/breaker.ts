@@ -5,7 +5,7 @@
  * and its success closes the breaker.
  */
 import type { Millis } from '../../../core/kernel/index.ts';
-import { CircuitBreaker } from '../../../core/structures/index.ts';
+import { CircuitBreaker } from '../../../core/structures/breaker.ts';
 import type { FlowAgent } from './plan.ts';
 
 /** The table with a record for each agent whose breaker is open. */

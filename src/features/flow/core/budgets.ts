@@ -12,7 +12,9 @@
 import type { Json, Millis } from '../../../core/kernel/index.ts';
 import type { Effects } from '../../../core/ports/index.ts';
 import { type Budget, WHOLE } from './plan.ts';
-import { type Contract, defineContract, Type } from '../../../core/protocol/index.ts';
+import type { Contract } from '../../../core/protocol/index.ts';
+import { defineContract } from '../../../core/protocol/contract.ts';
+import { Type } from '../../../core/protocol/schema.ts';
 
 export type { Budget } from './plan.ts';
 

@@ -1,6 +1,7 @@
 /** `skein up --check`: tests the open messages of a fleet against the code in its file, and starts nothing. */
 import type { FleetDefinition } from '../../../../features/fleet/index.ts';
-import { clusterSource, embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
+import { clusterSource } from '../../../../features/fleet/inspect/cluster-source.ts';
+import { embeddedSource, type FleetSource } from '../../../../features/fleet/inspect/source.ts';
 import { checkFleet } from '../../../../features/fleet/replay.ts';
 import { SkeinError } from '../../../../core/kernel/index.ts';
 import { failure, type ProblemError } from '../../../../platform/problem.ts';
