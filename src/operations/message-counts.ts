@@ -1,5 +1,6 @@
 /** The number of a fleet's messages in each state, for the counters that link to the lists of `searchMessages`. */
 import { SkeinError } from '../core/kernel/index.ts';
+import { StoreError } from '../core/ports/index.ts';
 import type { FleetOverview, FleetSource } from '../features/fleet/index.ts';
 
 export type MessageCounts = Readonly<
@@ -17,7 +18,7 @@ export async function countMessages(
 ): Promise<(agent?: string) => MessageCounts> {
   const { countableMessages } = await import('../features/fleet/search/counts.ts');
   const unreadable = (error: unknown): null => {
-    if (error instanceof SkeinError || (error as Error).name === 'StoreError') return null;
+    if (error instanceof SkeinError || error instanceof StoreError) return null;
     throw error;
   };
   const letterCount = Object.values(letters).reduce((sum, count) => sum + count, 0);

@@ -153,6 +153,8 @@ export async function writeFork(
   const sourceBlobs = await stat(places.blobs(from)).catch(() => null);
   if (sourceBlobs !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
   await copyChangeRefs(repository, from, run);
+  const { noteFork } = await import('../../features/run/history/spending.ts');
+  await noteFork(places, from, viewFromRecords(records)!);
   const renameRun = runRenamer(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renameRun(JSON.parse(record.value) as Json);

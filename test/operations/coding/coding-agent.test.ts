@@ -58,10 +58,12 @@ it('holds a conversation, merges and pushes, explains both sides, and forgets wi
   for (const commit of [landed.commit, theirs, main]) git(origin, 'merge-base', '--is-ancestor', commit, 'skein/t1');
   expect([git(origin, 'show', 'skein/t1:notes'), await spent(app)]).toEqual(['one\nalpha\nbeta\nconflict', 1]);
 
-  // The task is also a run, and counts once.
+  // The task is also a run, and counts once, even if that is forked.
   const location = { cwd: top, env: {}, home: null, hasRuns: true, openRepository: openRuns };
   const homes = [at('home'), join(top, '.skein')].map((home) => new Deployments({ ...location, home }).directory());
+  expect(await runs.fork('1', (await runs.verify('1')).value.entries - 1)).toMatchObject({ ok: true });
   expect((await readSpending(homes, {})).agents.items).toMatchObject([{ name: 'coder', usd: 1 }]);
+  await runs.drop('2', { force: true });
 
   git(top, 'branch', 'merged', merged.commit);
   expect(await runs.prune({ keep: 0, days: 0, dryRun: false })).toEqual([]);

@@ -36,7 +36,7 @@ describe('a run over HTTP', { timeout: 240_000 }, () => {
     expect(await get('/runs')).toMatchObject({ items: [{ run: '1', phase: 'working', tasks: 4, held: 1 }], next: null });
     expect(await get('/runs/1')).toMatchObject({
       states: { working: 1, held: 1, open: 1, waiting: 1 },
-      cost: { spent: 500_000, limit: 5_000_000 },
+      cost: { spent: 750_000, limit: 5_000_000 },
       next: ['skein review 1'],
     });
     const listed = (await pages('/runs/1/tasks?limit=3')).map(({ items }) => items.map(({ id }) => id));

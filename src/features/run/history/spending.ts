@@ -27,6 +27,8 @@ export interface RunCharge {
   readonly tokens: number;
   readonly isEstimate: boolean;
   readonly unknownAttempts: number;
+  /** Set if a fleet has recorded the charge, so that no run counts it. */
+  readonly isOfFleet?: true;
 }
 
 export interface RunSpending {
@@ -66,10 +68,12 @@ export async function readRunSpending(places: Places, from: number): Promise<Run
   const isRecent = (name: string): boolean => name.endsWith('.json') && Number.parseInt(name, 10) >= from;
   const saved = await readRecords(extractDirectory(places), isRecent, isExtract);
   const charges = new Map<string, RunCharge>();
-  for (const charge of [...found.values(), ...saved.items.map((extract) => extract.charges)].flat()) {
+  const all = [...found.values(), ...saved.items.map((extract) => extract.charges)].flat();
+  for (const charge of all) {
     const known = charges.get(charge.id);
     if (charge.at >= from && (known === undefined || charge.cost > known.cost)) charges.set(charge.id, charge);
   }
+  for (const { id, isOfFleet } of all) if (isOfFleet === true) charges.delete(id);
   return { charges: [...charges.values()], unreadable: [...unreadable, ...saved.unreadable] };
 }
 
@@ -77,6 +81,16 @@ export async function readRunSpending(places: Places, from: number): Promise<Run
 export async function keepSpending(places: Places, view: RunView): Promise<void> {
   const { run } = view.run.spec;
   if (readCaller(places, run) === null) await saveCharges(places, run, runCharges(view));
+}
+
+/** Call it before a run is forked. If the run is a fleet's, the fork must not count what it inherits. */
+export async function noteFork(places: Places, from: string, view: RunView): Promise<void> {
+  const inherited = readCaller(places, from) === null ? [] : runCharges(view);
+  await saveCharges(
+    places,
+    from,
+    inherited.map((charge) => ({ ...charge, isOfFleet: true })),
+  );
 }
 
 /** Saves charges for a year. A later call with the same number and times replaces them. */

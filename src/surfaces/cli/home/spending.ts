@@ -3,6 +3,7 @@ import { formatSpending } from '../../../core/kernel/cost-estimate.ts';
 import { FLOW_HOST } from '../../../operations/host-names.ts';
 import type { Deployment, Spending, SpendingTable, Status } from '../../../operations/index.ts';
 import { readSpending } from '../../../operations/spending.ts';
+import { failure } from '../../../platform/problem.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { type Cell, clean, money, plural, type Style, table } from '../../shared/terminal.ts';
 
@@ -20,7 +21,10 @@ export async function statusSpending(
   const fleet = isNamed
     ? status.hosts?.hosts.find(({ name }) => name.startsWith(FLOW_HOST))?.name.slice(FLOW_HOST.length)
     : undefined;
-  if (isNamed && fleet === undefined) return null;
+  if (isNamed && fleet === undefined) {
+    if (days === null) return null;
+    throw failure('usage', `--spending applies to everything or to one fleet, not to ${subject}`, 'skein status --spending');
+  }
   const range = days === null ? { days: SUMMARY_DAYS, groupBy: ['day', 'agent', 'model'] as const } : { days };
   const spending = await readSpending([deployment], { ...range, fleet });
   return { ...spending, notes: spending.notes.map(hideLogins) };

@@ -128,7 +128,10 @@ export function useFleetSpending(
     const own = data?.agents?.items.filter((one) => one.fleet === fleet && one.name === (agent ?? one.name)) ?? [];
     const amount = { usd: 0, estimatedUsd: 0, tokens: 0, unpricedTokens: 0, unknownAttempts: 0 };
     for (const one of own) for (const field of Object.keys(amount) as (keyof Amount)[]) amount[field] += one[field];
-    const [text, tokens] = data === undefined ? ['–', '–'] : [formatAmount(amount), formatInteger(amount.tokens)];
+    const [text, tokens] =
+      data === undefined || (own.length === 0 && data.notes.length > 0)
+        ? ['–', '–']
+        : [formatAmount(amount), formatInteger(amount.tokens)];
     return { text, tokens, href: link('/spending', { fleet, agent }) };
   };
 }
