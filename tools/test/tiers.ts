@@ -20,7 +20,7 @@ export const SLOW: readonly string[] = [
   'test/features/flow/{approvals,calls,compensations,data,explicit-identity,lost-waits,map,parallel-steps,recovery,retention,steps,storm-handlers,worker-pools}.test.ts',
   'test/runtime/store/prune.test.ts',
   'test/features/shards/{halts,requests}.test.ts',
-  'test/surfaces/cli/{home,mesh-module,soak,up}.test.ts',
+  'test/surfaces/cli/{home,mesh-module,plain-output,soak,up}.test.ts',
   'test/manual/*.test.ts',
   'test/features/llm/*.test.ts',
   'test/{features/fleet,surfaces/cli}/project/*.test.ts',

@@ -3,7 +3,6 @@
  * runs only when a command first needs it.
  */
 import { readFileSync } from 'node:fs';
-import { createInterface } from 'node:readline/promises';
 import type { OpenFleet } from '../../operations/repo/index.ts';
 import { main } from './main.ts';
 import type { Surface, Terminal } from '../shared/surface.ts';
@@ -45,6 +44,7 @@ export function processSurface(openFleet?: OpenFleet): Surface {
     now: () => Date.now(),
     async ask(question) {
       if (!process.stdin.isTTY || !process.stderr.isTTY) return null;
+      const { createInterface } = await import('node:readline/promises');
       const lines = createInterface({ input: process.stdin, output: process.stderr });
       // Ctrl-C or Ctrl-D gives an empty answer, which means no.
       const closed = new Promise<string>((resolve) => lines.on('close', () => resolve('')));

@@ -118,7 +118,7 @@ it('the verb lists, shows, retries and drops, by the end of a key', async () => 
   const fleet: Partial<Fleet> = { home: directory, deadLetters: async () => ({ ok: true, value: readDeadLetterRecords(store) }) };
   const call = async (...words: string[]): Promise<{ code: number; out: string; err: string }> =>
     skein(['dlq', ...words, '--run', '1'], { world: fleetOf(fleet), env: { NO_COLOR: '1' } }).done;
-  expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*corrupt/);
+  expect((await call()).out).toMatch(/1 dead letter\n +in\/\.\.\.000000000001 .*\n +corrupt/);
   const { out } = await skein(['dlq', '--run', '1'], { world: fleetOf(fleet), tty: 'none' }).done;
   expect(JSON.parse(out)).toMatchObject({ schema: 'skein.dead-letters.v1', letters: [{ key: letter.key }] });
   expect((await call('show', '1')).out).toContain('cannot yet');

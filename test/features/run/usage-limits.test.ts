@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { unwrap } from '../../../src/platform/problem.ts';
-import { statusText } from '../../../src/surfaces/cli/run/commands/status.ts';
+import { statusText } from '../../../src/surfaces/cli/run/status-text.ts';
 import { frame } from '../../../src/surfaces/cli/run/progress.ts';
 import { readRun } from '../../../src/surfaces/shared/reading.ts';
 import { styleFor } from '../../../src/surfaces/shared/terminal.ts';

@@ -67,7 +67,7 @@ describe('skein run on a terminal', () => {
     expect(said).toContain('✓ parse fix the parser claude 1 file +14 -3 fffffffff');
     expect(said).toContain('✗ lex attempt 1 by claude');
     expect(said).toContain('check failed npm test: parse > empty input was green and is red');
-    expect(said).toContain('suppression-added src/lex.ts: // eslint-disable-next-line');
+    expect(said).toContain('suppression added src/lex.ts: // eslint-disable-next-line');
     expect(out).toMatch(/○ {2}lex .* after 2 attempts$/m);
     expect(said).toContain('‖ docs write down the lexer waiting for lex');
     expect(out).toMatch(/^not done {2}2 tasks$/m);
@@ -88,7 +88,7 @@ describe('skein run on a terminal', () => {
     const attempts = [rejected(1, 'a.ts'), rejected(2, 'a.ts'), rejected(3, 'b.ts')];
     const { out } = await whole(RUN, { env: { NO_COLOR: '1' }, last: view([task('lex', 'lex', { state: 'open', attempts })]) });
     expect(lines(out).join('\n')).toContain(
-      'rejected 3 attempts\n✗ lex attempts 1-2 by claude\noutside-claim a.ts\n✗ lex attempt 3 by claude\noutside-claim b.ts\n',
+      'rejected 3 attempts\n✗ lex attempts 1-2 by claude\nfile outside the task a.ts\n✗ lex attempt 3 by claude\nfile outside the task b.ts\n',
     );
   });
 

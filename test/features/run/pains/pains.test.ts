@@ -10,7 +10,7 @@ import { runGauges } from '../../../../src/features/run/gauges.ts';
 import { AlertWatch } from '../../../../src/core/governance/index.ts';
 import { inProcessBus, Metrics } from '../../../../src/runtime/embedded/index.ts';
 import { exitStatus, summarise } from '../../../../src/surfaces/shared/summary.ts';
-import { statusText } from '../../../../src/surfaces/cli/run/commands/status.ts';
+import { statusText } from '../../../../src/surfaces/cli/run/status-text.ts';
 import { killHard, leftOver, skein, until } from '../process.ts';
 import { fleetOf, git, repository, request, runToEnd, shell } from '../repositories.ts';
 import { say } from '../../../runtime/bus/terms.ts';

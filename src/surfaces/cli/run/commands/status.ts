@@ -2,59 +2,11 @@
  * `skein status`: shows a run with its tasks, processes, disk use and cost, followed by the other hosts of the state directory.
  * For a mesh or a cluster, it shows their status instead. It changes nothing.
  */
-import { taskDetailText } from '../../../../core/structures/plain-names.ts';
-import type { work } from '../../../../core/contracts/index.ts';
-import type { Status } from '../../../../operations/index.ts';
 import { namesMesh, normalizeMeshTarget } from '../../../../operations/mesh-targets.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
-import { unwrap } from '../../../../platform/problem.ts';
-import { runStatusDocument, statusDocument } from '../../../shared/status-document.ts';
-import { operate } from '../../deployment.ts';
-import { type Activity, activityText } from '../../../shared/agent-activity.ts';
-import { attemptRole, byNumber, isRejected } from '../../../shared/attempt-text.ts';
 import type { Parsed } from '../../../shared/flags.ts';
-import { headLine } from '../progress.ts';
-import { nextPart, sectionTitle } from '../report.ts';
-import { readRun, type RunStatus } from '../../../shared/reading.ts';
-import { concernsUser, costText, continueCommands, outcomeText, stateText } from '../../../shared/summary-text.ts';
-import { attemptCost, liftCommand, formatHalt, iso } from '../../../shared/summary.ts';
-import { usageLimitText } from '../../../shared/usage-limits.ts';
-import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
-import {
-  bytes,
-  type Cell,
-  clean,
-  clock,
-  costAmount,
-  money,
-  plural,
-  type Style,
-  symbol,
-  table,
-} from '../../../shared/terminal.ts';
-import { formatDuration } from '../../../../core/kernel/duration.ts';
-import { titleBeside } from '../../../shared/titles.ts';
-
-/** The name of the symbol to show for each task state. */
-const STATE_SYMBOLS = {
-  waiting: 'waiting',
-  ready: 'waiting',
-  preparing: 'working',
-  working: 'working',
-  taking: 'working',
-  vetting: 'working',
-  queued: 'queued',
-  landing: 'queued',
-  landed: 'landed',
-  open: 'open',
-  failed: 'open',
-  blocked: 'blocked',
-  held: 'conflict',
-  'needs-input': 'conflict',
-} as const satisfies Record<work.TaskState, string>;
-
-const AGENTS_SHOWN = 50;
-const TASKS_SHOWN = 200; // the JSON document lists all
+import type { ExitCode, Reply, Surface } from '../../../shared/surface.ts';
+import { operate } from '../../deployment.ts';
 
 export async function statusCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const [word] = flags.words;
@@ -66,144 +18,9 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
     const status = await deployment.status(word ?? null);
     const { spendingLines, statusSpending } = await import('../../home/spending.ts');
     const spending = await statusSpending(deployment, status, word ?? null, flags.number('spending'));
+    const { statusReply } = await import('../status-text.ts');
     const { document, text } = await statusReply(status, surface);
     if (spending === null) return { document, text };
     return { document: { ...document, spending }, text: (style) => [...text(style), ...spendingLines(spending, style)] };
   });
-}
-
-async function statusReply(status: Status, surface: Surface): Promise<Reply> {
-  if (status.kind === 'postgres') {
-    const { clusterText } = await import('../../cluster/status.ts');
-    return { document: await statusDocument(status, surface), text: (style) => clusterText(status, style) };
-  }
-  const { runs, run, hosts } = status;
-  const renderHosts = hosts && (await import('../../home/status.ts')).hostsText.bind(null, hosts);
-  if (run === null) return { document: await statusDocument(status, surface), text: renderHosts! };
-  const read = unwrap(await readRun(runs, run, surface));
-  const document = runStatusDocument(status, read);
-  // Also show the halts that do not apply to this run, for example because the run has ended. They may still block the next run.
-  const otherHalts = read.halts.filter(({ id }) => !read.summary.halts.some((halt) => halt.id === id));
-  const text: Reply['text'] = (style) => [
-    ...otherHalts.flatMap((halt) => [
-      style.paint('alarm', clean(formatHalt(halt))),
-      ...(liftCommand(halt) === '' ? [] : [`  to lift it: ${liftCommand(halt)}`]),
-    ]),
-    ...statusText(read, surface.now(), style, document.agents),
-    ...(renderHosts === null ? [] : ['', ...renderHosts(style)]),
-  ];
-  return { document, text };
-}
-
-/** The cost of an attempt. A running attempt with a budget shows the amount that is reserved for it. */
-function formatAttemptCost(task: work.TaskRecord, attempt: work.AttemptRecord): string {
-  const cost = attemptCost(task, attempt);
-  if (cost !== null) return costAmount(cost, attempt);
-  const { outcome, budget = null } = attempt;
-  return outcome === 'running' && budget !== null ? `up to ${money(budget)}` : 'unknown';
-}
-
-/**
- * Renders a run in sections: tasks, agents, processes, alerts, cost, usage by agent, and disk.
- *
- * `reading.state` is `live` if the run's process answered, and `stored` if the run was read from disk. `agents` says what each
- * working agent is doing now. An attempt is shown as `task#fence`, where `fence` increases with each attempt. The array passed to
- * `table` lists the columns to narrow if it is too wide.
- */
-export function statusText(
-  { reading, summary }: RunStatus,
-  now: number,
-  style: Style,
-  agents: readonly Activity[] = [],
-): string[] {
-  const { view } = reading;
-  const at = reading.state === 'live' ? now : reading.asOf;
-  const lines = [headLine(view, at, style, summary.phase)];
-  if (reading.state === 'stored') {
-    const hasEnded = summary.phase === 'finished' || summary.phase === 'stopped';
-    const text = hasEnded ? `ended; as of ${iso(at)}` : `interrupted: its process died; as of ${iso(at)}`;
-    lines.push(hasEnded ? style.paint('dim', `  ${text}`) : style.paint('alarm', `  ${symbol(style, 'open')} ${text}`));
-  }
-  for (const halt of summary.halts) lines.push(style.paint('alarm', `  ${symbol(style, 'open')} ${clean(formatHalt(halt))}`));
-  for (const limit of summary.usageLimits ?? [])
-    lines.push(style.paint('conflict', `  ${symbol(style, 'waiting')} ${clean(usageLimitText(limit))}`));
-  if (reading.state === 'stored' && summary.phase !== 'finished') lines.push(...nextPart(continueCommands(summary), style));
-  const tasks = view.tasks.slice(0, TASKS_SHOWN).map((task, i): Cell[] => [
-    {
-      text: symbol(style, STATE_SYMBOLS[task.state]),
-      tone: STATE_SYMBOLS[task.state] === 'conflict' ? 'conflict' : STATE_SYMBOLS[task.state] === 'open' ? 'alarm' : 'dim',
-    },
-    { text: clean(task.spec.id) },
-    { text: titleBeside(task.spec.id, task.spec.title), tone: 'dim' },
-    { text: stateText(task), tone: ['open', 'failed', 'held', 'needs-input'].includes(task.state) ? 'plain' : 'dim' },
-    { text: clean(taskDetailText(task.detail) || (summary.tasks[i]?.completion ?? '')), tone: 'dim' },
-  ]);
-  lines.push(
-    '',
-    sectionTitle(style, 'tasks', `${summary.landed} of ${view.tasks.length} landed`),
-    ...table(style, tasks, [4, 2, 1]),
-  );
-  if (view.tasks.length > TASKS_SHOWN) lines.push(style.paint('dim', `  and ${view.tasks.length - TASKS_SHOWN} more: --json`));
-  const { run } = view.run.spec;
-  if (view.tasks.some(({ state }) => state === 'held')) lines.push(`  to approve or reject: skein review ${run}`);
-  if (view.tasks.some(({ state }) => state === 'needs-input')) lines.push(`  to answer: skein reply ${run} TASK -m TEXT`);
-  const activities = agents
-    .toSorted((a, b) => Number(b.doing !== null) - Number(a.doing !== null))
-    .slice(0, AGENTS_SHOWN)
-    .map((activity): Cell[] => [{ text: `${clean(activity.task)}#${activity.fence}` }, { text: activityText(activity, style) }]);
-  if (agents.length > 0)
-    lines.push(
-      '',
-      sectionTitle(style, 'agents', `skein logs ${run} has the full transcripts`),
-      ...table(style, activities, [1, 0]),
-    );
-  if (agents.length > AGENTS_SHOWN) lines.push(style.paint('dim', `  and ${agents.length - AGENTS_SHOWN} more: --json`));
-  lines.push('', sectionTitle(style, 'processes', reading.processes.length === 0 ? 'none' : String(reading.processes.length)));
-  const rows = reading.processes.map((process): Cell[] => [
-    { text: clean(process.task) },
-    { text: `pid ${process.pid}`, tone: 'dim' },
-    { text: clean(process.command) },
-    { text: bytes(process.memoryBytes), tone: 'dim' },
-    { text: clock(now - process.startedAt), tone: 'dim' },
-  ]);
-  lines.push(...table(style, rows, [2]));
-  const firing = (view.run.alerts ?? []).filter((alert) => alert.state === 'firing' && concernsUser(alert));
-  if (firing.length > 0)
-    lines.push('', sectionTitle(style, reading.state === 'stored' ? 'alerts when it ended' : 'alerts', String(firing.length)));
-  for (const { detail, runbook } of firing)
-    lines.push(style.paint('alarm', `  ${clean(detail)}`), style.paint('dim', `  ${runbook}`));
-  const planned = view.run.spec.evidence?.candidates;
-  const attemptRows = view.tasks.flatMap((task) =>
-    byNumber(task.attempts).map((attempt): Cell[] => [
-      { text: `${clean(task.spec.id)}#${attempt.fence} ${attemptRole(attempt, task.attempts, planned)}`.trimEnd() },
-      { text: clean(attempt.agent), tone: 'dim' },
-      // An attempt's outcome stays `running` while its change is queued or being checked. No agent is working then, so the task's
-      // state is shown instead.
-      {
-        text:
-          attempt.outcome === 'running' && task.state !== 'working'
-            ? stateText(task)
-            : outcomeText(attempt.outcome, attempt.role),
-        tone: isRejected(attempt) ? 'alarm' : 'dim',
-      },
-      { text: formatAttemptCost(task, attempt) },
-      { text: formatDuration(attempt.durationMs ?? Math.max(0, (attempt.endedAt ?? at) - attempt.startedAt)), tone: 'dim' },
-      // The routing rule that chose this agent.
-      ...(attempt.route === undefined ? [] : [{ text: attempt.route.rule, tone: 'dim' as const }]),
-    ]),
-  );
-  lines.push('', sectionTitle(style, 'cost', costText(summary.cost)), ...table(style, attemptRows, [0]));
-  const used = summary.used.map(({ agent, attempts, cost, tokens, cachedTokens, ...usage }): Cell[] => [
-    { text: clean(agent) },
-    { text: plural(attempts, 'attempt'), tone: 'dim' },
-    { text: cost === 'unknown' ? 'cost unknown' : costAmount(cost, usage) },
-    { text: tokens === 'unknown' ? 'tokens unknown' : `${tokens} tokens`, tone: 'dim' },
-    { text: cachedTokens === undefined ? '' : `${cachedTokens} of them cached`, tone: 'dim' },
-  ]);
-  if (used.length > 0) lines.push('', sectionTitle(style, 'by agent', ''), ...table(style, used, [0]));
-  lines.push(
-    '',
-    sectionTitle(style, 'disk', `private clones ${bytes(reading.disk.usedBytes)}, free ${bytes(reading.disk.freeBytes)}`),
-  );
-  return lines;
 }

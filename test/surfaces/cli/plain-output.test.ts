@@ -1,0 +1,103 @@
+/** What people read in a terminal uses their own words, and the usual mistakes name the command that works. */
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { runCli } from '../../features/fleet/places.ts';
+import { documentOf, newHome, opened } from '../../features/fleet/running-fleets.ts';
+import { scratchProject } from '../../manual/examples.ts';
+
+const INTERNAL = /activity\.|work\.[a-z]|host[/:]|app\.event|skein-[a-z]|green-turned-red|unavailable|authorize /;
+const LONG_ERROR = `the provider answered 502 ${'after a long wait '.repeat(12)}for order A-17`;
+const Ask = defineContract('ask', Type.String(), { result: Type.String() });
+const Price = defineContract('price', Type.Null(), { result: Type.Number() });
+const pricer = agent('pricer', { offers: [Price] }, async () => 3);
+const desk = agent('desk', { offers: [Ask], maxAttempts: 2, backoff: { initialMs: 1 } }, async (kind, ctx) => {
+  await ctx.step('look-up', () => 7);
+  if (kind === 'throw') throw new RangeError(LONG_ERROR);
+  if (kind === 'wrong') return 5;
+  ctx.learn('a fact');
+  return `it costs ${await ctx.call(Price, null)}`;
+});
+
+async function terminal(home, ...args) {
+  const { code, out, err } = await runCli([...args, '--home', home], true);
+  expect(code, err).toBe(0);
+  return out.replaceAll(/\s+/g, ' ');
+}
+
+test('explain and dlq tell a result, a thrown error and an invalid result apart', async () => {
+  const app = await opened(fleet({ name: 'shop', agents: [desk, pricer] }));
+  const sent = await Promise.all(['fine', 'throw', 'wrong'].map((kind) => app.send(Ask, kind, kind)));
+  await Promise.allSettled(sent.map(({ id }) => app.result(id)));
+  await app.settled();
+  const fine = await terminal(app.home, 'explain', 'fine');
+  expect(fine).toMatch(
+    /ask arrived at fleet\/shop.*look-up returned 7.*desk called price.*pricer returned 3.*desk returned "it costs 3"/,
+  );
+  const thrown = await terminal(app.home, 'explain', 'throw');
+  expect(thrown).toMatch(/desk failed attempt 1, threw RangeError: .*A-17 \(plain-output.test.ts:\d+\).*desk gave up on ask/);
+  expect(`${fine} ${thrown}`.replaceAll(app.home, '')).not.toMatch(INTERNAL);
+  expect(await terminal(app.home, 'explain', 'fine', '--trace')).toContain('activity.intent');
+
+  const list = await terminal(app.home, 'dlq');
+  for (const text of ['ask for desk', `threw RangeError: ${LONG_ERROR}`, 'invalid result: the result of'])
+    expect(list).toContain(text);
+  const { letters } = JSON.parse((await runCli(['dlq', '--home', app.home])).out);
+  expect(letters.map(({ reason, failure }) => `${reason} ${failure}`).toSorted()).toEqual([
+    'unavailable invalid-result',
+    'unavailable thrown',
+  ]);
+  const { steps } = JSON.parse((await runCli(['explain', 'fine', '--home', app.home])).out);
+  expect(Object.keys(steps[0]).toSorted()).toEqual(['at', 'commit', 'entry', 'incarnation', 'kind', 'what', 'who']);
+});
+
+test("a policy with a contract's short name is told the full one", async () => {
+  const policy = 'forbid (principal, action == Action::"price", resource);';
+  const opening = async () => fleet({ name: 'shop', agents: [desk, pricer], policy }).open({ home: newHome() });
+  await expect(opening()).rejects.toThrow('instead of "price", write Action::"app.event.price.v1"');
+});
+
+test('explain tells each attempt of a task, and mistakes around a run name the remedy', async ({ annotate }) => {
+  await annotate('starts a run and several commands');
+  const script = '#!/bin/sh\nif grep -q bad a; then echo ok >a; echo hi >NOTES.md; echo Added it.; else echo bad >a; fi\n';
+  const project = scratchProject({ git: true, files: { a: 'ok\n', 'agent.sh': script, 'plain.sh': 'true\n' } });
+  await documentOf(project, "skein run -m 'Add a note (id: note)' --agent ./agent.sh --check 'grep -q ok a'");
+  const story = await terminal(join(project.directory, '.skein'), 'explain', 'note');
+  expect(story).toMatch(/attempt 1 by agent.sh.*changed a \(\+1 -1\) rejected, check failed: grep -q ok a/);
+  expect(story).toMatch(/attempt 2 by agent.sh.*changed NOTES.md \(\+1 -0\) said: Added it\..*landed on skein\/1 as/);
+  expect(story.replaceAll(project.directory, '')).not.toMatch(INTERNAL);
+  expect(story).not.toContain('warning');
+
+  for (const [args, exit, next] of [
+    ['cancel 1', 4, 'skein halt run/1 stops the run; skein task cancel TASK --run 1 cancels one of its tasks'],
+    ["reply note 'use tabs'", 2, "skein reply note -m 'use tabs'"],
+    ['plan -m x --agent cluade', 2, 'did you mean --agent claude?'],
+  ])
+    expect((await documentOf(project, `skein ${args}`, exit)).next).toBe(next);
+  const { notes } = await documentOf(project, 'skein plan -m x --agent ./plain.sh');
+  expect(notes).toContainEqual(expect.stringContaining('./plain.sh is not executable'));
+});
+
+test('status loads no schema library, PostgreSQL code or flow engine for a stopped fleet', async ({ annotate }) => {
+  await annotate('imports the source in a new process');
+  const app = await opened(fleet({ name: 'shop', agents: [desk, pricer] }));
+  await app.close();
+  const program = `import { registerHooks } from 'node:module';
+    registerHooks({ load: (url, context, next) => (process.stderr.write(url + '\\n'), next(url, context)) });`;
+  const bin = join(import.meta.dirname, '../../../src/surfaces/cli/bin.ts');
+  const argv = [
+    process.execPath,
+    '--conditions=skein-source',
+    '--import',
+    `data:text/javascript,${encodeURIComponent(program)}`,
+    bin,
+  ];
+  const output = execFileSync('sh', ['-c', '"$@" 2>&1 >/dev/null', 'sh', ...argv, 'status', '--home', app.home], {
+    encoding: 'utf8',
+  });
+  const files = output.split('\n').filter((url) => url.startsWith('file:'));
+  expect(files).toContainEqual(expect.stringContaining('/directory/hosts.ts'));
+  expect(files.filter((url) => /\/typebox\/|\/runtime\/postgres\/|flow-actor|\/yaml\/|cedar/.test(url))).toEqual([]);
+  expect(files.length).toBeLessThanOrEqual(300);
+});
