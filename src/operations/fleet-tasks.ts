@@ -5,7 +5,9 @@
  */
 import type { work } from '../core/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
+import { completionLabel } from '../core/protocol/completion.ts';
 import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
+import { uncheckedLines } from '../features/run/verdict/evidence-display.ts';
 import { failure } from '../platform/problem.ts';
 import type { CodingRequest } from './coding/contract.ts';
 import type { TaskState } from './coding/task-state.ts';
@@ -32,6 +34,13 @@ export interface TaskSummary {
   readonly runId: string | null;
   /** The version of the run that the verdict is for. */
   readonly version: string | null;
+  /** The label of its held change or its landed work. Null in any other state. */
+  readonly label: work.EvidenceLabel | null;
+  readonly unchecked: readonly string[];
+  /** The remote branch that its work is pushed to, if any. */
+  readonly branch: string | null;
+  /** Whether that branch also has commits from someone else, which the evidence does not cover. */
+  readonly hasPushes: boolean;
   readonly change: {
     readonly commit: string;
     readonly attempt: number;
@@ -140,7 +149,24 @@ function summariseTask({ call, verdict, runId, change }: TaskState, key: string)
     filesTotal: change.filesTotal,
     reasons: change.reasons,
   };
-  return { task, title, state, message, at: call?.at ?? 0, run, runId, version, change: changeSummary ?? null };
+  const { evidence, completion = '' } = verdict ?? {};
+  const isLabelled = state === 'landed' || state === 'held';
+  return {
+    task,
+    title,
+    state,
+    message,
+    at: call?.at ?? 0,
+    run,
+    runId,
+    version,
+    // While a change is held, `completion` describes the work that landed before it.
+    label: isLabelled ? (evidence?.label ?? completionLabel(state === 'held' ? '' : completion)) : null,
+    unchecked: isLabelled ? uncheckedLines(evidence) : [],
+    branch: call?.terms.branch ?? null,
+    hasPushes: verdict?.hasPushes === true,
+    change: changeSummary ?? null,
+  };
 }
 
 function summariseTicket({ card, pull, stoppedAt, mergedAt }: TicketState, id: string): TicketSummary {

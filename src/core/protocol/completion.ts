@@ -19,6 +19,11 @@ export function completionText(
   return total > 1 ? `${label} (best of ${total})` : label;
 }
 
+/** The label that a phrase of `completionText` states, for a stored result that has only the phrase. */
+export function completionLabel(text: string): 'confirmed' | 'verified' | 'unverified' {
+  return text.startsWith('confirmed') ? 'confirmed' : text.startsWith('verified by ') ? 'verified' : 'unverified';
+}
+
 function weakerLabel(
   verdicts: readonly { readonly status: string }[],
   verifiedBy: readonly string[],

@@ -102,7 +102,7 @@ export function reportPage(data: ReportData): string {
           <h2>
             Changes
             <small
-              >${summary.landed === 0 ? 'none landed' : `${plural(summary.landed, 'change')} landed`}</small
+              >${summary.landed === 0 ? 'none landed' : `${plural(summary.landed, 'change')} landed on skein/${summary.run}`}</small
             >
           </h2>
           ${landed}

@@ -67,6 +67,24 @@ export const EvidenceJson = Type.Object(
           {
             total: Count,
             ranked: described('Those that passed the checks, best first.', Type.Array(Count)),
+            decidedBy: described(
+              'For each of `ranked` but the last, the criterion that puts it above the next.',
+              Type.Optional(
+                Type.Array(
+                  Type.Enum([
+                    'screening',
+                    'dependencies',
+                    'reproduction',
+                    'rival-tests',
+                    'label',
+                    'review',
+                    'hunks',
+                    'mutants',
+                    'order',
+                  ]),
+                ),
+              ),
+            ),
             differences: described(
               'At most 10 tests on which they behave differently.',
               Type.Array(Type.Object({ test: Text, passes: Type.Array(Count), fails: Type.Array(Count) }, closed)),

@@ -1,8 +1,17 @@
-// The evidence in the console, for real runs: one whose change fails its reproduction, and one with weak tests.
+// The evidence in the console, for real runs: a change that fails its reproduction, one with weak tests, and candidates.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
+import {
+  BREAKING_FIX,
+  FIX,
+  INCOMPLETE_FIX,
+  OWN_TEST,
+  project,
+  REPRODUCTION,
+  scripted,
+} from '../../features/run/evidence/project.ts';
+import { git, repository, request, runToEnd, shell } from '../../features/run/repositories.ts';
 import { startApi } from '../http/fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
@@ -54,15 +63,68 @@ describe.skipIf(noChromium)('with Chromium, the evidence', { timeout: 240_000 },
 
   it('has the label on the card, and marks the lines that the tests do not pin down', async () => {
     await ui.goto('/runs');
-    await ui.see('no regression', '.board-note');
+    await ui.see(/unproven\s+on skein\/2\s+no regression.*no test runs billing.js:4/s, '[aria-label=Done]');
+    await ui.see(/unproven\s+needs review/, '[aria-label="Needs you"]');
+    await ui.checkScreen('runs-evidence-board');
+    await ui.goto('/inbox?kind=change');
+    await ui.see('unproven', '.inbox-card');
+    await ui.checkScreen('runs-evidence-inbox');
     await ui.goto('/runs/2/tasks/ship');
     await ui.see('no test runs billing.js:4', '[aria-label=Evidence]');
     await ui.see('no test would notice if', '.diff-note');
-    await ui.see('no test runs this line', '.diff-lines caption');
-    expect(await texts('.diff-code:has([aria-label="no test runs this line"])')).toContain(
+    await ui.see(/no test runs th/, '.diff-note');
+    expect((await texts('.diff-code:has([aria-label="no test runs this line"])')).join('\n')).toContain(
       "!    throw new RangeError('negative');",
     );
+    await ui.see('unchecked', '.diff-files');
     await ui.page.locator('.diff-lines').scrollIntoViewIfNeeded();
     await ui.checkScreen('runs-evidence-diff');
+  });
+});
+
+describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, () => {
+  let top, api, ui;
+
+  beforeAll(async () => {
+    top = project();
+    git(top, 'config', 'user.name', 'Dev');
+    git(top, 'config', 'user.email', 'dev@example.invalid');
+    const { command } = scripted(top, 'agent', REPRODUCTION, INCOMPLETE_FIX + OWN_TEST, FIX, BREAKING_FIX);
+    const agents = [{ ...shell('script', command), timeoutMs: 120_000, attemptPrice: 250_000 }];
+    const checks = [{ name: null, command: 'node --test', directory: '', kind: null, timeoutMs: null, source: '--check' }];
+    const wish = { messages: ['A blank field must be 0 (id: blank)'], agents, checks, sandbox: false, wallTimeMs: 900_000 };
+    await runToEnd(top, request(top, { ...wish, reproduce: true, candidates: 3, evidence: 'full' }));
+    git(top, 'gc', '-q', '--prune=now');
+    api = await startApi({ cwd: top });
+    ui = await openConsole(api.urlAs('approver'));
+  }, 240_000);
+  afterAll(() => Promise.resolve(ui?.close()).finally(() => api?.close()), 120_000);
+
+  it('are compared side by side after the run has ended', async () => {
+    await ui.goto('/runs/1/tasks/blank');
+    await ui.see(/confirmed\s+on skein\/1/, '.page-head');
+    await ui.see('text.trim', '.diff-lines');
+    await ui.checkScreen('runs-confirmed');
+    await ui.page.getByRole('link', { name: 'Compare 3 candidates' }).click();
+    await ui.see('Attempt 3 ranks above attempt 2: it does better on the reproduction.', '[aria-label=Ranking]');
+    await ui.see(/confirmed\s+accepted.*script.*\$0\.25.*passed.*1 file\s+\+1.*text\.trim/s, '[aria-label="Attempt 3"]');
+    await ui.see(/verified\s+outscored.*passed.*1 test fails with the change.*2 files.*text === ''/s, '[aria-label="Attempt 2"]');
+    await ui.see(/rejected.*failed.*return 0/s, '[aria-label="Attempt 4"]');
+    expect(await ui.page.locator('[aria-label="Attempt 4"] .runs-label').count()).toBe(0);
+    await ui.checkScreen('runs-candidates');
+  });
+
+  it('lose their plain label when landing rebases them', async () => {
+    writeFileSync(join(top, 'other.txt'), 'other');
+    git(top, 'add', 'other.txt');
+    git(top, 'commit', '-q', '-m', 'Other work');
+    await ui.goto('/runs/1');
+    await ui.see('1 on skein/1', '.page-head');
+    await ui.press('Land…');
+    await ui.see(/blank\s+confirmed.*only the checks run again/s, 'dialog');
+    await ui.checkScreen('runs-land-rebase');
+    await ui.press('Land');
+    await ui.see(/confirmed, changed since\s+on main/, '.board-card');
+    await ui.checkScreen('runs-landed');
   });
 });

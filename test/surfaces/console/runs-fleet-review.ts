@@ -37,9 +37,9 @@ export async function reviewFleetTask(ui, api, running, { at, origin }) {
   await ui.press('Approve…');
   await ui.see('CODEOWNERS', 'dialog');
   await ui.press('Approve');
-  await ui.see('landed', '.page-head .badge');
+  await ui.see(/unproven\s+on work/, '.page-head .badge');
   expect(git(origin, 'show', 'work:notes')).toBe('one\nalpha\nbeta');
   await expect.poll(async () => (await running.status()).budget.total.usd, { timeout: 60_000 }).toBe(0.75);
   await ui.goto('/runs');
-  await ui.see('Add a word', '[aria-label=Done]');
+  await ui.see(/Add a word\s+unproven\s+on work/, '[aria-label=Done]');
 }

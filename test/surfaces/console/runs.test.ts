@@ -81,7 +81,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.see('# again', '.diff-lines');
     await ui.press('Approve…');
     await confirm('Approve');
-    await ui.see('Approved: ci has landed', '.toasts');
+    await ui.see('Approved: ci is on skein/1', '.toasts');
     await ui.see('completion not verified; approved by ada');
 
     await ui.goto('/runs/1?tab=list');
@@ -91,17 +91,17 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await ui.checkScreen('runs-add');
     await confirm('Add task');
     await run.reaches('write-notes', 'landed');
-    await ui.see(/write-notes\s+landed/, '.table');
+    await ui.see(/write-notes\s+on skein\/1\s+unproven/, '.table');
   });
 
   it('lands the live run after showing its plan', async () => {
     await ui.goto('/runs/1?tab=list');
     await ui.press('Land…');
-    await ui.see('ci, write-notes', 'dialog');
+    await ui.see(/2 of 2 changes are unproven.*Tune CI.*Write notes/s, 'dialog');
     await ui.checkScreen('runs-land');
     await confirm('Land');
     await ui.see('Landed: main is at', '.toasts');
-    await ui.see('landed on main', '.page-head');
+    await ui.see('2 on main', '.page-head');
     expect(git(run.top, 'rev-parse', 'main')).toBe(git(run.top, 'rev-parse', 'skein/1'));
     expect(await run.ledger()).toContainEqual(expect.objectContaining({ delivered: 'main', by: 'ada' }));
   });

@@ -10,7 +10,7 @@
  */
 import type { BlobRef } from '../../ports/index.ts';
 
-/** `unverified` is shown as "no regression". */
+/** `unverified` is shown as "no regression" in the terminal, and as "unproven" in the console. */
 export type EvidenceLabel = 'confirmed' | 'verified' | 'unverified';
 
 /** Lines `from` to `to` of a file, inclusive. For removed code, both are the line that now follows it. */
@@ -114,12 +114,26 @@ export interface CrossTest {
   readonly failing: readonly string[];
 }
 
+/** What ranks one candidate above another, most important first. `order` means that nothing else tells them apart. */
+export type RankingCriterion =
+  | 'screening'
+  | 'dependencies'
+  | 'reproduction'
+  | 'rival-tests'
+  | 'label'
+  | 'review'
+  | 'hunks'
+  | 'mutants'
+  | 'order';
+
 /** The outcome of giving a task to several attempts. Attempts are identified by their numbers. */
 export interface CandidateComparison {
   /** The number of attempts that were started as candidates. */
   readonly total: number;
   /** Those that passed the checks, best first. */
   readonly ranked: readonly number[];
+  /** For each of `ranked` but the last, the criterion that puts it above the next. */
+  readonly decidedBy?: readonly RankingCriterion[];
   /** Tests on which those behave differently. At most 10. */
   readonly differences: readonly {
     readonly test: string;

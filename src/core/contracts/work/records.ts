@@ -235,7 +235,8 @@ export interface AttemptRecord {
    * What the full checks found on the change's own base. A change is assessed before it is queued if the run asks for a
    * reproduction, for candidates or for a label.
    */
-  readonly assessment?: Pick<AssessResult, 'review' | 'untested' | 'verifiedBy' | 'measured' | 'crossTests'>;
+  readonly assessment?: Pick<AssessResult, 'review' | 'untested' | 'verifiedBy' | 'measured' | 'crossTests'> &
+    Partial<Pick<AssessResult, 'verdicts'>>;
   /** For an assessed change, its agent's own conversation, which continues if this change is chosen. */
   readonly session?: string;
   /** Why the reproduction does not land with the change, although it passes. */

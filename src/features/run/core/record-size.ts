@@ -67,13 +67,17 @@ function withBriefFindings(task: work.TaskRecord): work.TaskRecord {
       ...attempt,
       files: [],
       violations: shortenViolations(attempt.violations, 5, 500),
-      ...(attempt.assessment?.measured === undefined
-        ? {}
-        : { assessment: { ...attempt.assessment, measured: withoutPlaces(attempt.assessment.measured) } }),
+      ...(attempt.assessment === undefined ? {} : { assessment: briefAssessment(attempt.assessment) }),
     })),
     landing: landing && { ...landing, violations: shortenViolations(landing.violations, 5, 500) },
     verdicts: verdicts.slice(0, VERDICTS_MAX).map((verdict) => ({ ...verdict, cause: clip(verdict.cause, 80) })),
   };
+}
+
+type Assessment = NonNullable<work.AttemptRecord['assessment']>;
+
+function briefAssessment({ verdicts: _verdicts, measured, ...rest }: Assessment): Assessment {
+  return measured === undefined ? rest : { ...rest, measured: withoutPlaces(measured) };
 }
 
 /** Keeps the counts, which decide the label and the ranking. */

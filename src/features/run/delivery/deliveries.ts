@@ -6,16 +6,27 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { direct } from '../../../runtime/embedded/exec.ts';
 import { repositoryPlaces } from '../../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../../runtime/embedded/store/entries.ts';
-import { git } from '../workspace/io/repository/git.ts';
+import { git, gitOk } from '../workspace/io/repository/git.ts';
 import { derivedCommitMatcher, RunHistory } from '../workspace/io/repository/landed.ts';
-import { taskSlug } from '../workspace/io/repository/names.ts';
+import { runBranchRef, taskSlug } from '../workspace/io/repository/names.ts';
+import type { Presence, RunCommits } from './task-places.ts';
 
 const HEAD_CACHE_MS = 3000;
 const ENTRIES_PER_READ = 1000;
 const RUNS_KEPT = 500;
 const io = { exec: direct };
 
+/** Where a landed task is now. `missing` means that neither the run's branch nor the checked-out one has it. */
+export interface TaskPlace {
+  readonly kind: 'run-branch' | 'user-branch' | 'reverted' | 'missing';
+  readonly branch: string;
+  /** Whether the branch has another version of the change than the one that the run checked. */
+  readonly isChanged: boolean;
+}
+
 export interface Delivered {
+  /** By landed task. Empty if `commits` was not given, or if git failed. */
+  readonly places: ReadonlyMap<string, TaskPlace>;
   /** The checked-out branch and the tasks whose commits it contains, even after a rebase or squash. Null if it contains none. */
   readonly landing: { readonly branch: string; readonly tasks: ReadonlySet<string> } | null;
   /** The URL of the latest pull request of each branch, from the run's ledger. */
@@ -34,14 +45,22 @@ interface CachedRun {
   /** Pull request URLs by branch. */
   readonly urls: Map<string, string>;
   pushed: string | null;
-  /** The cached result of `#readHistory`, valid as long as `key` is unchanged. */
-  history?: { readonly key: string; readonly found: Promise<{ readonly landed: Set<string>; readonly pushed: Set<string> }> };
+  /** Cached results, each valid as long as its `key` is unchanged. */
+  pushedTasks?: { readonly key: string; readonly found: Promise<Set<string>> };
+  places?: { readonly key: string; readonly found: Promise<Map<string, TaskPlace>> };
+}
+
+interface Branches {
+  /** Null for a detached HEAD or one of Skein's own branches, neither of which is a delivery. */
+  readonly checkedOut: { readonly branch: string; readonly commit: string } | null;
+  /** The commits of the runs' branches, by ref. */
+  readonly ofRuns: ReadonlyMap<string, string>;
 }
 
 export class Deliveries {
   readonly #repository: string;
   readonly #runs = new Map<string, CachedRun>();
-  #head: { readonly until: number; readonly lines: Promise<string[]> } | null = null;
+  #head: { readonly until: number; readonly branches: Promise<Branches> } | null = null;
 
   constructor(repository: string) {
     this.#repository = repository;
@@ -60,64 +79,97 @@ export class Deliveries {
     run,
     startedAt,
     landed,
+    commits,
   }: {
     readonly run: string;
     readonly startedAt: string | null;
     readonly landed: number;
+    readonly commits?: RunCommits | undefined;
   }): Promise<Delivered> {
-    if (landed === 0) return { landing: null, pullRequests: [], pullRequestOf: () => null };
+    if (landed === 0) return { places: new Map(), landing: null, pullRequests: [], pullRequestOf: () => null };
     const cached: CachedRun = this.#runs.get(`${run} ${startedAt}`) ?? { entries: 0, urls: new Map(), pushed: null };
     this.#runs.set(`${run} ${startedAt}`, cached);
     if (this.#runs.size > RUNS_KEPT) this.#runs.delete(this.#runs.keys().next().value!);
     // A damaged run must not break a list of runs. It shows no delivery, and `skein verify` reports the damage.
     await readLedger(this.#repository, run, cached).catch(() => {});
-    const [commit, branch = 'HEAD'] = await this.#readHead();
-    // A detached HEAD, or one of Skein's own branches, is not a delivery.
-    const head = branch === 'HEAD' || branch.startsWith('skein/') ? null : commit!;
-    const key = `${head} ${landed} ${cached.pushed}`;
-    if (cached.history?.key !== key) cached.history = { key, found: this.#readHistory(run, head, cached.pushed) };
-    const found = await cached.history.found.catch(() => {
-      delete cached.history;
-      return { landed: new Set<string>(), pushed: new Set<string>() };
+    const key = `${landed} ${cached.pushed}`;
+    if (cached.pushedTasks?.key !== key) cached.pushedTasks = { key, found: this.#readPushed(run, cached.pushed) };
+    const pushed = await cached.pushedTasks.found.catch(() => {
+      delete cached.pushedTasks;
+      return new Set<string>();
     });
+    const places = commits === undefined ? new Map<string, TaskPlace>() : await this.#cachedPlaces(run, commits, cached);
+    const delivered = [...places].filter(([, { kind }]) => kind === 'user-branch');
     return {
-      landing: found.landed.size === 0 ? null : { branch, tasks: found.landed },
+      places,
+      landing: delivered[0] === undefined ? null : { branch: delivered[0][1].branch, tasks: new Set(new Map(delivered).keys()) },
       pullRequests: [...cached.urls.values()],
       pullRequestOf: (task, follows) =>
         cached.urls.get(`skein/${run}-${taskSlug(follows ?? task)}`) ??
-        (found.pushed.has(task) ? cached.urls.get(`skein/${run}`) : null) ??
+        (pushed.has(task) ? cached.urls.get(`skein/${run}`) : null) ??
         null,
     };
   }
 
-  #readHead(): Promise<string[]> {
-    if (this.#head === null || this.#head.until < performance.now()) {
-      const result = git(io, ['rev-parse', 'HEAD', '--abbrev-ref', 'HEAD'], { cwd: this.#repository });
-      this.#head = {
-        until: performance.now() + HEAD_CACHE_MS,
-        lines: result.then(({ code, out }) => (code === 0 ? out.split('\n') : [])),
+  #readBranches(): Promise<Branches> {
+    const read = async (): Promise<Branches> => {
+      const options = { cwd: this.#repository };
+      const head = await git(io, ['rev-parse', 'HEAD', '--abbrev-ref', 'HEAD'], options);
+      const [commit = '', branch = 'HEAD'] = head.code === 0 ? head.out.split('\n') : [];
+      const refs = await gitOk(io, ['for-each-ref', '--format=%(refname) %(objectname)', 'refs/heads/skein/'], options);
+      return {
+        checkedOut: branch === 'HEAD' || branch.startsWith('skein/') ? null : { branch, commit },
+        ofRuns: new Map([...refs.matchAll(/^(\S+) (\w+)$/gm)].map(([, ref, tip]) => [ref!, tip!])),
       };
-    }
-    return this.#head.lines;
+    };
+    if (this.#head === null || this.#head.until < performance.now())
+      this.#head = { until: performance.now() + HEAD_CACHE_MS, branches: read() };
+    return this.#head.branches;
   }
 
-  /**
-   * Returns two sets of task ids: `landed` has the tasks on the user's branch `head`, and `pushed` has those up to the commit
-   * `pushed`. Commits are recognized by their `Skein-Task` trailer.
-   */
-  async #readHistory(run: string, head: string | null, pushed: string | null): NonNullable<CachedRun['history']>['found'] {
+  async #cachedPlaces(run: string, commits: RunCommits, cached: CachedRun): Promise<Map<string, TaskPlace>> {
+    try {
+      // The cached branches may be older than the run's latest task.
+      if (cached.places?.key.startsWith(`${commits.tasks.size} `) !== true) this.refresh();
+      const { checkedOut, ofRuns } = await this.#readBranches();
+      const tip = ofRuns.get(runBranchRef(run));
+      const key = `${commits.tasks.size} ${tip} ${checkedOut?.branch} ${checkedOut?.commit}`;
+      if (cached.places?.key !== key) cached.places = { key, found: this.#readPlaces(run, commits, tip, checkedOut) };
+      return await cached.places.found;
+    } catch {
+      delete cached.places;
+      return new Map();
+    }
+  }
+
+  async #readPlaces(
+    run: string,
+    commits: RunCommits,
+    runTip: string | undefined,
+    checkedOut: Branches['checkedOut'],
+  ): Promise<Map<string, TaskPlace>> {
+    const { findTasksOn } = await import('./task-places.ts');
+    const find = async (tip: string | undefined): Promise<Map<string, Presence>> =>
+      tip === undefined ? new Map() : findTasksOn(io, this.#repository, run, commits, tip);
+    const onUsers = await find(checkedOut?.commit);
+    const onRuns = await find(onUsers.size === commits.tasks.size ? undefined : runTip);
+    const place = (task: string): TaskPlace => {
+      const [users, runs = 'reverted'] = [onUsers.get(task), onRuns.get(task)];
+      if (users === undefined)
+        return { kind: runs === 'reverted' ? 'missing' : 'run-branch', branch: `skein/${run}`, isChanged: runs === 'rewritten' };
+      return { kind: users === 'reverted' ? users : 'user-branch', branch: checkedOut!.branch, isChanged: users === 'rewritten' };
+    };
+    return new Map([...commits.tasks.keys()].map((task) => [task, place(task)]));
+  }
+
+  /** Returns the tasks up to the commit `pushed`. Commits are recognized by their `Skein-Task` trailer. */
+  async #readPushed(run: string, pushed: string | null): Promise<Set<string>> {
     const history = await RunHistory.read(io, this.#repository, run);
     const { landings = [] } = history ?? {};
-    const isOnBranch = derivedCommitMatcher(
-      history === null || head === null ? [] : await history.since('--grep=Skein-Task: ', head),
-    );
     // The pushed commit may be a signed copy. Once git has pruned it, every task counts as pushed.
     const pushedCommits = history === null || pushed === null ? null : await history.since(pushed).catch(() => null);
     const isPushed = pushedCommits === null ? () => true : derivedCommitMatcher(pushedCommits);
-    return {
-      landed: new Set(landings.filter(isOnBranch).map(({ task }) => task)),
-      pushed: new Set(landings.filter(isPushed).map(({ task }) => task)),
-    };
+    return new Set(landings.filter(isPushed).map(({ task }) => task));
   }
 }
 

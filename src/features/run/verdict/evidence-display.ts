@@ -3,6 +3,14 @@
  * afford to load the feature's whole index.
  */
 export { completionEvidence } from './core/completion.ts';
-export { type EvidenceDetail, evidenceLines, evidenceMarkdown, NOT_MEASURED } from './core/evidence-text.ts';
+export { evidenceLabel } from './core/evidence-label.ts';
+export {
+  differenceLines,
+  type EvidenceDetail,
+  evidenceLines,
+  evidenceMarkdown,
+  NOT_MEASURED,
+  uncheckedLines,
+} from './core/evidence-text.ts';
 export { shortfallReasons } from './core/shortfalls.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';

@@ -66,7 +66,7 @@ export function runReportLines(whole: RunSummary, style: Style, shownNotes: Read
   if (tasks.length === 0) lines.push(...repositoryOverview(summary, style));
   else {
     const nonSuggestions = tasks.filter((task) => !isSuggestion(task));
-    if (nonSuggestions.length > 0) lines.push(...landedPart(nonSuggestions, style));
+    if (nonSuggestions.length > 0) lines.push(...landedPart(summary.run, nonSuggestions, style));
     lines.push(
       ...sentBackPart(tasks, style),
       ...rejectedPart(tasks, style),
@@ -125,7 +125,7 @@ export function sectionTitle(style: Style, text: string, count: string): string 
   return `${style.paint('strong', text)}${count === '' ? '' : `  ${style.paint('dim', count)}`}`;
 }
 
-function landedPart(tasks: readonly Task[], style: Style): string[] {
+function landedPart(run: string, tasks: readonly Task[], style: Style): string[] {
   const landed = tasks.filter((task) => task.state === 'landed');
   if (landed.length === 0) return ['', sectionTitle(style, 'landed', `0 of ${plural(tasks.length, 'task')}`)];
   const rows = landed.map((task): Cell[] => {
@@ -154,7 +154,8 @@ function landedPart(tasks: readonly Task[], style: Style): string[] {
     ),
     ...messageLines(landed[i]!.lastMessage, style),
   ]);
-  return ['', sectionTitle(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines];
+  const place = wrap(style, `on the branch skein/${run}; your own branch changes only when you land the run`, 2);
+  return ['', sectionTitle(style, 'landed', `${landed.length} of ${plural(tasks.length, 'task')}`), ...lines, ...place];
 }
 
 function dimLines(style: Style, text: string): string[] {

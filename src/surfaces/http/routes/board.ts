@@ -5,7 +5,6 @@
  */
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
-import type { Delivered } from '../../../features/run/index.ts';
 import type { FleetTask } from '../../../operations/index.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
@@ -13,8 +12,9 @@ import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { type AllTasks, readAllTasks } from './fleet-tasks-data.ts';
 import { Unreadable } from './inbox-sources.ts';
-import { deliveryReader, type RunDigest, findRun, RUN_PARAMS, runReader } from './runs-data.ts';
-import { ColumnCounts, COLUMNS, orNull, Text, Ticket } from './runs-schemas.ts';
+import { type RunDigest, findRun, RUN_PARAMS, runReader } from './runs-data.ts';
+import { fleetTaskPlace, readPlaces, type RunPlaces } from './runs-places.ts';
+import { ColumnCounts, COLUMNS, LABELLED, orNull, Place, Text, Ticket } from './runs-schemas.ts';
 
 type Column = (typeof COLUMNS)[number];
 
@@ -46,6 +46,8 @@ const Card = Type.Object(
     ticket: orNull(Ticket),
     pullRequest: orNull(Text),
     landedOn: orNull(Type.String({ description: "The branch that is checked out, if it has the task's commit" })),
+    ...LABELLED,
+    place: orNull(Place),
   },
   { title: 'BoardCard' },
 );
@@ -53,12 +55,13 @@ const Card = Type.Object(
 /**
  * A card before `withDeliveries` completes it. `at` is the time of its last change, in epoch milliseconds.
  *
- * `of` is set only for the task of a run. Its `row` is the run's summary. For a follow-up task, `follows` is the id of the
- * original task.
+ * `of` is set only for the task of a run. For a follow-up task, `follows` is the id of the original task. `work` is set
+ * only for the task of a fleet.
  */
-type Entry = Omit<Static<typeof Card>, 'since'> & {
+type Entry = Omit<Static<typeof Card>, 'since' | 'place'> & {
   readonly at: number;
-  readonly of?: { readonly row: RunDigest['row']; readonly follows: string | undefined };
+  readonly of?: { readonly digest: RunDigest; readonly follows: string | undefined };
+  readonly work?: FleetTask['work'];
 };
 
 export const BOARD_ROUTES: readonly Route[] = [
@@ -136,11 +139,12 @@ function columnForState(state: string): Column {
 }
 
 /** The cards for the tasks of one run. */
-function runEntries({ row, tasks }: RunDigest): Entry[] {
-  return tasks.map(({ id, follows, ...task }) => {
+function runEntries(digest: RunDigest): Entry[] {
+  const { row, tasks } = digest;
+  return tasks.map(({ id, follows, isMerge: _isMerge, ...task }) => {
     const state = displayedState(row.phase, task.state);
     const links = { fleet: null, ticket: null, pullRequest: null, landedOn: null };
-    return { ...task, ...links, state, column: columnForState(state), run: row.run, task: id, of: { row, follows } };
+    return { ...task, ...links, state, column: columnForState(state), run: row.run, task: id, of: { digest, follows } };
   });
 }
 
@@ -169,18 +173,27 @@ function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
     ticket: ticket && { id: ticket.id, url: card?.url ?? '' },
     pullRequest: ticket?.pull?.url ?? null,
     landedOn: null,
+    label: work?.label ?? null,
+    unchecked: [...(work?.unchecked ?? [])],
+    work,
   };
 }
 
 /** Adds the pull request of each card, and the branch on which it has landed. Reads only the runs of these cards. */
 async function withDeliveries(context: ApiContext, entries: readonly Entry[]): Promise<Static<typeof Card>[]> {
-  const runs = new Map<string, Delivered>();
-  for (const row of new Set(entries.flatMap(({ of }) => of?.row ?? [])))
-    runs.set(row.run, await (await deliveryReader(context)).read(row));
-  return entries.map(({ at, of, ...card }) => {
-    if (of === undefined) return { ...card, since: iso(at) };
-    const delivered = runs.get(of.row.run)!;
-    const landedOn = delivered.landing?.tasks.has(card.task!) === true ? delivered.landing.branch : null;
-    return { ...card, since: iso(at), landedOn, pullRequest: delivered.pullRequestOf(card.task!, of.follows) };
-  });
+  const runs = new Map<RunDigest, RunPlaces>();
+  for (const digest of new Set(entries.flatMap(({ of }) => of?.digest ?? [])))
+    runs.set(digest, await readPlaces(context, digest));
+  const cards: Static<typeof Card>[] = [];
+  for (const { at, of, work = null, ...card } of entries) {
+    if (of === undefined) {
+      cards.push({ ...card, since: iso(at), place: await fleetTaskPlace(context, work) });
+      continue;
+    }
+    const places = runs.get(of.digest)!;
+    const place = places.placeOf(card.task!);
+    const landedOn = place?.kind === 'user-branch' ? place.branch : null;
+    cards.push({ ...card, since: iso(at), place, landedOn, pullRequest: places.pullRequestOf(card.task!, of.follows) });
+  }
+  return cards;
 }

@@ -15,7 +15,8 @@ import { fleetTaskReader } from './fleet-tasks-data.ts';
 import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
 import { formatReply, Reply } from './review-replies.ts';
 import { allDigests } from './runs-data.ts';
-import { Count, FleetTaskName, orNull, Reasons, Text, Ticket } from './runs-schemas.ts';
+import { fleetTaskPlace } from './runs-places.ts';
+import { Count, FleetTaskName, LABELLED, orNull, Place, Reasons, Text, Ticket } from './runs-schemas.ts';
 
 const PATH = '/fleets/:fleet/coding-agents/:agent/tasks/:task';
 const Commit = Type.String({ pattern: '^[0-9a-f]{40,64}$' });
@@ -34,6 +35,8 @@ const FleetTask = Type.Object(
     message: Type.String({ description: "The question, why the task is not done, or the agent's last message" }),
     completion: Type.String({ description: 'What shows that the landed work is complete' }),
     evidence: Type.Array(Text, { description: 'What was measured about the held change, or else about the landed work' }),
+    ...LABELLED,
+    place: orNull(Place),
     needsReview: Reasons,
     change: orNull(Type.String({ description: 'The commit of its latest change. Null while the agent works' })),
     branch: orNull(Text),
@@ -73,6 +76,9 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
         message: work.message,
         completion: verdict?.completion ?? '',
         evidence: verdict?.evidence === undefined ? [] : evidenceLines(verdict.evidence, 'full'),
+        label: work.label,
+        unchecked: [...work.unchecked],
+        place: await fleetTaskPlace(context, work),
         needsReview: change?.reasons ?? [],
         change: change?.commit ?? null,
         branch: call?.terms.branch ?? null,
@@ -95,8 +101,8 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
     query: FilesQuery,
     response: Files,
     async handle({ context, params, query }) {
-      const { files, reasons } = await findChange(context, params);
-      return pageOfFiles(params.change, files, reasons, query);
+      const { files, reasons, marks } = await findChange(context, params);
+      return pageOfFiles(params.change, files, reasons, query, marks);
     },
   }),
   route({
@@ -171,7 +177,7 @@ async function findChange(context: ApiContext, params: Static<typeof ChangeParam
     throw notFound(
       `the fleet has not stored the ${change.filesTotal} files of ${short}: see git show ${short} where the task ran`,
     );
-  // After a landing, the latest change may be a merge, which the evidence does not describe.
-  const marks = diffMarks(verdict?.heldChange === change.commit ? verdict.evidence : undefined);
+  // In any other state, the latest change is a failed or unfinished one, which the evidence does not describe.
+  const marks = diffMarks(verdict?.heldChange === change.commit || verdict?.state === 'landed' ? verdict.evidence : undefined);
   return { files: change.files, reasons: change.reasons, marks };
 }

@@ -75,7 +75,14 @@ const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, readi
     if (work.state === 'needs-input') questions.push({ ...about, question: work.message });
     if (work.state === 'held' && work.change !== null) {
       const { commit, reasons, ...rest } = work.change;
-      changes.push({ ...about, ...rest, change: commit, reasons: [...reasons] });
+      changes.push({
+        ...about,
+        ...rest,
+        change: commit,
+        reasons: [...reasons],
+        label: work.label,
+        unchecked: [...work.unchecked],
+      });
     }
   }
   const itemId = ({ fleet, agent, run, task }: Question | HeldChange): string =>

@@ -19,6 +19,7 @@ const File = Type.Object(
     added: Count,
     removed: Count,
     heldFor: Type.Array(Text, { description: 'The kinds of the reasons for review that name this file' }),
+    hasUncheckedLines: Type.Boolean({ description: 'Whether its diff marks lines that no test checks' }),
   },
   { title: 'ChangedFile' },
 );
@@ -62,10 +63,13 @@ export function pageOfFiles(
   files: readonly ChangedFile[],
   reasons: readonly work.ReviewReason[],
   query: Static<typeof FilesQuery>,
+  marks: readonly DiffMark[] = [],
 ) {
   const all = files.map(({ path, from, status, modes, binary, added, removed }) => {
     const fileReasons = reasons.filter(({ detail }) => namesPath(detail, path) || (from !== null && namesPath(detail, from)));
-    return { path, from, status, modes, binary, added, removed, heldFor: [...new Set(fileReasons.map(({ kind }) => kind))] };
+    const heldFor = [...new Set(fileReasons.map(({ kind }) => kind))];
+    const hasUncheckedLines = marks.some((mark) => mark.path === path);
+    return { path, from, status, modes, binary, added, removed, heldFor, hasUncheckedLines };
   });
   const { items, next } = paginate([...all.entries()], query, ([at, { heldFor }]) => [
     // The sort key is a file's index. With `heldFirst`, the files that caused the hold get negative keys, which puts them first,

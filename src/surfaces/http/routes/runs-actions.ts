@@ -10,11 +10,13 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import { taskLabel } from '../../shared/task-evidence.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
 import { formatReply, Reply } from './review-replies.ts';
 import { deliveryReader, findRun, findTask, RUN_PARAMS, TASK_PARAMS, displayedTaskState } from './runs-data.ts';
-import { Count, orNull, Text, Texts, Verdicts } from './runs-schemas.ts';
+import { readPlaces } from './runs-places.ts';
+import { Count, LABELLED, orNull, Place, Text, Texts, Verdicts } from './runs-schemas.ts';
 
 const POLL_MS = 100;
 const closed = { additionalProperties: false } as const;
@@ -136,15 +138,28 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
         ...LANDING,
         plan: orNull(Type.String({ description: 'Pass it to land. Null if the branch has these changes already' })),
         unfinished: Count,
+        changes: Type.Array(Type.Object({ task: Text, title: Text, ...LABELLED, place: orNull(Place) }), {
+          description: 'The evidence for each of `tasks`',
+        }),
       },
       { title: 'LandingPlan' },
     ),
     async handle({ context, params: { run } }) {
-      const { fleet, view } = await findRun(context, run);
+      const { fleet } = await findRun(context, run);
       const { branch, how, from, to, tasks, notes = [], plan = null } = unwrap(await fleet.land(run, [], { dryRun: true }));
+      // Read the run and its branch after the plan, which may include a commit that is only a moment old.
+      const { view } = await findRun(context, run);
+      (await deliveryReader(context)).refresh();
+      const places = await readPlaces(context, run);
+      const records = new Map(view.tasks.map((task) => [task.spec.id, task]));
+      const changes = tasks.map((task) => {
+        const record = records.get(task);
+        const { label, unchecked } = record?.state === 'landed' ? taskLabel(record) : { label: null, unchecked: [] };
+        return { task, title: record?.spec.title ?? task, label: label ?? 'unverified', unchecked, place: places.placeOf(task) };
+      });
       // `given` marks the tasks that the user gave, as opposed to those that Skein found.
       const unfinished = view.tasks.filter(({ spec, state }) => spec.given && state !== 'landed').length;
-      return { branch, how, from, to, tasks, notes, plan, unfinished };
+      return { branch, how, from, to, tasks, notes, plan, unfinished, changes };
     },
   }),
   route({

@@ -79,8 +79,8 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
     query: FilesQuery,
     response: Files,
     async handle({ context, params, query }) {
-      const { change, files, reasons } = await findChange(context, params);
-      return pageOfFiles(change, files, reasons, query);
+      const { change, files, reasons, marks } = await findChange(context, params);
+      return pageOfFiles(change, files, reasons, query, marks);
     },
   }),
   route({

@@ -13,6 +13,7 @@ import { Type } from '../../../core/protocol/index.ts';
 import { attemptRole } from '../../shared/attempt-text.ts';
 import { iso } from '../../shared/summary.ts';
 import { evidenceStepText } from '../../shared/summary-text.ts';
+import { type Labelled, taskLabel } from '../../shared/task-evidence.ts';
 import type { ApiContext } from '../context.ts';
 import { notFound, unwrap } from '../errors.ts';
 import type { HeldChange, Question, RunRow } from './runs-schemas.ts';
@@ -23,18 +24,23 @@ export const TASK_PARAMS = { ...RUN_PARAMS, task: Type.String() };
 /** A summary of one run, with what the run list, the board and the inbox show. */
 export interface RunDigest {
   /** The run's row in the list of runs. */
-  readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
+  readonly row: Omit<Static<typeof RunRow>, 'landedOn' | 'onlyOnRunBranch'>;
+  /** The commit that the run started from, and that of each landed task. */
+  readonly commits?: { readonly base: string; readonly tasks: ReadonlyMap<string, string> };
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
   readonly runId?: RunSnapshot['runId'];
-  readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent' | 'note', string> & {
-    /** Set for a follow-up task, which is created by a reply to a landed task. It is the id of the original task. */
-    readonly follows: string | undefined;
-    /**
-     * When the last attempt ended, or when it started if it has not ended. Without attempts, when the run started. In epoch
-     * milliseconds.
-     */
-    readonly at: number;
-  })[];
+  readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent' | 'note', string> &
+    Labelled & {
+      /** Whether the task only merges other commits into the run's branch. */
+      readonly isMerge: boolean;
+      /** Set for a follow-up task, which is created by a reply to a landed task. It is the id of the original task. */
+      readonly follows: string | undefined;
+      /**
+       * When the last attempt ended, or when it started if it has not ended. Without attempts, when the run started. In epoch
+       * milliseconds.
+       */
+      readonly at: number;
+    })[];
   /** The changes that await review. */
   readonly held: readonly HeldChange[];
   /** The questions of agents that await a person's answer. */
@@ -98,10 +104,11 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   const { run: record, tasks } = found.value.view;
   const held = tasks
     .filter(({ state }) => state === 'held')
-    .map(({ spec, attempts, needsReview = [] }) => {
+    .map((task) => {
+      const { spec, attempts, needsReview = [] } = task;
       const { agent, fence, change, filesTotal, endedAt, startedAt } = attempts.at(-1)!;
       const about = { run, task: spec.id, title: spec.title, agent, attempt: fence, change: change! };
-      return { ...about, reasons: [...needsReview], filesTotal, since: iso(endedAt ?? startedAt) };
+      return { ...about, ...taskLabel(task), reasons: [...needsReview], filesTotal, since: iso(endedAt ?? startedAt) };
     });
   const questions = tasks
     .filter(({ state }) => state === 'needs-input')
@@ -140,10 +147,13 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
       note,
       agent,
       follows,
+      isMerge: task.merge !== undefined,
+      ...taskLabel(task),
       at: endedAt ?? startedAt,
     };
   });
-  return { row, held, questions, tasks: rows, runId: found.value.runId };
+  const commits = new Map(tasks.flatMap(({ spec, state, commit }) => (state === 'landed' ? [[spec.id, commit!] as const] : [])));
+  return { row, held, questions, tasks: rows, commits: { base: record.spec.base, tasks: commits }, runId: found.value.runId };
 }
 
 /** The label of a landed task, or what a task in progress is doing for its evidence. `planned` is the number of candidates. */

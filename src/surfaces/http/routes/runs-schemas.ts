@@ -29,6 +29,39 @@ const Landing = orNull(
     { title: 'RunLanding', description: 'The branch that is checked out, and how many of the landed tasks it has' },
   ),
 );
+const OnlyOnRunBranch = Type.Integer({
+  minimum: 0,
+  description: "The number of landed tasks that are on the run's branch, and have not reached the one that is checked out",
+});
+export const Place = Type.Object(
+  {
+    kind: Type.Enum(['run-branch', 'user-branch', 'reverted', 'missing'], {
+      description: "`reverted` refers to the checked-out branch. `missing`: neither it nor the run's branch has the change",
+    }),
+    branch: Text,
+    isChanged: Type.Boolean({ description: 'Whether the change was rebased, edited or followed up after it got its label' }),
+  },
+  { title: 'TaskPlace', description: 'Where the change of a landed task is now' },
+);
+/** The fields that sum up the evidence of a change. */
+export const LABELLED = {
+  label: orNull(
+    Type.Enum(['confirmed', 'verified', 'unverified'], {
+      description: 'Of a change that has passed the checks. The console shows `unverified` as "unproven"',
+    }),
+  ),
+  unchecked: Type.Array(Text, { description: 'The code that no test checks, and what was not measured' }),
+};
+export const Candidates = Type.Object(
+  {
+    items: Type.Array(Type.Object({ attempt: Count, rank: orNull(Count) }), {
+      description: 'Best first. Only those that had passed the checks when the round ended have a rank',
+    }),
+    reasons: Type.Array(Text, { description: 'Why they rank in this order, one sentence each' }),
+    differences: Type.Array(Text, { description: 'The tests on which they behave differently' }),
+  },
+  { title: 'TaskCandidates' },
+);
 export const Verdicts = Type.Array(
   Type.Object(
     {
@@ -65,6 +98,7 @@ export const RunRow = Type.Object(
     landed: Count,
     held: Count,
     landedOn: Landing,
+    onlyOnRunBranch: OnlyOnRunBranch,
     cost: Cost,
     isEstimate: IsEstimate,
   },
@@ -94,6 +128,7 @@ export const Run = Type.Object(
     ),
     tokens: Type.Object({ used: Count, limit: orNull(Count) }),
     landedOn: Landing,
+    onlyOnRunBranch: OnlyOnRunBranch,
     columns: ColumnCounts,
     pullRequests: Type.Array(Text, { description: 'The URLs of those that `skein pr` has opened' }),
     baseline: Verdicts,
@@ -111,6 +146,8 @@ export const TaskRow = Type.Object(
     detail: Text,
     needs: Texts,
     attempts: Count,
+    ...LABELLED,
+    place: orNull(Place),
   },
   { title: 'TaskRow' },
 );
@@ -138,6 +175,7 @@ export const Task = Type.Object(
         failure: Type.String({ description: 'If the change is held because it fails these tests, the end of their output' }),
       }),
     ),
+    candidates: orNull(Candidates),
     fleetTask: orNull(FleetTaskName),
     followUp: orNull(Type.String({ description: 'The latest task that continues its conversation' })),
     pullRequest: orNull(Text),
@@ -154,7 +192,8 @@ export const Task = Type.Object(
           agent: Text,
           outcome: Text,
           role: Type.String({ description: '`reproduction`, `candidate 2 of 3` or empty' }),
-          evidence: Type.Array(Text, { description: 'The label and the measurements of its change, if it was assessed' }),
+          label: LABELLED.label,
+          evidence: Type.Array(Text, { description: 'The measurements of its change, if it was assessed' }),
           startedAt: Text,
           durationMs: orNull(Count),
           cost: Cost,
@@ -185,6 +224,7 @@ export const HeldChange = Type.Object(
     attempt: Count,
     change: Type.String({ description: 'The commit that an approval or a rejection must name' }),
     reasons: Reasons,
+    ...LABELLED,
     filesTotal: Count,
     since: Text,
   },

@@ -1,21 +1,20 @@
 /**
  * The routes that read the runs of coding agents and their tasks.
  *
- * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `delivered` says
- * where a run's changes went: into pull requests, or onto the user's checked-out branch (`landing`).
+ * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `places` says
+ * where a run's changes went: into pull requests, or onto the user's checked-out branch.
  */
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
-import type { Delivered } from '../../../features/run/index.ts';
 import { reproductionPatch } from '../../../features/run/history/reproduction-patch.ts';
-import { evidenceLines } from '../../../features/run/verdict/evidence-display.ts';
 import type { RunSnapshot } from '../../../operations/repo/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { decisionLines } from '../../../features/run/agents/context/run-context.ts';
 import type { RunSummary } from '../../shared/schema.ts';
-import { formatHalt, iso, summarise, taskDocument, verdictDocument } from '../../shared/summary.ts';
+import { formatHalt, summarise, taskDocument, verdictDocument } from '../../shared/summary.ts';
 import { attemptRole } from '../../shared/attempt-text.ts';
+import { attemptEvidenceLines, attemptLabel, taskLabel } from '../../shared/task-evidence.ts';
 import { attemptMarks } from '../../shared/diff-marks.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
@@ -33,9 +32,9 @@ import { FLEET_TASK_ROUTES } from './fleet-tasks.ts';
 import { findOwningFleetTask } from './fleet-tasks-data.ts';
 import { RUN_ACTION_ROUTES } from './runs-actions.ts';
 import { ATTEMPT_ROUTES } from './runs-attempts.ts';
+import { describeCandidates } from './runs-candidates.ts';
 import {
   allDigests,
-  deliveryReader,
   findRun,
   findTask,
   isInterrupted,
@@ -44,6 +43,7 @@ import {
   runReader,
   displayedTaskState,
 } from './runs-data.ts';
+import { readPlaces, type RunPlaces } from './runs-places.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
@@ -68,8 +68,8 @@ export const RUN_ROUTES: readonly Route[] = [
       const reader = await runReader(context);
       const { items, next } = paginate((await reader?.numbers()) ?? [], query, (run) => [-Number(run)]);
       const rows: Static<typeof RunRow>[] = [];
-      for (const { row } of (await reader?.digests(items)) ?? [])
-        rows.push({ ...row, landedOn: landedOn(await (await deliveryReader(context)).read(row)) });
+      for (const digest of (await reader?.digests(items)) ?? [])
+        rows.push({ ...digest.row, ...(await readPlaces(context, digest)).counts });
       return { items: rows, next };
     },
   }),
@@ -110,7 +110,7 @@ export const RUN_ROUTES: readonly Route[] = [
         interrupted: isInterrupted(found),
         halts: halts.ok ? halts.value : [],
       });
-      return toRunResponse(found, summary, await (await deliveryReader(context)).read(summary));
+      return toRunResponse(found, summary, await readPlaces(context, params.run));
     },
   }),
   route({
@@ -126,7 +126,8 @@ export const RUN_ROUTES: readonly Route[] = [
     async handle({ context, params, query }) {
       const matching = filterTasks((await findRun(context, params.run)).view.tasks, query);
       const { items, next } = paginate(matching, query, ({ order }) => [order]);
-      return { items: items.map(taskRow), next, total: matching.length };
+      const places = await readPlaces(context, params.run);
+      return { items: items.map((task) => taskRow(task, places)), next, total: matching.length };
     },
   }),
   route({
@@ -176,12 +177,11 @@ export const RUN_ROUTES: readonly Route[] = [
       // `follows`. Follow-ups that only merge a commit are skipped.
       const latest =
         view.tasks.findLast(({ follows, merge }) => follows === (task.follows ?? params.task) && merge === undefined) ?? task;
-      const { startedAt: since, landed } = view.run;
-      const delivered = await (await deliveryReader(context)).read({ run: params.run, startedAt: iso(since), landed });
+      const places = await readPlaces(context, params.run);
       const last = task.attempts.at(-1);
       const unmarked = last === undefined ? [] : attemptMarks(view.tasks, task, last).unmarked;
       return {
-        ...taskRow(task),
+        ...taskRow(task, places),
         live,
         hasReviewer: view.run.spec.reviewer !== undefined,
         text: task.spec.text,
@@ -194,9 +194,10 @@ export const RUN_ROUTES: readonly Route[] = [
           ...changeNotes(summary),
           ...unmarked.map((path) => `the diff of ${path} has no marks, because another task changed it meanwhile`),
         ],
+        candidates: describeCandidates(task),
         fleetTask: await findOwningFleetTask(context, params.run),
         followUp: latest === task ? null : latest.spec.id,
-        pullRequest: delivered.pullRequestOf(params.task, task.follows),
+        pullRequest: places.pullRequestOf(params.task, task.follows),
         addedBy: task.addedBy ?? null,
         cancelledBy: task.cancelledBy ?? null,
         messages: summary.messages ?? [],
@@ -205,7 +206,9 @@ export const RUN_ROUTES: readonly Route[] = [
           ({ fence, agent, outcome, startedAt, durationMs, cost, change, filesTotal, violations, ...rest }, i) => {
             // The verdicts of a held or landed attempt are stored with the task, and those of other attempts with the attempt.
             // `said` is the agent's last message, and `fence` is the attempt's number.
-            const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : [] } = task.attempts[i]!;
+            const record = task.attempts[i]!;
+            const assessed = outcome === 'refused' ? undefined : record.assessment?.verdicts;
+            const { failure, said = '', verdicts = outcome === 'held' ? task.verdicts : (assessed ?? []) } = record;
             const checkResults = {
               violations,
               failure,
@@ -216,8 +219,9 @@ export const RUN_ROUTES: readonly Route[] = [
               attempt: fence,
               agent,
               outcome: displayedOutcome,
-              role: attemptRole(task.attempts[i]!, task.attempts, view.run.spec.evidence?.candidates),
-              evidence: rest.evidence === undefined ? [] : [rest.evidence.label, ...evidenceLines(rest.evidence, 'full')],
+              role: attemptRole(record, task.attempts, view.run.spec.evidence?.candidates),
+              label: attemptLabel(task, record),
+              evidence: attemptEvidenceLines(task, record),
               startedAt,
               durationMs,
               cost,
@@ -265,12 +269,13 @@ function filterTasks(
     .filter(({ spec }) => `${spec.id} ${spec.title}`.toLowerCase().includes(search.toLowerCase()));
 }
 
-function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
+function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
-  return { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
+  const row = { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
+  return { ...row, ...taskLabel(task), place: places.placeOf(id) };
 }
 
-function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
+function toRunResponse({ view }: RunSnapshot, summary: RunSummary, places: RunPlaces): Static<typeof Run> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
@@ -301,29 +306,25 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
     tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },
-    landedOn: landedOn(delivered),
-    pullRequests: [...delivered.pullRequests],
+    ...places.counts,
+    pullRequests: [...places.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
       ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
     ],
-    next: nextCommands(summary, states, delivered.landing?.tasks.size ?? 0),
+    next: nextCommands(summary, states, places.counts.onlyOnRunBranch),
   };
 }
 
-function landedOn({ landing }: Delivered): Static<typeof Run>['landedOn'] {
-  return landing && { branch: landing.branch, tasks: landing.tasks.size };
-}
-
 /**
- * The commands that the user should run next. `states` counts the tasks by state, and `onBranch` is the number of landed tasks
- * that the checked-out branch has already.
+ * The commands that the user should run next. `states` counts the tasks by state, and `toLand` is the number of landed tasks
+ * that only the run's branch has.
  */
-function nextCommands(summary: RunSummary, states: Readonly<Record<string, number>>, onBranch: number): string[] {
-  const { run, phase, landed } = summary;
+function nextCommands(summary: RunSummary, states: Readonly<Record<string, number>>, toLand: number): string[] {
+  const { run, phase } = summary;
   if (phase === 'stopped' || phase === 'interrupted') return continueCommands(summary);
   if (phase !== 'finished') return 'held' in states ? [`skein review ${run}`] : [];
-  return [...('open' in states ? [`skein resume ${run}`] : []), ...(landed > onBranch ? [`skein land ${run}`] : [])];
+  return [...('open' in states ? [`skein resume ${run}`] : []), ...(toLand > 0 ? [`skein land ${run}`] : [])];
 }

@@ -23,6 +23,7 @@ describe('--candidates', () => {
     expect(task.evidence.candidates).toEqual({
       total: 3,
       ranked: [2, 1],
+      decidedBy: ['rival-tests'],
       differences: [{ test: 'spaces', passes: [2], fails: [1] }],
       differencesOmitted: 0,
     });

@@ -47,6 +47,7 @@ export class Assessments {
         review: boundedReasons(review),
         verifiedBy,
         crossTests,
+        verdicts,
         ...(measured === undefined ? {} : { measured }),
         ...(untested === undefined ? {} : { untested }),
       },

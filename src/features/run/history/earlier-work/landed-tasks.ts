@@ -34,19 +34,24 @@ interface Step {
   readonly commits: Commit[];
 }
 
-/** With `isAnyDiffEvidence`, a commit that has a task's diff carries that task, even if its message names another. */
+/**
+ * With `isAnyDiffEvidence`, a commit that has a task's diff carries that task, even if its message names another. `after` is a
+ * commit that is older than all of the tasks, whose history is not searched.
+ */
 export async function findLandedTasks(
   log: CommitLog,
   base: string,
   match: (commit: Commit) => Matches,
   branches: readonly RunBranch[],
   isAnyDiffEvidence = false,
+  after?: string,
 ): Promise<LandedTasks> {
   const [landed, reverted] = [new Map<string, string>(), new Map<string, string>()];
   const [edited, moved] = [new Map<string, string>(), new Map<string, string>()];
   // Only this search reads the whole history. Everything else starts at the list's oldest task.
   const named = new Map<string, readonly string[]>();
-  for (const logged of await log.read([base], ['--grep=Skein-Task: ', `--grep=${IDENTITY_TRAILER}: `])) {
+  const searched = after === undefined ? [base] : [base, `^${after}`];
+  for (const logged of await log.read(searched, ['--grep=Skein-Task: ', `--grep=${IDENTITY_TRAILER}: `])) {
     const [{ commit }, matches] = [logged, match(logged)];
     if (matches.same.length > 0) named.set(commit, matches.same);
     for (const task of matches.edited) edited.set(task, commit);

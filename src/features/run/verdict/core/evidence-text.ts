@@ -24,6 +24,14 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
   ].map(oneLine);
 }
 
+/** Only the gaps in the evidence: the code that no test checks, and what was not measured. */
+export function uncheckedLines(strength: work.TestStrength | undefined): string[] {
+  if (strength === undefined) return [NOT_MEASURED];
+  if (strength.hunks?.total === 0) return [];
+  const unmeasured = strength.notMeasured.length === 0 ? [] : [notMeasuredClause(strength, strength.notMeasured)];
+  return [...gapLines(strength, NAMED.brief), ...unmeasured].map(oneLine);
+}
+
 /** The evidence as a Markdown list, followed by the output of a failing reproduction. Empty if there is nothing to say. */
 export function evidenceMarkdown(evidence: Described): string {
   const list = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);
@@ -121,7 +129,8 @@ function notMeasuredClause(strength: work.TestStrength, entries: work.TestStreng
   return `${joined(subjects)} not measured`;
 }
 
-function differenceLines(candidates: work.CandidateComparison | undefined, named: number): string[] {
+/** The tests on which candidates behave differently, of which at most `named` are named. */
+export function differenceLines(candidates: work.CandidateComparison | undefined, named: number): string[] {
   if (candidates === undefined) return [];
   const shown = candidates.differences.slice(0, named);
   const omitted = candidates.differences.length - shown.length + candidates.differencesOmitted;

@@ -17,7 +17,7 @@ export function rankContenders({ attempts }: work.TaskRecord): work.AttemptRecor
   const keys = new Map(contenders.map((attempt) => [attempt, weaknesses(attempt, crossTests)]));
   return contenders.toSorted((a, b) => {
     const [first, second] = [keys.get(a)!, keys.get(b)!];
-    return first.map((value, at) => value - second[at]!).find((difference) => difference !== 0) ?? 0;
+    return first.map(([, value], at) => value - second[at]![1]).find((difference) => difference !== 0) ?? 0;
   });
 }
 
@@ -45,30 +45,35 @@ export function compareCandidates(task: work.TaskRecord, total: number): work.Ca
   return {
     total,
     ranked: ranked.map(({ fence }) => fence),
+    decidedBy: ranked.slice(1).map((worse, above) => {
+      const better = weaknesses(ranked[above]!, crossTests);
+      return weaknesses(worse, crossTests).find(([, value], at) => value !== better[at]![1])![0];
+    }),
     differences: differences.slice(0, DIFFERENCES_MAX),
     differencesOmitted: Math.max(0, differences.length - DIFFERENCES_MAX) + unnamed,
   };
 }
 
 /** Returns what counts against a change, most important first. A lower value is better. */
-function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.CrossTest[]): number[] {
+function weaknesses(attempt: work.AttemptRecord, crossTests: readonly work.CrossTest[]): [work.RankingCriterion, number][] {
   const assessment = attempt.assessment!;
   const { reproduction, hunks, mutants } = assessment.measured ?? {};
   const { evidence } = completionEvidence(attempt, assessment);
+  const passesNone = reproduction?.status === 'fails' && reproduction.tests.every((test) => reproduction.failing.includes(test));
   return [
-    Number(isDiscredited(attempt, assessment)),
-    Number(assessment.untested !== undefined),
+    ['screening', Number(isDiscredited(attempt, assessment))],
+    ['dependencies', Number(assessment.untested !== undefined)],
     // Tests that do not load count as one failure, which must not beat a change that passes some of them.
-    Number(reproduction?.status === 'fails' && reproduction.tests.every((test) => reproduction.failing.includes(test))),
-    reproduction?.failed ?? 0,
+    ['reproduction', Number(passesNone)],
+    ['reproduction', reproduction?.failed ?? 0],
     // Count rivals rather than tests, so that writing many tests does not win.
-    crossTests.filter(({ codeOf }) => codeOf === attempt.fence).length,
-    LABEL_RANK[evidence?.label ?? 'unverified'],
-    allReviewReasons(attempt, assessment).length,
-    hunks?.survived ?? 0,
-    mutants?.survived ?? 0,
+    ['rival-tests', crossTests.filter(({ codeOf }) => codeOf === attempt.fence).length],
+    ['label', LABEL_RANK[evidence?.label ?? 'unverified']],
+    ['review', allReviewReasons(attempt, assessment).length],
+    ['hunks', hunks?.survived ?? 0],
+    ['mutants', mutants?.survived ?? 0],
     // On a tie, the latest answer to feedback wins, since it has the agent's last word. Among candidates, the first one does.
-    attempt.isCandidate === true ? attempt.fence : -attempt.fence,
+    ['order', attempt.isCandidate === true ? attempt.fence : -attempt.fence],
   ];
 }
 

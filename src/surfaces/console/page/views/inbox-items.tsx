@@ -30,6 +30,7 @@ import { Exact, ExactJson } from '../components/exact.tsx';
 import { AnswerForm, BROADCAST } from './inbox-answer.tsx';
 import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.tsx';
 import { ReplyForm, SentNotice } from './review-reply.tsx';
+import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 import { ReviewReasons, taskHref, type TaskName } from './runs-labels.tsx';
 
 type Conflict = Schema<'MemoryConflict'>;
@@ -458,6 +459,10 @@ function ChangeCard({ item, since }: Props<Schema<'HeldChange'>>): View {
   return (
     <Card label="Held change" tone="review" title={escapeInvisible(title)} about={about} since={since} actions={review}>
       <ReviewReasons reasons={reasons} />
+      <div class="said">
+        {labelBadge(item)}
+        {uncheckedList(item.unchecked)}
+      </div>
     </Card>
   );
 }

@@ -30,6 +30,8 @@ const FILES_PER_PAGE = 300;
 const EAGER_LINES = 500;
 /** An estimate of the unchanged lines that a file's diff shows around its changes. */
 const CONTEXT_LINES = 20;
+/** How many files of a read-only diff load at once. */
+const EAGER_FILES = 3;
 const LAYOUT_KEY = 'skein-diff-layout';
 
 type File = Schema<'ChangedFile'>;
@@ -57,6 +59,8 @@ interface FileProps extends Pick<DiffProps, 'diffOf' | 'hasWholeFiles'> {
   readonly isSplit: boolean;
   /** Whether the diff loads at once, instead of when it comes near the viewport. */
   readonly isEager: boolean;
+  /** Set if its lines take no comments. */
+  readonly isReadOnly?: true;
 }
 
 export function Diff({ task, files: source, actions, ...rest }: DiffProps): View {
@@ -116,6 +120,34 @@ export function Diff({ task, files: source, actions, ...rest }: DiffProps): View
   );
 }
 
+/** The size and the unified diffs of a change, for a narrow column. `name` tells it apart from the others on the page. */
+export function ReadOnlyDiff(props: Pick<DiffProps, 'task' | 'files' | 'diffOf'> & { readonly name: string }): View {
+  const { name, task, diffOf } = props;
+  const files = usePaged(props.files, { param: name, limit: FILES_PER_PAGE });
+  const draft = useDraft(task);
+  const show = (shown: Schema<'ChangedFiles'>): View => (
+    <>
+      <p>
+        <b>{plural(shown.total, 'file')}</b> <LineCounts {...shown} />
+      </p>
+      {shown.items.map((file, i) => (
+        <FileDiff
+          key={file.path}
+          id={`${name}-file-${i}`}
+          {...{ file, diffOf, draft, change: shown.change, isSplit: false, isEager: i < EAGER_FILES }}
+          isReadOnly
+        />
+      ))}
+    </>
+  );
+  return (
+    <>
+      <Load of={files}>{show}</Load>
+      <Pager of={files} />
+    </>
+  );
+}
+
 /** Whether the side-by-side layout is selected, and a setter. The choice is saved in `localStorage`. */
 function useSplit(): [boolean, (isSplit: boolean) => void] {
   const syncLayout = (layout?: string): string | null => {
@@ -160,6 +192,7 @@ function FileList({ files }: { readonly files: readonly File[] }): View {
             <Exact text={file.path.slice(nameStart)} />
           </span>
           {file.heldFor.length > 0 && <Badge tone="review">held</Badge>}
+          {file.hasUncheckedLines && <Badge tone="busy">unchecked</Badge>}
           <LineCounts {...file} />
         </button>
       )
@@ -197,7 +230,8 @@ function FileDiff({ id, ...props }: FileProps & { readonly id: string }): View {
         <span class="dim">
           <Exact text={[from === null ? status : `renamed from ${from}`, mode].filter(Boolean).join(' · ')} />
         </span>{' '}
-        <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}
+        <LineCounts {...file} /> {heldFor.length > 0 && <Badge tone="review">held: {heldFor.join(', ')}</Badge>}{' '}
+        {file.hasUncheckedLines && <Badge tone="busy">unchecked lines</Badge>}
       </summary>
       <DiffPage key={showsWholeFile} {...props} isWhole={showsWholeFile} cursor={null} />
       {hasWholeFiles && !binary && !modes.includes('000000') && file.added + file.removed > 0 && (

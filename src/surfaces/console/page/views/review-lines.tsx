@@ -30,20 +30,21 @@ interface Props {
   /** The reviewer's unsent reply, which holds the line comments. */
   readonly draft: Draft;
   readonly isSplit: boolean;
+  /** Set if its lines take no comments. */
+  readonly isReadOnly?: true;
 }
 
 export function DiffTable(props: Props): View {
-  const { hunks, path, change, draft, isSplit } = props;
+  const { hunks, path, change, draft, isSplit, isReadOnly } = props;
   const highlight = useHighlighter(path.split(/[./]/).at(-1)!.toLowerCase());
   const tokens = useMemo(() => tokenizeHunks(hunks, highlight), [hunks, highlight]);
   const anchors = useStore(draft)
-    .comments.filter((one) => one.path === path && one.change === change)
+    .comments.filter((one) => !isReadOnly && one.path === path && one.change === change)
     .map(commentAnchor);
   // Memoized, so that typing a comment does not render the lines again.
   return useMemo(
     () => (
       <table class="diff-lines">
-        {drawLegend(hunks)}
         <colgroup>
           <col class="diff-numbers" />
           {isSplit && <col />}
@@ -57,7 +58,7 @@ export function DiffTable(props: Props): View {
                 {markInvisible(head)}
               </th>
             </tr>
-            {(isSplit ? rows : unify(rows)).map((row) => drawRow(row, props, tokens, anchors))}
+            {withMeanings(isSplit ? rows : unify(rows)).map((row) => drawRow(row, props, tokens, anchors))}
           </tbody>
         ))}
       </table>
@@ -66,20 +67,16 @@ export function DiffTable(props: Props): View {
   );
 }
 
-/** Explains the symbols of the lines that the tests do not pin down. */
-function drawLegend(hunks: Props['hunks']): Content {
-  const marks = new Map(hunks.flatMap(({ rows }) => rows.flatMap(({ mark }) => (mark ? [[mark.symbol, mark] as const] : []))));
-  return (
-    marks.size > 0 && (
-      <caption>
-        {[...marks.values()].map(({ symbol, meaning }) => (
-          <span>
-            <span class="diff-mark">{symbol}</span> {meaning}
-          </span>
-        ))}
-      </caption>
-    )
-  );
+/** Spells out the meaning of a mark below the last line of each marked stretch, unless the mark has notes of its own. */
+function withMeanings(rows: readonly Row[]): Row[] {
+  return rows.map((row, at) => {
+    const { mark } = row;
+    if (!mark || mark.notes.length > 0) return row;
+    const isLike = (other: Row | undefined): boolean => other?.mark?.symbol === mark.symbol;
+    if (isLike(rows[at + 1])) return row;
+    const meaning = isLike(rows[at - 1]) ? mark.meaning.replace('this line', 'these lines') : mark.meaning;
+    return { ...row, mark: { ...mark, notes: [meaning] } };
+  });
 }
 
 const markSymbol = ({ symbol, meaning }: Schema<'DiffMark'>): View => (
@@ -113,7 +110,12 @@ function unify(rows: readonly Row[]): Row[] {
 }
 
 /** Renders one row, and below it the editors of its comments. `anchors` identifies the lines that have a comment. */
-function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Tokens, anchors: readonly string[]): Content {
+function drawRow(
+  row: Row,
+  { path, change, draft, isSplit, isReadOnly }: Props,
+  tokens: Tokens,
+  anchors: readonly string[],
+): Content {
   // The side whose text the unified layout shows.
   const unifiedSide = row.after === null ? 'before' : 'after';
   const lineLocation = (side: Side) => ({ change, path, side, line: row[side]!.number });
@@ -128,7 +130,7 @@ function drawRow(row: Row, { path, change, draft, isSplit }: Props, tokens: Toke
     const label = `Comment on ${row.same ? '' : side === 'before' ? 'removed ' : 'added '}line ${line}`;
     return (
       <td class={`diff-number ${backgroundClass(isSplit ? side : unifiedSide)}`}>
-        {line === undefined || (row.same && side === 'before') ? (
+        {line === undefined || isReadOnly || (row.same && side === 'before') ? (
           line
         ) : (
           <button type="button" aria-label={label} onClick={() => openComment(side)}>

@@ -1,11 +1,11 @@
 /**
- * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task, approving or rejecting a held
- * change, and landing the run. A *task* lands on the run's own branch. Landing the *run* then brings those commits to the branch
- * that the user has checked out.
+ * The buttons that change a run of coding agents, and their dialogs: adding and cancelling a task, and approving or rejecting a
+ * held change.
  *
  * Each button is an `Action`. Its `run` callback receives the comment and the named inputs of the confirmation dialog.
  */
-import { Action, endpoint, Facts, Load, Notice, plural, post, type Schema, useData, type View, formatInteger } from '../ui.ts';
+import { Action, Notice, plural, post, type Schema, type View, formatInteger } from '../ui.ts';
+import { labelBadge, uncheckedList } from './runs-evidence.tsx';
 import { stateLabel, ReviewReasons } from './runs-labels.tsx';
 
 type Edited = Schema<'EditedTask'>;
@@ -82,10 +82,11 @@ export interface Reviewed {
   readonly shown: Schema<'ChangedFiles'>;
   /** Why the change was held for review. */
   readonly reasons: readonly Schema<'ReviewReason'>[];
+  readonly evidence: Pick<Schema<'Task'>, 'label' | 'unchecked'>;
 }
 
 /** The text of the approval dialog: the exact change, and the reasons for review that the approver accepts. */
-export function ApprovalSummary({ shown: { change, total, items, added, removed }, reasons }: Reviewed): View {
+export function ApprovalSummary({ shown: { change, total, items, added, removed }, reasons, evidence }: Reviewed): View {
   return (
     <>
       <p>
@@ -93,6 +94,10 @@ export function ApprovalSummary({ shown: { change, total, items, added, removed 
         is checked again, and lands on the run's branch if it passes. You accept:
       </p>
       <ReviewReasons reasons={reasons} />
+      <div class="said">
+        {labelBadge(evidence)}
+        {uncheckedList(evidence.unchecked)}
+      </div>
       {items.length < total && <Notice tone="busy">This includes {plural(total - items.length, 'file')} on other pages.</Notice>}
     </>
   );
@@ -133,73 +138,8 @@ export function DecisionButtons({ run, task, ...reviewed }: TaskProps & Reviewed
         kind="primary"
         confirm={approval}
         run={approve}
-        done={`Approved: ${task} has landed`}
+        done={`Approved: ${task} is on skein/${run}`}
       />
     </>
   );
-}
-
-/**
- * The button that lands a run. `landed` counts the tasks on the run's branch, and `landedOn.tasks` counts those that the
- * checked-out branch has already.
- */
-export function Land({ run, landed, landedOn }: Schema<'Run'>): View {
-  const land = async (_: string, { plan }: Fields): Promise<Schema<'LandedRun'>> => {
-    if (plan === undefined) throw new Error('There is no plan to land.');
-    return post('/runs/{run}/land', { run }, { plan });
-  };
-  const result = ({ branch, to, notes }: Schema<'LandedRun'>): string =>
-    [`Landed: ${branch} is at ${to.slice(0, 9)}`, ...notes].join('; ');
-  const confirm = { title: `Land run ${run}?`, body: <LandingPlan run={run} /> };
-  return (
-    <Action
-      label="Land…"
-      role="approver"
-      kind={landed > (landedOn?.tasks ?? 0) ? 'primary' : undefined}
-      disabled={landed === 0 && 'No task has landed on the branch of this run yet.'}
-      confirm={confirm}
-      run={land}
-      done={result}
-    />
-  );
-}
-
-/**
- * Shows what landing would do. `plan` identifies this plan, and is submitted with the dialog, so that the server refuses to land
- * if the plan has changed. It is null if there is nothing to land.
- */
-function LandingPlan({ run }: { readonly run: string }): View {
-  const found = useData(endpoint('/runs/{run}/landing', { run }));
-  const show = ({ plan, branch, how, from, to, tasks, notes, unfinished }: Schema<'LandingPlan'>): View => {
-    if (plan === null)
-      return (
-        <p>
-          <code>{branch}</code> already contains these changes.
-        </p>
-      );
-    const facts = {
-      Branch: <code>{branch}</code>,
-      Move: (
-        <>
-          <code>
-            {from.slice(0, 9)}..{to.slice(0, 9)}
-          </code>{' '}
-          ({how})
-        </>
-      ),
-      [plural(tasks.length, 'task')]: tasks.join(', '),
-      'Left out': unfinished > 0 && plural(unfinished, 'unfinished task'),
-    };
-    return (
-      <>
-        <Facts of={facts} />
-        {notes.map((note) => (
-          <Notice>{note}</Notice>
-        ))}
-        <p>The checks and your commit hooks run first. Then the branch and its working tree move.</p>
-        <input type="hidden" name="plan" value={plan} />
-      </>
-    );
-  };
-  return <Load of={found}>{show}</Load>;
 }

@@ -1,6 +1,5 @@
 /** A board of coding tasks in columns by state, with their tickets and pull requests. */
 import {
-  Badge,
   type Content,
   Empty,
   endpoint,
@@ -20,7 +19,9 @@ import {
   escapeInvisible,
   formatInteger,
 } from '../ui.ts';
-import { badge, stateLabel, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
+import { labelBadge, uncheckedList } from './runs-evidence.tsx';
+import { stateLabel, pullRequestLink, taskHref, ticketLink } from './runs-labels.tsx';
+import { stateBadge } from './runs-places.tsx';
 
 type Card = Schema<'BoardCard'>;
 
@@ -83,7 +84,7 @@ export function Board({ run, empty }: { readonly run?: string; readonly empty: C
 
 /** Renders the card of a task, or of a ticket that has no task yet. With `withRun`, the card links to its run or fleet. */
 function drawCard(
-  { run, fleet, agent, task, title, state, detail, note, since, ticket, pullRequest, landedOn }: Card,
+  { run, fleet, agent, task, title, state, detail, note, since, ticket, pullRequest, label, unchecked, place }: Card,
   withRun: boolean,
 ): View {
   const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
@@ -94,12 +95,14 @@ function drawCard(
       {detail !== '' && detail !== stateLabel(state) && state !== 'landed' && (
         <p>{escapeInvisible(isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
       )}
-      {note !== '' && <p class="board-note">{escapeInvisible(note)}</p>}
       <div class="row">
-        {landedOn === null ? badge(state) : <Badge tone="ok">landed on {escapeInvisible(landedOn)}</Badge>}
+        {labelBadge({ label, place })}
+        {stateBadge({ state, place })}
         {ticketLink(ticket)}
         {pullRequestLink(pullRequest)}
       </div>
+      {note !== '' && note !== label && <p class="board-note">{escapeInvisible(note)}</p>}
+      {uncheckedList(unchecked)}
       <div class="row dim">
         {withRun &&
           (run === null ? <a href={link(path`/fleets/${fleet!}`)}>{fleet}</a> : <a href={link(path`/runs/${run}`)}>Run {run}</a>)}

@@ -21,8 +21,9 @@ import {
 import { Diff } from './review-diff.tsx';
 import { Conversation, goToTaskDiff, ReplyButton, SentNotice } from './review-reply.tsx';
 import { type Reviewed, ApprovalSummary } from './runs-actions.tsx';
-import { evidenceList } from './runs-evidence.tsx';
-import { badge, formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
+import { evidenceList, EvidencePanel, labelBadge } from './runs-evidence.tsx';
+import { formatCost, pullRequestLink, ReviewReasons, taskHref, ticketLink, stateTone } from './runs-labels.tsx';
+import { stateBadge } from './runs-places.tsx';
 
 type Name = Schema<'FleetTaskName'>;
 
@@ -35,13 +36,13 @@ const ROUTE = '/fleets/{fleet}/coding-agents/{agent}/tasks/{task}';
  */
 export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof Name>): View {
   const found = useLive(endpoint(ROUTE, name));
-  const { title = name.task, state, correlation, local } = found.data ?? {};
+  const { title = name.task, correlation, local } = found.data ?? {};
   return (
     <>
       <PageHeader
         title={escapeInvisible(title)}
         trail={[['Runs', link('/runs')]]}
-        status={state && badge(state)}
+        status={found.data && [labelBadge(found.data), stateBadge(found.data)]}
         lede={
           <>
             Task <code>{escapeInvisible(name.task)}</code> of {name.fleet}/{name.agent}
@@ -71,6 +72,7 @@ export function FleetTaskView({ params: name, query: { sent } }: ViewProps<keyof
  */
 function drawTask(name: Name, task: Schema<'FleetTask'>): View {
   const { state, message, needsReview, change, text, branch, ticket, pullRequest } = task;
+  const lines = [...(state === 'held' ? [] : [task.completion]), ...task.evidence].filter(Boolean);
   const facts = {
     Instructions: text && (
       <span class="runs-text">
@@ -84,7 +86,7 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
       </div>
     ),
     Branch: branch && <code>{escapeInvisible(branch)}</code>,
-    Evidence: evidenceList([...(state === 'held' ? [] : [task.completion]), ...task.evidence].filter(Boolean)),
+    'Earlier work': task.label === null && evidenceList(lines),
     Cost: formatCost(task.cost),
   };
   return (
@@ -102,6 +104,7 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
           </Notice>
         )
       )}
+      <EvidencePanel label={task.label} place={task.place} lines={lines} />
       <Facts of={facts} />
       <Conversation task={name} messages={task.messages} isAsked={state === 'needs-input'} />
       {state === 'working' && <Empty title="The task is in progress">Its diff appears here when the agent has finished.</Empty>}
@@ -111,7 +114,7 @@ function drawTask(name: Name, task: Schema<'FleetTask'>): View {
           task={name}
           files={endpoint(`${ROUTE}/changes/{change}/files`, { ...name, change, heldFirst: state === 'held' })}
           diffOf={(query) => endpoint(`${ROUTE}/changes/{change}/diff`, { ...name, change, ...query })}
-          actions={(shown) => state === 'held' && <Approve name={name} shown={shown} reasons={needsReview} />}
+          actions={(shown) => state === 'held' && <Approve name={name} shown={shown} reasons={needsReview} evidence={task} />}
         />
       )}
     </>

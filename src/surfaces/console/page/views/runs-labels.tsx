@@ -31,7 +31,9 @@ const LABELS: Readonly<Record<string, readonly [label: string, tone: Tone]>> = {
   ready: ['ready', 'idle'],
   taking: ['collecting', 'busy'],
   vetting: ['evaluating', 'busy'],
-  landed: ['landed', 'ok'],
+  landed: ['done', 'ok'],
+  landing: ['committing', 'busy'],
+  accepted: ['accepted', 'ok'],
   held: ['needs review', 'review'],
   'needs-input': ['needs input', 'review'],
   asked: ['needed input', 'review'],
@@ -89,17 +91,8 @@ export function ticketLink(ticket: Schema<'TicketLink'> | null): Content {
   return ticket !== null && <ExternalLink href={ticket.url}>Ticket {escapeInvisible(ticket.id)}</ExternalLink>;
 }
 
-/**
- * A badge that says whether the checked-out branch contains all or some of the run's `landed` tasks. Nothing if it contains none.
- */
-export function landingBadge({ landed, landedOn }: Pick<Schema<'Run'>, 'landed' | 'landedOn'>): Content {
-  return (
-    landedOn !== null && (
-      <Badge tone="ok">
-        {landedOn.tasks < landed && 'partly '}landed on {escapeInvisible(landedOn.branch)}
-      </Badge>
-    )
-  );
+export function attemptBadge({ outcome, role }: Schema<'TaskAttempt'>): View {
+  return badge(outcome === 'landed' ? 'accepted' : role === 'reproduction' && outcome === 'refused' ? 'not-usable' : outcome);
 }
 
 export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'ReviewReason'>[] }): View {
@@ -115,7 +108,7 @@ export function ReviewReasons({ reasons }: { readonly reasons: readonly Schema<'
 }
 
 /** A table with the result of each check. */
-export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }): View {
+export function Checks({ verdicts, label = 'Checks' }: { readonly verdicts: readonly Verdict[]; readonly label?: string }): View {
   const details = ({ passed, failed, findings, cause }: Verdict): string =>
     [
       passed + failed > 0 && `${passed} passed, ${failed} failed`,
@@ -137,5 +130,5 @@ export function Checks({ verdicts }: { readonly verdicts: readonly Verdict[] }):
     },
     { title: 'Time', kind: 'number', cell: ({ durationMs }: Verdict) => formatDuration(durationMs) },
   ];
-  return <Table label="Checks" rows={verdicts} columns={columns} />;
+  return <Table label={label} rows={verdicts} columns={columns} />;
 }

@@ -27,9 +27,12 @@ import {
   escapeInvisible,
   formatInteger,
 } from '../ui.ts';
-import { AddTask, Land } from './runs-actions.tsx';
+import { AddTask } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
-import { badge, Checks, formatCost, stateLabel, landingBadge, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import { labelBadge } from './runs-evidence.tsx';
+import { badge, Checks, formatCost, stateLabel, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import { Land } from './runs-land.tsx';
+import { placeBadges, runStatusText, stateBadge } from './runs-places.tsx';
 
 type Run = Schema<'Run'>;
 type Row = Schema<'TaskRow'>;
@@ -104,7 +107,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       <PageHeader
         title={`Run ${run}`}
         trail={[['Runs', link('/runs')]]}
-        status={data && [badge(data.phase), landingBadge(data)]}
+        status={data && [badge(data.phase), placeBadges(data)]}
         lede={lede}
       >
         {data && (
@@ -124,7 +127,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
  * held changes. Nothing is shown while the run works and holds no change.
  */
 function NextStep({ run, data }: { readonly run: string; readonly data: Run }): View | null {
-  const { phase, status, endedAt, states, next } = data;
+  const { phase, endedAt, states, next } = data;
   const held = states['held'] ?? 0;
   const hasEnded = endedAt !== null || phase === 'interrupted';
   if (!hasEnded && held === 0) return null;
@@ -137,7 +140,7 @@ function NextStep({ run, data }: { readonly run: string; readonly data: Run }): 
   return (
     <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
       <div class="said">
-        {hasEnded && <span>{escapeInvisible(status)}</span>}
+        {hasEnded && <span>{runStatusText(data)}</span>}
         {steps.length > 0 && (
           <span>
             <b>Next: </b>
@@ -161,7 +164,7 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
   const limitProgress = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
-    { ...counter('Landed', 'done'), ...limitProgress(landed, tasks, formatInteger) },
+    { ...counter('Done', 'done'), ...limitProgress(landed, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),
@@ -213,7 +216,15 @@ function TaskList({ run, filter }: TasksProps): View {
     `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
   const columns: Column<Row>[] = [
     { title: 'Task', cell: ({ id }: Row) => id },
-    { title: 'State', cell: ({ state }: Row) => badge(state) },
+    {
+      title: 'State',
+      cell: (row: Row) => (
+        <div class="row">
+          {stateBadge(row)}
+          {labelBadge(row)}
+        </div>
+      ),
+    },
     {
       title: 'Title',
       kind: 'wide',

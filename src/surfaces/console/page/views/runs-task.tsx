@@ -33,8 +33,19 @@ import { Ansi } from '../components/ansi.tsx';
 import { Diff } from './review-diff.tsx';
 import { Conversation, ReplyButton } from './review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
-import { Disagreement, evidenceList, ReproductionTests } from './runs-evidence.tsx';
-import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, stateTone } from './runs-labels.tsx';
+import { Candidates } from './runs-candidates.tsx';
+import { Disagreement, evidenceList, EvidencePanel, labelBadge, ReproductionTests } from './runs-evidence.tsx';
+import {
+  attemptBadge,
+  Checks,
+  formatCost,
+  pullRequestLink,
+  ReviewReasons,
+  taskHref,
+  taskLink,
+  stateTone,
+} from './runs-labels.tsx';
+import { placeText, stateBadge } from './runs-places.tsx';
 import { Transcript } from './runs-transcript.tsx';
 
 type Task = Schema<'Task'>;
@@ -44,7 +55,7 @@ const COLUMNS: readonly Column<Attempt>[] = [
   { title: 'Attempt', cell: ({ attempt }: Attempt) => `Attempt ${attempt}` },
   {
     title: 'Outcome',
-    cell: ({ outcome, role }: Attempt) => badge(role === 'reproduction' && outcome === 'refused' ? 'not-usable' : outcome),
+    cell: attemptBadge,
   },
   {
     title: 'Agent',
@@ -70,17 +81,27 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
   // If a fleet started this run, send replies to the fleet's task, so that the fleet's budget applies.
   const name = data?.fleetTask ?? { run, task: id };
   const mayCancel = data?.live === true && data.cancelledBy === null && !['landed', 'landing', 'failed'].includes(data.state);
+  const isComparing = query['view'] === 'candidates';
   const trail = [
     ['Runs', link('/runs')],
     [`Run ${run}`, link(path`/runs/${run}`)],
+    ...(isComparing ? [[id, taskLink(run, id)] as const] : []),
   ] as const;
   const body = (task: Task): View => {
-    const { attempts, reproduction } = task;
+    const { attempts, reproduction, candidates } = task;
+    if (isComparing) return <Candidates run={run} task={task} />;
+    const compare = candidates !== null && (
+      <a class="button" href={taskHref({ run, task: id }, { view: 'candidates' })}>
+        Compare {candidates.items.length} candidates
+      </a>
+    );
     const isDisputed = task.state === 'held' && task.needsReview.some(({ kind }) => kind === 'reproduction');
     const selectedAttempt = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
     return (
       <>
         <TaskStatusNotice task={task} />
+        <EvidencePanel label={task.label} place={task.place} lines={[task.standing, ...task.evidence]} actions={compare} />
+        {task.label === null && compare && <div class="row">{compare}</div>}
         <Facts of={taskFacts(run, task)} />
         <Conversation task={name} messages={task.messages} isAsked={task.state === 'needs-input'} />
         {isDisputed && reproduction !== null && <Disagreement reproduction={reproduction} said={attempts.at(-1)!.said} />}
@@ -106,7 +127,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
       <PageHeader
         title={escapeInvisible(data?.title ?? id)}
         trail={trail}
-        status={data && badge(data.state)}
+        status={data && [labelBadge(data), stateBadge(data)]}
         lede={
           <>
             Task <code>{id}</code>
@@ -125,14 +146,13 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
 }
 
 /**
- * Explains the task's state. `standing` says whether a landed task is verified and who approved it, and `next` says what the user
- * can do about an unfinished task.
+ * Explains the task's state. `next` says what the user can do about an unfinished task.
  */
-function TaskStatusNotice({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
+function TaskStatusNotice({ task: { state, detail, needsReview, place, next, notes } }: { readonly task: Task }): View | null {
   const lines: Content[] =
     state === 'held'
       ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
-      : [escapeInvisible(standing), escapeInvisible(detail), next && `Next: ${next}`].filter(Boolean);
+      : [place && placeText(place), escapeInvisible(detail), next && `Next: ${next}`].filter(Boolean);
   lines.push(...notes.map((note) => escapeInvisible(note)));
   if (lines.length === 0) return null;
   return (
@@ -148,7 +168,7 @@ function TaskStatusNotice({ task: { state, detail, needsReview, standing, next, 
 
 function taskFacts(
   run: string,
-  { text, needs, files, addedBy, cancelledBy, followUp, fleetTask, pullRequest, evidence }: Task,
+  { text, needs, files, addedBy, cancelledBy, followUp, fleetTask, pullRequest }: Task,
 ): Record<string, Content> {
   return {
     Instructions: text && (
@@ -156,7 +176,6 @@ function taskFacts(
         <Clipped text={text} chars={600} />
       </span>
     ),
-    Evidence: evidenceList(evidence),
     Needs:
       needs.length > 0 &&
       needs.map((need, i) => (
@@ -181,14 +200,14 @@ function taskFacts(
 /**
  * The result of an attempt: the rules that its change broke (`violations`), its check results, the failure text that the next
  * attempt is given, and the agent's last message and decisions. Null if it has none of these. Without `withEvidence`, the
- * task's facts show the evidence.
+ * task's own panel shows the evidence.
  */
 function renderVerdict(shown: Attempt, withEvidence: boolean): View | null {
   const { attempt, verdicts, violations, failure, said, decisions, evidence } = shown;
   const lines = withEvidence ? evidence : [];
   if (violations.length + verdicts.length + lines.length + decisions.length === 0 && failure + said === '') return null;
   return (
-    <Panel title={`Verdict of attempt ${attempt}`}>
+    <Panel title={`Verdict of attempt ${attempt}`} actions={withEvidence && labelBadge(shown)}>
       {violations.map(({ rule, detail }) => (
         <p class="tone-bad runs-text">
           <b class="toned">{rule}</b> {escapeInvisible(detail)}
@@ -247,7 +266,9 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
         files={endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/files', { ...attemptParams, heldFirst: outcome === 'held' })}
         diffOf={(query) => endpoint('/runs/{run}/tasks/{task}/attempts/{attempt}/diff', { ...attemptParams, ...query })}
         actions={(shown) =>
-          outcome === 'held' && <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} />
+          outcome === 'held' && (
+            <DecisionButtons run={run} task={task.id} shown={shown} reasons={task.needsReview} evidence={task} />
+          )
         }
       />
     );

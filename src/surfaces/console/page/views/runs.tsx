@@ -21,7 +21,8 @@ import {
 } from '../ui.ts';
 import { Board } from './runs-board.tsx';
 import { FleetTaskView } from './runs-fleet-task.tsx';
-import { badge, formatCost, landingBadge } from './runs-labels.tsx';
+import { badge, formatCost } from './runs-labels.tsx';
+import { placeBadges } from './runs-places.tsx';
 import { RunView } from './runs-run.tsx';
 import { TaskView } from './runs-task.tsx';
 import './runs.css';
@@ -74,10 +75,10 @@ function RunList(): View {
     { title: 'Run', cell: ({ run }: Row) => `Run ${run}` },
     {
       title: 'State',
-      cell: ({ run, phase, held, landed, landedOn }: Row) => (
+      cell: ({ run, phase, held, landedOn, onlyOnRunBranch }: Row) => (
         <div class="row">
           {badge(phase)}
-          {landingBadge({ landed, landedOn })}
+          {placeBadges({ run, landedOn, onlyOnRunBranch })}
           {held > 0 && (
             <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
               <Badge tone="review">{plural(held, 'change')} to review</Badge>
@@ -87,7 +88,7 @@ function RunList(): View {
       ),
     },
     { title: 'Tasks', kind: 'wide', cell: about },
-    { title: 'Landed', kind: 'number', cell: ({ landed, tasks }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}` },
+    { title: 'Done', kind: 'number', cell: ({ landed, tasks }: Row) => `${formatInteger(landed)} of ${formatInteger(tasks)}` },
     { title: 'Cost', kind: 'number', cell: ({ cost, isEstimate }: Row) => formatCost(cost) + (isEstimate ? ' (estimated)' : '') },
     { title: 'Started', kind: 'optional', cell: ({ startedAt }: Row) => <Time at={startedAt} /> },
   ];
