@@ -7,7 +7,6 @@ import type { work } from '../core/contracts/index.ts';
 import { SkeinError } from '../core/kernel/index.ts';
 import { completionLabel } from '../core/protocol/completion.ts';
 import { type AgentState, listStates } from '../features/fleet/inspect/states.ts';
-import { uncheckedLines } from '../features/run/verdict/evidence-display.ts';
 import { failure } from '../platform/problem.ts';
 import type { CodingRequest } from './coding/contract.ts';
 import type { TaskState } from './coding/task-state.ts';
@@ -36,7 +35,8 @@ export interface TaskSummary {
   readonly version: string | null;
   /** The label of its held change or its landed work. Null in any other state. */
   readonly label: work.EvidenceLabel | null;
-  readonly unchecked: readonly string[];
+  /** The record behind `label`, if there is one. */
+  readonly evidence: work.Evidence | undefined;
   /** The remote branch that its work is pushed to, if any. */
   readonly branch: string | null;
   /** Whether that branch also has commits from someone else, which the evidence does not cover. */
@@ -162,7 +162,7 @@ function summariseTask({ call, verdict, runId, change }: TaskState, key: string)
     version,
     // While a change is held, `completion` describes the work that landed before it.
     label: isLabelled ? (evidence?.label ?? completionLabel(state === 'held' ? '' : completion)) : null,
-    unchecked: isLabelled ? uncheckedLines(evidence) : [],
+    evidence,
     branch: call?.terms.branch ?? null,
     hasPushes: verdict?.hasPushes === true,
     change: changeSummary ?? null,

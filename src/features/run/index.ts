@@ -110,8 +110,10 @@ export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
 export { type Resolver, createConflictResolver } from './delivery/resolve-conflicts.ts';
 export {
   completionEvidence,
+  differenceLines,
   escapeMarkdown,
   type EvidenceDetail,
+  evidenceLabel,
   evidenceLines,
   evidenceMarkdown,
   fenced,
@@ -119,6 +121,7 @@ export {
   oneLine,
   shortened,
   shortfallReasons,
+  uncheckedLines,
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';

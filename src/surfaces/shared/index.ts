@@ -133,6 +133,7 @@ export { titleBeside } from './titles.ts';
 export { attemptCountText, attemptName, attemptRole, byNumber, isRejected, newlySentBack } from './attempt-text.ts';
 export { attemptMarks, type DiffMark, diffMarks, type LineMark, lineMark, markLegend } from './diff-marks.ts';
 export { evidenceStepText, isHeldForReproduction, taskEvidenceLines } from './summary-text.ts';
+export { attemptEvidenceLines, attemptLabel, fleetTaskLabel, type Labelled, taskLabel } from './task-evidence.ts';
 export { changeNotes } from './change-notes.ts';
 export { errorLines } from './error-text.ts';
 export { type Activity, activityText, ActivityWatch, type AgentStep } from './agent-activity.ts';

@@ -9,12 +9,20 @@ export interface Labelled {
 }
 
 /** Only a landed or held task has a label. Without an evidence record, as in a run of 0.3.0, it is at most `verified`. */
-export function taskLabel({ state, evidence, verifiedBy = [], merge }: work.TaskRecord): Labelled {
+export function taskLabel({ state, evidence, verifiedBy = [], merge, verdicts }: work.TaskRecord): Labelled {
   if (state !== 'landed' && state !== 'held') return { label: null, unchecked: [] };
+  const notRun = verdicts.filter(({ status }) => status === 'unavailable').map(({ check }) => `the check ${check} could not run`);
   return {
     label: evidence?.label ?? evidenceLabel(verifiedBy, undefined),
-    unchecked: merge === undefined ? uncheckedLines(evidence) : [],
+    unchecked: [...notRun, ...(merge === undefined ? uncheckedLines(evidence) : [])],
   };
+}
+
+/** The same for the task of a fleet, which is null while its ticket has not started. */
+export function fleetTaskLabel(
+  task: { readonly label: Labelled['label']; readonly evidence: work.Evidence | undefined } | null,
+): Labelled {
+  return task?.label == null ? { label: null, unchecked: [] } : { label: task.label, unchecked: uncheckedLines(task.evidence) };
 }
 
 export function attemptLabel(task: work.TaskRecord, attempt: work.AttemptRecord): work.EvidenceLabel | null {

@@ -124,6 +124,7 @@ describe.skipIf(noChromium)('with Chromium, candidates', { timeout: 240_000 }, (
     await ui.see(/blank\s+confirmed.*only the checks run again/s, 'dialog');
     await ui.checkScreen('runs-land-rebase');
     await ui.press('Land');
+    await ui.page.locator('dialog[open]').waitFor({ state: 'detached', timeout: 120_000 });
     await ui.see(/confirmed, changed since\s+on main/, '.board-card');
     await ui.checkScreen('runs-landed');
   });

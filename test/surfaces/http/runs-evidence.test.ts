@@ -33,7 +33,7 @@ describe('the place of a landed task', { timeout: 120_000 }, () => {
     git(top, 'config', 'user.email', 'dev@example.invalid');
     const agents = [shell('script', 'case "$SKEIN_TASK" in Fix*) echo good > value;; *) echo note > notes;; esac')];
     const checks = [{ name: null, command: 'test -f value', directory: '', kind: null, timeoutMs: null, source: '--check' }];
-    const messages = ['Fix the value (id: fix, check: grep -q good value)', 'Write notes (id: notes, needs: fix)'];
+    const messages = ['Fix the value (id: fix, checks: grep -q good value)', 'Write notes (id: notes, needs: fix)'];
     await runToEnd(top, request(top, { messages, agents, checks, sandbox: false, evidence: 'off', wallTimeMs: 900_000 }));
     [base, fix, notes] = git(top, 'rev-parse', 'main', 'skein/1~', 'skein/1').split('\n');
     api = await startApi({ cwd: top });
@@ -112,6 +112,17 @@ describe('a label', () => {
     expect(taskLabel(task({ state: 'landed' }))).toEqual({ label: 'unverified', unchecked });
     expect(taskLabel(task({ state: 'held' }))).toEqual({ label: 'unverified', unchecked });
     expect(taskLabel(task({ state: 'working' })).label).toBeNull();
+  });
+
+  it('comes with a check that could not run, and with a reproduction that fails', () => {
+    const evidence = {
+      label: 'verified',
+      notMeasured: [],
+      reproduction: { status: 'fails', failed: 1, failing: ['b'], detail: '' },
+    };
+    expect(
+      taskLabel(task({ state: 'landed', evidence, verdicts: [{ check: 'lint', status: 'unavailable' }] })).unchecked,
+    ).toEqual(['the check lint could not run', 'reproduction: 1 test fails with the change: b']);
   });
 
   it('is that of the last measurement for the chosen attempt, and absent for a rejected one', () => {

@@ -2,6 +2,7 @@
 import { type Commit, CommitLog } from '../history/earlier-work/commit-log.ts';
 import { findLandedTasks } from '../history/earlier-work/landed-tasks.ts';
 import type { RunBranch } from '../history/earlier-work/run-branches.ts';
+import type { Matches } from '../history/earlier-work/task-matcher.ts';
 import { type GitIo, repositoryAt } from '../workspace/io/repository/git.ts';
 import { derivedCommitMatcher } from '../workspace/io/repository/landed.ts';
 import { parseLandingKeys } from '../workspace/io/repository/landing.ts';
@@ -26,7 +27,8 @@ export async function findTasksOn(
   const log = new CommitLog(io, await repositoryAt(io, top));
   const taskOf = new Map([...tasks].map(([task, commit]) => [commit, task]));
   const present = new Set((await log.text(['--format=%H', '--no-show-signature'], [tip, `^${base}`])).match(/\w+/g));
-  if ([...present].every((commit) => taskOf.has(commit))) return new Map([...present].map((one) => [taskOf.get(one)!, 'exact']));
+  if ([...present].every((commit) => taskOf.has(commit)))
+    return new Map([...present].map((one) => [taskOf.get(one)!, 'exact'] as const));
 
   const originals = (await log.read([...taskOf.keys(), `^${base}`])).filter(({ commit }) => taskOf.has(commit));
   const byKey = Map.groupBy(originals, ({ message }) => parseLandingKeys(message).at(-1));
@@ -44,7 +46,7 @@ export async function findTasksOn(
     const own = new Map(absent.map((one) => [taskOf.get(one.commit)!, one]));
     return { name: `skein/${run}`, commit: absent.at(-1)!.commit, kind: 'local', run, commits: absent, fork, tasks: own };
   });
-  const match = (commit: Commit) => ({ same: carriedBy(commit), edited: [], moved: [] });
+  const match = (commit: Commit): Matches => ({ same: carriedBy(commit), edited: [], moved: [] });
   const { landed, reverted } = await findLandedTasks(log, tip, match, branches, false, base);
 
   const listing = await log.text(

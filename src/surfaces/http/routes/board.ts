@@ -7,6 +7,7 @@ import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import type { FleetTask } from '../../../operations/index.ts';
 import { iso } from '../../shared/summary.ts';
+import { fleetTaskLabel } from '../../shared/task-evidence.ts';
 import type { ApiContext } from '../context.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
@@ -173,8 +174,7 @@ function fleetTaskEntry({ fleet, agent, work, ticket }: FleetTask): Entry {
     ticket: ticket && { id: ticket.id, url: card?.url ?? '' },
     pullRequest: ticket?.pull?.url ?? null,
     landedOn: null,
-    label: work?.label ?? null,
-    unchecked: [...(work?.unchecked ?? [])],
+    ...fleetTaskLabel(work),
     work,
   };
 }

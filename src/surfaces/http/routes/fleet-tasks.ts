@@ -5,6 +5,7 @@
 import type { Static } from 'typebox';
 import { evidenceLines } from '../../../features/run/verdict/evidence-display.ts';
 import { diffMarks } from '../../shared/diff-marks.ts';
+import { fleetTaskLabel } from '../../shared/task-evidence.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { buildContinuationMessage, type FoundTask, requireFleet } from '../../../operations/index.ts';
 import type { ApiContext } from '../context.ts';
@@ -76,8 +77,7 @@ export const FLEET_TASK_ROUTES: readonly Route[] = [
         message: work.message,
         completion: verdict?.completion ?? '',
         evidence: verdict?.evidence === undefined ? [] : evidenceLines(verdict.evidence, 'full'),
-        label: work.label,
-        unchecked: [...work.unchecked],
+        ...fleetTaskLabel(work),
         place: await fleetTaskPlace(context, work),
         needsReview: change?.reasons ?? [],
         change: change?.commit ?? null,

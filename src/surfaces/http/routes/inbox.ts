@@ -2,6 +2,7 @@
 import type { Static, TSchema } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
 import type { LetterStore } from '../../../operations/index.ts';
+import { fleetTaskLabel } from '../../shared/task-evidence.ts';
 import { iso } from '../../shared/summary.ts';
 import type { ApiContext } from '../context.ts';
 import { decodeCursor, Page, PAGE, paginate, SortKey } from '../pagination.ts';
@@ -75,14 +76,7 @@ const TASKS = new CachedSource<InboxItem>('the runs', 500, async (context, readi
     if (work.state === 'needs-input') questions.push({ ...about, question: work.message });
     if (work.state === 'held' && work.change !== null) {
       const { commit, reasons, ...rest } = work.change;
-      changes.push({
-        ...about,
-        ...rest,
-        change: commit,
-        reasons: [...reasons],
-        label: work.label,
-        unchecked: [...work.unchecked],
-      });
+      changes.push({ ...about, ...rest, ...fleetTaskLabel(work), change: commit, reasons: [...reasons] });
     }
   }
   const itemId = ({ fleet, agent, run, task }: Question | HeldChange): string =>

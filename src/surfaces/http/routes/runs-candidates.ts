@@ -21,12 +21,12 @@ const ADVANTAGES: Readonly<Record<work.RankingCriterion, string>> = {
 
 /** Null unless the task has had at least two candidates. */
 export function describeCandidates(task: work.TaskRecord): Static<typeof Candidates> | null {
+  const { ranked = [] } = task.comparison ?? {};
+  // A candidate that was interrupted before it was ranked starts again under a new number.
   const candidates = byNumber(task.attempts).filter(
-    ({ isCandidate, outcome, fence }) =>
-      isCandidate === true && (outcome !== 'interrupted' || task.comparison?.ranked.includes(fence)),
+    ({ isCandidate, outcome, fence }) => isCandidate === true && (outcome !== 'interrupted' || ranked.includes(fence)),
   );
   if (candidates.length < 2) return null;
-  const { ranked = [] } = task.comparison ?? {};
   const unranked = candidates.map(({ fence }) => fence).filter((fence) => !ranked.includes(fence));
   return {
     items: [...ranked.map((attempt, at) => ({ attempt, rank: at + 1 })), ...unranked.map((attempt) => ({ attempt, rank: null }))],

@@ -50,7 +50,7 @@ export const LABELLED = {
       description: 'Of a change that has passed the checks. The console shows `unverified` as "unproven"',
     }),
   ),
-  unchecked: Type.Array(Text, { description: 'The code that no test checks, and what was not measured' }),
+  unchecked: Type.Array(Text, { description: 'The gaps in its evidence, such as code that no test checks' }),
 };
 export const Candidates = Type.Object(
   {

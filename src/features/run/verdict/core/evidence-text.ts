@@ -24,12 +24,13 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
   ].map(oneLine);
 }
 
-/** Only the gaps in the evidence: the code that no test checks, and what was not measured. */
-export function uncheckedLines(strength: work.TestStrength | undefined): string[] {
-  if (strength === undefined) return [NOT_MEASURED];
-  if (strength.hunks?.total === 0) return [];
-  const unmeasured = strength.notMeasured.length === 0 ? [] : [notMeasuredClause(strength, strength.notMeasured)];
-  return [...gapLines(strength, NAMED.brief), ...unmeasured].map(oneLine);
+/** Only the gaps in the evidence: a failing reproduction, the code that no test checks, and what was not measured. */
+export function uncheckedLines(measured: work.Measurements | undefined): string[] {
+  if (measured === undefined) return [NOT_MEASURED];
+  const { reproduction, hunks, notMeasured } = measured;
+  const failing = reproduction?.status === 'fails' ? reproductionLines(reproduction, NAMED.brief) : [];
+  const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
+  return [...failing, ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured])].map(oneLine);
 }
 
 /** The evidence as a Markdown list, followed by the output of a failing reproduction. Empty if there is nothing to say. */

@@ -89,19 +89,21 @@ function drawCard(
 ): View {
   const href = task === null ? null : taskHref(run === null ? { fleet: fleet!, agent, task } : { run, task });
   const isTruncated = href !== null && detail.length > DETAIL_CHARS; // the task's page has the full text
+  // Leave out what the label's badge already says.
+  const remark = note.replace(/^confirmed(?: \((.*)\))?$/, '$1').replace('; completion not verified', '');
   return (
     <article key={href ?? `${fleet} ${ticket?.id}`} class="board-card" data-row>
       <h3>{href === null ? escapeInvisible(title) : <a href={href}>{escapeInvisible(title)}</a>}</h3>
-      {detail !== '' && detail !== stateLabel(state) && state !== 'landed' && (
-        <p>{escapeInvisible(isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
-      )}
       <div class="row">
         {labelBadge({ label, place })}
         {stateBadge({ state, place })}
         {ticketLink(ticket)}
         {pullRequestLink(pullRequest)}
       </div>
-      {note !== '' && note !== label && <p class="board-note">{escapeInvisible(note)}</p>}
+      {detail !== '' && detail !== stateLabel(state) && state !== 'landed' && (
+        <p>{escapeInvisible(isTruncated ? `${detail.slice(0, DETAIL_CHARS).replace(/\p{Cs}$/u, '')}…` : detail)}</p>
+      )}
+      {remark !== '' && <p class="board-note">{escapeInvisible(remark)}</p>}
       {uncheckedList(unchecked)}
       <div class="row dim">
         {withRun &&
