@@ -79,6 +79,7 @@ export const LONG: readonly string[] = [
   'test/runtime/nats/{bus,deployments,halt,hosts,leases,members,register,storm}.test.ts',
   'test/{runtime/postgres,cluster}/**/*.test.ts',
   'test/surfaces/http/runs.test.ts',
+  'test/surfaces/http/runs-start.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/*.test.ts',
   'test/surfaces/http/inbox.test.ts',

@@ -302,6 +302,10 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
           };
         case 'metrics':
           return { ok: true, text: watch.text(), readiness: watch.readiness() };
+        case 'diff': {
+          const { answerLiveDiff } = await import('./live-diff.ts');
+          return answerLiveDiff(repository, requireView(host), request, (text) => secrets.mask(text));
+        }
         case 'drain':
           await host.send(work.DrainIntent, { run });
           return { ok: true };
@@ -325,7 +329,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         default:
           return {
             ok: false,
-            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, drain, kill, ${Object.keys(SIGNED_INTENTS).join(', ')}`,
+            detail: `unknown command ${request.verb}: this host supports ping, status, metrics, diff, drain, kill, ${Object.keys(SIGNED_INTENTS).join(', ')}`,
           };
       }
     });

@@ -687,9 +687,15 @@ export interface ResumeOptions {
   readonly listen?: number | null;
   /** The file of an operator's key, which raising a limit requires. Null uses this repository's own key. */
   readonly key?: string | null;
+  /** The person whom the ledger names as having resumed the run. */
+  readonly by?: string | undefined;
 }
 
 export interface StartOptions {
+  /** The person whom the ledger names as having started the run. */
+  readonly by?: string | undefined;
+  /** An idempotency key of up to 100 printable ASCII characters. The start is refused if a stored run has it. */
+  readonly id?: string | undefined;
   /** @internal Set if a fleet's agent started the run. Identifies the fleet's task that the run belongs to. */
   readonly caller?: RunCaller;
   /** If true, every input is journaled, regardless of its contract's setting. */

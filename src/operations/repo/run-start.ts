@@ -20,6 +20,8 @@ import type { Resolver } from '../../features/run/delivery/resolve-conflicts.ts'
 import type { ReviewSite } from '../../features/run/delivery/review-run.ts';
 import { loadStandings, withReputations } from '../../features/run/history/reputation/reputation.ts';
 import { diskSpaceProblem } from '../../features/run/plan/disk-space.ts';
+import { planId } from '../../features/run/plan/plan-id.ts';
+import { resolvePersonName } from '../../features/run/delivery/signed-commands.ts';
 import type { Outcome, RaisedLimit } from '../../platform/types.ts';
 import type {
   LiveRun,
@@ -38,6 +40,7 @@ import type {
 } from '../../features/run/types.ts';
 import { type Site, runAccess, storedRun, runsWithStore, allRunAgents, alreadyRunningProblem } from './run-records.ts';
 import { dropRun, pruneRuns } from './retention.ts';
+import { startOnce } from './start-once.ts';
 
 // Starting a run removes the runs that exceed both of these bounds, unless they have unmerged or unreviewed work.
 const RUNS_KEPT = 20;
@@ -54,10 +57,15 @@ export async function prepareRun(site: Site, request: RunRequest): Promise<Outco
  * Starts a prepared run: checks halts and disk space, removes old runs, allocates a number and a branch, and opens the host. If
  * the start fails after the number was allocated, the run is removed again.
  */
-export async function startRun(
+export function startRun(site: Site, prepared: Prepared, options: StartOptions = {}): Promise<Outcome<LiveRun>> {
+  const start = (): Promise<Outcome<LiveRun>> => allocateAndOpen(site, prepared, options);
+  return options.id === undefined ? start() : startOnce(site, options.id, start);
+}
+
+async function allocateAndOpen(
   site: Site,
   prepared: Prepared,
-  { record = false, listen = null, caller }: StartOptions = {},
+  { record = false, listen = null, caller, by = '', id }: StartOptions,
 ): Promise<Outcome<LiveRun>> {
   const problem = (await site.halts.refusal(prepared.spec.scopes ?? [])) ?? (await diskSpaceProblem(site.repository));
   if (problem !== null) return { ok: false, problem };
@@ -84,6 +92,8 @@ export async function startRun(
     run,
     branch,
     ...(policy === null ? {} : { policy }),
+    ...(by === '' ? {} : { startedBy: await resolvePersonName(site.repository, by) }),
+    ...(id === undefined ? {} : { request: { id, plan: planId(prepared) } }),
   };
   const live = await openRun(site, {
     repository: site.repository,
@@ -117,7 +127,7 @@ export async function resumeRun(
   site: Site,
   run: string,
   changed: ResumeLimits,
-  { listen = null, key = null, machines = [] }: ResumeOptions = {},
+  { listen = null, key = null, machines = [], by = '' }: ResumeOptions = {},
   message?: work.Reply,
 ): Promise<Outcome<LiveRun>> {
   const stored = await storedRun(site, run);
@@ -150,6 +160,7 @@ export async function resumeRun(
       limits: sessionLimits,
       standings,
       ...(message === undefined ? {} : { reply: message }),
+      ...(by === '' ? {} : { by: await resolvePersonName(site.repository, by) }),
       ...(policy === null ? {} : { policy }),
       ...(await missingTipTree(site, view.run)),
     },

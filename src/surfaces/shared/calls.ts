@@ -23,6 +23,11 @@ interface Event {
 
 const BIN = fileURLToPath(new URL(`../cli/bin.${import.meta.url.endsWith('.ts') ? 'ts' : 'js'}`, import.meta.url));
 
+/** The arguments with which Node runs this installation's `skein`. */
+export function cliArguments(args: readonly string[]): string[] {
+  return [...process.execArgv, BIN, ...args];
+}
+
 export class Calls {
   readonly #cwd: string;
   readonly #open = new Set<ChildProcess>();
@@ -44,7 +49,7 @@ export class Calls {
     stdin: string | ((identity: ProcessIdentity | null) => Promise<string>) = '',
     env: NodeJS.ProcessEnv = process.env,
   ): Call {
-    const child = spawn(process.execPath, [...process.execArgv, BIN, ...args], { cwd: this.#cwd, env });
+    const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env });
     child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
     if (typeof stdin === 'string') child.stdin.end(stdin);
     else

@@ -28,7 +28,7 @@ export {
   skeinFile,
   streamStyle,
 } from './surface.ts';
-export { type Call, Calls, parseJsonOrNull, encodeTasks, runFlagArguments } from './calls.ts';
+export { type Call, Calls, cliArguments, parseJsonOrNull, encodeTasks, runFlagArguments } from './calls.ts';
 export {
   ACCESS,
   CHECK_SETTINGS,

@@ -532,6 +532,7 @@ export type RehearsalDocument = Static<typeof Rehearsal>;
 export const PlanDocument = Type.Object(
   {
     schema: Type.Literal('skein.plan.v1'),
+    id: described('Pass it to `skein run --plan` to start exactly this plan.', Type.Optional(Text)),
     repository: Text,
     base: Type.Object({ commit: Text, tree: Text }, closed),
     seed: Text,

@@ -53,6 +53,8 @@ const Resume = Type.Object(
      * Set if the session is started only to handle this reply. Unlike a normal resume, it does not retry the other `open` tasks.
      */
     reply: Type.Optional(Reply),
+    /** The person for whom a server resumed the run. */
+    by: Type.Optional(Name),
   },
   closed,
 );

@@ -414,6 +414,10 @@ export const RunSpec = Type.Object(
     questions: Type.Optional(Type.Literal(false)),
     /** If false, a provider's usage limit stops the run instead of pausing the agent. */
     waitForUsageLimit: Type.Optional(Type.Literal(false)),
+    /** The person for whom a server started the run. */
+    startedBy: Type.Optional(Name),
+    /** The idempotency key of the start, and the id of the plan that it started. */
+    request: Type.Optional(Type.Object({ id: Name, plan: Name }, closed)),
   },
   closed,
 );

@@ -23,7 +23,7 @@ export async function consoleCommand(flags: Parsed, surface: Surface): Promise<E
     style.paint('strong', url),
     style.paint(
       'dim',
-      `open this URL in a browser${url.includes('#k=') ? '; anyone who has it can approve and halt work' : ' and sign in'}. Press Ctrl-C to stop`,
+      `open this URL in a browser${url.includes('#k=') ? '; anyone who has it can start, approve and halt work' : ' and sign in'}. Press Ctrl-C to stop`,
     ),
   ]);
   await stopped;

@@ -42,7 +42,13 @@ export const RUNNING: Commands = {
       'An agent command may contain `{task}`, `{prompt}`, `{files}`, `{failure}`, `{workspace}`, `{scratch}`, `{session}` and `{usd}`. The values are never parsed as shell code. The command also receives them as `SKEIN_TASK`, `SKEIN_PROMPT` and so on, and as JSON in the file named by `SKEIN_TASK_FILE`.',
       'Flags take precedence over `SKEIN_*` variables, which take precedence over `skein.yaml`.',
     ],
-    flags: { ...RUN, ...LISTEN, record: { type: 'boolean', help: 'Journal every input, so that the whole run can be replayed' } },
+    flags: {
+      ...RUN,
+      ...LISTEN,
+      record: { type: 'boolean', help: 'Journal every input, so that the whole run can be replayed' },
+      plan: { type: 'string', value: 'ID', help: 'Fail unless the plan still has the `id` that `skein plan --json` showed' },
+      id: { type: 'string', value: 'ID', help: 'Start the run only once, however often the command is repeated' },
+    },
     examples: [
       ["skein run -m 'Fix the parser' --agent claude", 'Run one task'],
       ['skein run tasks.md --agent claude --max-cost 5', 'Run a task list with a budget of 5 USD'],
@@ -593,7 +599,7 @@ export const INSPECT: Commands = {
     argumentsMax: 0,
     summary: 'Serve the web console and the HTTP API',
     description: [
-      'Prints a URL and serves the console until Ctrl-C, for the state directory and, in the home of a node or with `--store`, its cluster. The URL contains an access token: anyone who has it can read everything, approve and halt.',
+      'Prints a URL and serves the console until Ctrl-C, for the state directory and, in the home of a node or with `--store`, its cluster. The URL contains an access token: anyone who has it can read everything, start runs with the agents of `skein.yaml`, approve and halt. Such a run works on this machine, and continues after Ctrl-C.',
       'Programs use the HTTP API with the token in the file `api.token` of the state directory, or in `SKEIN_API_TOKEN`.',
     ],
     flags: {

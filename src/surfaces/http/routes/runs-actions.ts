@@ -3,20 +3,19 @@
  * the run. *Landing a run* brings its commits to the user's checked-out branch.
  *
  * Replying, approving, rejecting and landing may have to open the run and execute its checks, so they run as CLI commands in
- * child processes (`context.command`). In this file, `fleet` is the handle to all runs of the repository, and `view` has the
+ * child processes. In this file, `fleet` is the handle to all runs of the repository, and `view` has the
  * records of one run.
  */
 import { randomUUID } from 'node:crypto';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Static } from 'typebox';
 import { Type } from '../../../core/protocol/index.ts';
+import { runDetached } from '../detached-commands.ts';
 import { ApiError, unwrap } from '../errors.ts';
 import { type Route, route } from '../route.ts';
 import { formatReply, Reply } from './review-replies.ts';
 import { deliveryReader, findRun, findTask, RUN_PARAMS, TASK_PARAMS, displayedTaskState } from './runs-data.ts';
 import { Count, orNull, Text, Texts, Verdicts } from './runs-schemas.ts';
 
-const POLL_MS = 100;
 const closed = { additionalProperties: false } as const;
 const TaskState = Type.Object({ id: Text, state: Text, detail: Text }, { title: 'TaskState' });
 const Edited = Type.Object({ run: Text, task: TaskState }, { title: 'EditedTask' });
@@ -95,19 +94,20 @@ export const RUN_ACTION_ROUTES: readonly Route[] = [
     params: Type.Object(TASK_PARAMS),
     body: Reply,
     response: Edited,
-    async handle({ context, person, params, body, signal }) {
+    async handle({ context, person, params, body }) {
       const [text, id] = [formatReply(body), body.id ?? randomUUID()];
       const { run, task } = params;
       await findTask(context, params);
-      // If the run has ended, the command resumes it, and does not exit until the run ends again. So instead of awaiting the
-      // command, poll the run until the reply appears in a task's messages. If the command fails first, the request fails.
-      const command = context.command(person, ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task]);
-      for (;;) {
-        await Promise.race([command.then(() => sleep(POLL_MS)), sleep(POLL_MS, null, { signal })]);
-        const { tasks } = (await findRun(context, run)).view;
-        const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
-        if (found !== undefined) return { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
-      }
+      // If the run has ended, the command resumes it, and does not exit until the run ends again.
+      return runDetached(context, {
+        person,
+        args: ['reply', '--no-edits', `--id=${id}`, `--message=${text}`, '--', run, task],
+        async effect() {
+          const { tasks } = (await findRun(context, run)).view;
+          const found = tasks.findLast(({ messages = [] }) => messages.some((message) => message.id === id));
+          return found && { run, task: { id: found.spec.id, state: found.state, detail: found.detail } };
+        },
+      });
     },
   }),
   route({

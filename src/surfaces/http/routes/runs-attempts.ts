@@ -4,6 +4,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/history/changed-files.ts';
+import { requestLiveDiff } from '../../../features/run/live-diff.ts';
 import { storedOutput } from '../../../features/run/history/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../features/run/history/transcripts.ts';
 import { Type } from '../../../core/protocol/index.ts';
@@ -14,7 +15,7 @@ import { notFound, unwrap } from '../errors.ts';
 import { decodeCursor, encodeCursor, Page, PAGE } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Diff, DIFF_QUERY, Files, FilesQuery, pageOfDiff, pageOfFiles } from './review-diffs.ts';
-import { findTask, TASK_PARAMS } from './runs-data.ts';
+import { findTask, runReader, TASK_PARAMS } from './runs-data.ts';
 import { Count, orNull, Text } from './runs-schemas.ts';
 
 const PATH = '/runs/:run/tasks/:task/attempts/:attempt';
@@ -32,6 +33,24 @@ const Event = Type.Object(
   },
   { title: 'TranscriptEvent' },
 );
+
+const LiveDiff = Type.Object(
+  {
+    files: Type.Array(
+      Type.Object({
+        path: Text,
+        status: Type.String({ description: 'added, modified or deleted' }),
+        hunks: Diff.properties.items,
+        omitted: orNull(Type.String({ description: 'Why its diff is missing or incomplete' })),
+      }),
+    ),
+    more: Type.Integer({ description: 'The number of further changed files' }),
+    note: orNull(Type.String({ description: 'Why there is no diff, or why it may lack something' })),
+  },
+  { title: 'LiveDiff' },
+);
+/** No further file of a live diff is shown once this many rows are, because a client receives all of it after each change. */
+const LIVE_ROWS_MAX = 1500;
 
 export const ATTEMPT_ROUTES: readonly Route[] = [
   route({
@@ -97,6 +116,30 @@ export const ATTEMPT_ROUTES: readonly Route[] = [
       const file = files.find(({ path }) => path === query.path);
       if (file === undefined) throw notFound(`attempt ${params.attempt} did not change ${query.path}`);
       return pageOfDiff(file, () => filePatch(repository, change, file, query.whole), query.cursor, marks);
+    },
+  }),
+  route({
+    id: 'getLiveDiff',
+    method: 'GET',
+    path: `${PATH}/live-diff`,
+    summary: 'Get what the agent of a running attempt has changed so far, with secrets masked',
+    role: 'viewer',
+    params: Params,
+    response: LiveDiff,
+    live: 2000,
+    async handle({ context, params }) {
+      await findAttempt(context, params);
+      const { places } = (await runReader(context))!;
+      const { files, more, note } = await requestLiveDiff(places, params.run, params.task, params.attempt);
+      const { diffPage } = await import('../../report/diff-page.ts');
+      let rows = 0;
+      const shown = files.flatMap(({ path, status, patch, omitted }) => {
+        if (rows >= LIVE_ROWS_MAX) return [];
+        const { hunks, next } = diffPage(patch);
+        for (const hunk of hunks) rows += hunk.rows.length;
+        return { path, status, hunks, omitted: next === null ? omitted : 'the rest of this long diff' };
+      });
+      return { files: shown, more: more + files.length - shown.length, note };
     },
   }),
 ];

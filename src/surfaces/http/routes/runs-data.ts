@@ -26,6 +26,8 @@ export interface RunDigest {
   readonly row: Omit<Static<typeof RunRow>, 'landedOn'>;
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
   readonly runId?: RunSnapshot['runId'];
+  /** The idempotency key and the plan of its start, if it had a key. */
+  readonly request?: work.RunSpec['request'];
   readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent' | 'note', string> & {
     /** Set for a follow-up task, which is created by a reply to a landed task. It is the id of the original task. */
     readonly follows: string | undefined;
@@ -143,7 +145,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
       at: endedAt ?? startedAt,
     };
   });
-  return { row, held, questions, tasks: rows, runId: found.value.runId };
+  return { row, held, questions, tasks: rows, runId: found.value.runId, request: record.spec.request };
 }
 
 /** The label of a landed task, or what a task in progress is doing for its evidence. `planned` is the number of candidates. */

@@ -99,6 +99,13 @@ export const Run = Type.Object(
     baseline: Verdicts,
     alerts: Texts,
     next: Type.Array(Text, { description: 'The commands that continue the run, in order' }),
+    startedBy: orNull(Type.String({ description: 'The person who started it through the API' })),
+    resume: orNull(
+      Type.Object(
+        { session: Count, needsCostMax: Type.Boolean({ description: 'Whether it continues only with a higher cost limit' }) },
+        { description: 'Set if resuming it through the API would continue its work' },
+      ),
+    ),
   },
   { title: 'Run' },
 );

@@ -44,6 +44,7 @@ import {
   runReader,
   displayedTaskState,
 } from './runs-data.ts';
+import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
@@ -237,6 +238,7 @@ export const RUN_ROUTES: readonly Route[] = [
   ...FLEET_TASK_ROUTES,
   ...ATTEMPT_ROUTES,
   ...RUN_ACTION_ROUTES,
+  ...RUN_START_ROUTES,
 ];
 
 async function readReproduction(
@@ -270,7 +272,7 @@ function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
   return { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
 }
 
-function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
+function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
@@ -280,6 +282,9 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
     ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),
   ];
   const total = (what: 'cost' | 'tokens'): number => usages.reduce((sum, usage) => sum + (usage[what] ?? 0), 0);
+  const next = nextCommands(summary, states, delivered.landing?.tasks.size ?? 0);
+  // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
+  const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
   return {
     run,
     phase,
@@ -309,7 +314,9 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, delivered: De
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
       ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
     ],
-    next: nextCommands(summary, states, delivered.landing?.tasks.size ?? 0),
+    next,
+    startedBy: view.run.spec.startedBy ?? null,
+    resume: mayResume ? { session: view.run.sittings, needsCostMax: view.run.reason === 'budget' } : null,
   };
 }
 

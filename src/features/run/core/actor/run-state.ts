@@ -201,10 +201,13 @@ export class RunState {
    * Records in the ledger the configuration of a resumed session, including the agents' reputations (`standings`). `sittings`
    * counts the sessions of the run.
    */
-  auditSession(policy: work.PolicyInForce | undefined): void {
+  auditSession(policy: work.PolicyInForce | undefined, by?: string): void {
     const { spec, sittings } = this.active;
     const body = { run: spec.run, resumed: sittings, limits: spec.limits, policy: policy ?? null, rules: work.RULES_VERSION };
-    this.effects.audit({ kind: 'config', body: { ...body, ...standingsField(spec.agents) } });
+    this.effects.audit({
+      kind: 'config',
+      body: { ...body, ...standingsField(spec.agents), ...(by === undefined ? {} : { by }) },
+    });
   }
 }
 

@@ -51,6 +51,7 @@ export class Sessions {
         policy: policy ?? null,
         rules: work.RULES_VERSION,
         ...standingsField(spec.agents),
+        ...(spec.startedBy === undefined ? {} : { by: spec.startedBy }),
       },
     });
     this.#baselines.start(1);
@@ -60,7 +61,7 @@ export class Sessions {
    * Starts a new session with new limits. `standings` are the agents' current reputations. If `reply` is set, the session only
    * serves a person's reply to one task, so other tasks that were given up are not retried.
    */
-  resume({ limits, policy, tipTree, standings, reply }: work.Resume): void {
+  resume({ limits, policy, tipTree, standings, reply, by }: work.Resume): void {
     const run = this.#state.run;
     if (run === null) return;
     const deadline = this.#state.now + limits.wallTime;
@@ -87,7 +88,7 @@ export class Sessions {
       sittings,
     });
     this.#state.effects.timer('deadline', deadline);
-    this.#state.auditSession(policy);
+    this.#state.auditSession(policy, by);
     this.#state.rateLimits = new RateLimits();
     this.#state.startsAt = 0;
     // The budget was lowered. Attempts that are being prepared reserved their cost under the old budget, so cancel them.

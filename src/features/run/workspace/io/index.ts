@@ -87,6 +87,7 @@ export {
   resolveCommit,
 } from './repository/open.ts';
 export { createPack, importPack, listTips } from './repository/packs.ts';
+export { type Preview, previewChange } from './repository/preview.ts';
 export { readDiffs } from './repository/read-diffs.ts';
 export { type ReadTree, readTree, listBlobIds } from './repository/read-tree.ts';
 export { deleteRefs, keepRef } from './repository/refs.ts';

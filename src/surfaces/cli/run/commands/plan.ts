@@ -2,6 +2,7 @@
  * `skein plan`: shows what `skein run` with the same flags would do, including every command, without running anything. With
  * `--from`, it has an agent draft the tasks instead.
  */
+import { planId } from '../../../../features/run/plan/plan-id.ts';
 import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { planText } from '../plan-text.ts';
@@ -21,6 +22,7 @@ export async function planCommand(flags: Parsed, surface: Surface): Promise<Exit
   const rehearsal = await estimateRun(ready);
   const document = {
     ...planDocument(prepared, fleet.repository, surface.versions),
+    id: planId(prepared),
     ...(rehearsal === null ? {} : { rehearsal }),
   };
   return {

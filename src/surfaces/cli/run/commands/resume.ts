@@ -72,6 +72,7 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
       listen: flags.number('listen'),
       key: operatorKeyPath(flags, surface),
       machines: flags.all('on'),
+      by: surface.env['SKEIN_ON_BEHALF_OF'],
     }),
   );
   return superviseRun(live, createRunDisplay(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes: [] });

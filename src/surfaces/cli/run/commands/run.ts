@@ -1,7 +1,8 @@
 /** `skein run`: prepares a run, shows its plan and limits, starts it, and supervises it until it ends. */
 import type { Prepared } from '../../../../features/run/index.ts';
 import type { Problem } from '../../../../platform/index.ts';
-import { unwrap } from '../../../../platform/problem.ts';
+import { planId } from '../../../../features/run/plan/plan-id.ts';
+import { failure, unwrap } from '../../../../platform/problem.ts';
 import type { Parsed } from '../../../shared/flags.ts';
 import { prepareRunFromFlags } from '../request.ts';
 import { failUnprepared, failWithEstimate } from '../estimate.ts';
@@ -17,9 +18,17 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
   const missingAgent = missingAgentProblem(prepared, flags);
   if (missingAgent !== null) return failWithEstimate(ready.value, missingAgent, surface, json);
 
+  if ((flags.text('plan') ?? planId(prepared)) !== planId(prepared))
+    throw failure(
+      'refused',
+      'nothing was started: the tasks, the commit, the agents or the settings have changed since the plan was made',
+      'review the new plan, then start it',
+    );
+
   const display = createRunDisplay(surface);
   display.plan(prepared);
-  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen') }));
+  const request = { by: surface.env['SKEIN_ON_BEHALF_OF'], id: flags.text('id') ?? undefined };
+  const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen'), ...request }));
   const { agentsFound, notes } = prepared;
   return superviseRun(live, display, surface, { fleet, json, failOnOpen: settings.failOnOpen, agentsFound, notes });
 }

@@ -29,6 +29,7 @@ import {
 } from '../ui.ts';
 import { AddTask, Land } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
+import { NextStep } from './runs-continue.tsx';
 import { badge, Checks, formatCost, stateLabel, landingBadge, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
 
 type Run = Schema<'Run'>;
@@ -58,6 +59,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const lede = data && (
     <>
       Started <Time at={data.startedAt} />
+      {data.startedBy !== null && ` by ${escapeInvisible(data.startedBy)}`}
       {branchAndAgents}
     </>
   );
@@ -71,7 +73,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
         {alerts.map((text) => (
           <Notice tone="bad">{escapeInvisible(text)}</Notice>
         ))}
-        <NextStep run={run} data={data!} />
+        <NextStep {...data!} />
         <div class="row">{pullRequests.map(pullRequestLink)}</div>
         <Stats items={runStats(data!)} />
         <Tabs label="Tasks" tabs={TABS} current={tab} />
@@ -116,36 +118,6 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       </PageHeader>
       <Load of={found}>{body}</Load>
     </>
-  );
-}
-
-/**
- * Shows how the run ended and the commands that continue it (`next`). The command `skein review` is replaced by a link to the
- * held changes. Nothing is shown while the run works and holds no change.
- */
-function NextStep({ run, data }: { readonly run: string; readonly data: Run }): View | null {
-  const { phase, status, endedAt, states, next } = data;
-  const held = states['held'] ?? 0;
-  const hasEnded = endedAt !== null || phase === 'interrupted';
-  if (!hasEnded && held === 0) return null;
-  const review = (
-    <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
-      Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}
-    </a>
-  );
-  const steps = next.map((command) => (command.startsWith('skein review') ? review : <code>{command}</code>));
-  return (
-    <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
-      <div class="said">
-        {hasEnded && <span>{escapeInvisible(status)}</span>}
-        {steps.length > 0 && (
-          <span>
-            <b>Next: </b>
-            {steps.map((step, i) => [i > 0 && ', then ', step])}
-          </span>
-        )}
-      </div>
-    </Notice>
   );
 }
 

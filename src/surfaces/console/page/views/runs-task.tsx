@@ -33,12 +33,18 @@ import { Ansi } from '../components/ansi.tsx';
 import { Diff } from './review-diff.tsx';
 import { Conversation, ReplyButton } from './review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
+import { ContinueTask } from './runs-continue.tsx';
 import { Disagreement, evidenceList, ReproductionTests } from './runs-evidence.tsx';
 import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, stateTone } from './runs-labels.tsx';
+import { LiveDiff } from './runs-live-diff.tsx';
 import { Transcript } from './runs-transcript.tsx';
 
 type Task = Schema<'Task'>;
 type Attempt = Schema<'TaskAttempt'>;
+
+const NEXT_STEPS: Readonly<Record<string, string>> = {
+  open: 'The verdict and the transcript below show why. You can retry the task, with a hint for its agent.',
+};
 
 const COLUMNS: readonly Column<Attempt>[] = [
   { title: 'Attempt', cell: ({ attempt }: Attempt) => `Attempt ${attempt}` },
@@ -117,6 +123,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
           Show in graph
         </a>
         {data?.cancelledBy === null && <ReplyButton task={name} />}
+        {data && <ContinueTask run={run} task={data} />}
         {mayCancel && <CancelTask run={run} task={id} />}
       </PageHeader>
       <Load of={found}>{body}</Load>
@@ -125,14 +132,13 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
 }
 
 /**
- * Explains the task's state. `standing` says whether a landed task is verified and who approved it, and `next` says what the user
- * can do about an unfinished task.
+ * Explains the task's state. `standing` says whether a landed task is verified and who approved it.
  */
-function TaskStatusNotice({ task: { state, detail, needsReview, standing, next, notes } }: { readonly task: Task }): View | null {
+function TaskStatusNotice({ task: { state, detail, needsReview, standing, notes } }: { readonly task: Task }): View | null {
   const lines: Content[] =
     state === 'held'
       ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
-      : [escapeInvisible(standing), escapeInvisible(detail), next && `Next: ${next}`].filter(Boolean);
+      : [escapeInvisible(standing), escapeInvisible(detail), NEXT_STEPS[state] ?? ''].filter(Boolean);
   lines.push(...notes.map((note) => escapeInvisible(note)));
   if (lines.length === 0) return null;
   return (
@@ -235,7 +241,7 @@ function AttemptView({ run, task, attempt }: { readonly run: string; readonly ta
     outcome === 'reproduced' && task.reproduction !== null ? (
       <ReproductionTests reproduction={task.reproduction} />
     ) : change === null && outcome === 'running' ? (
-      <Empty title="The agent is working">Its diff appears here when it has finished.</Empty>
+      <LiveDiff which={attemptParams} replyTo={task.fleetTask ?? { run, task: task.id }} />
     ) : change === null ? (
       <Empty title="No diff">
         {hasSecret ? 'A change that contains a secret is not shown.' : 'No change has been collected from this attempt.'}

@@ -22,6 +22,7 @@ import {
 import { Board } from './runs-board.tsx';
 import { FleetTaskView } from './runs-fleet-task.tsx';
 import { badge, formatCost, landingBadge } from './runs-labels.tsx';
+import { NewRunButton, NewRunView } from './runs-new.tsx';
 import { RunView } from './runs-run.tsx';
 import { TaskView } from './runs-task.tsx';
 import './runs.css';
@@ -32,15 +33,12 @@ const TABS = [
   { id: 'board', label: 'Board' },
   { id: 'list', label: 'All runs' },
 ];
-const NO_RUNS = (
-  <Empty title="No runs yet" command="skein run tasks.md --agent claude">
-    Start one in a git repository.
-  </Empty>
-);
+const NO_RUNS = <Empty title="No runs yet">Choose New run to give a task to an agent.</Empty>;
 
 export const RUNS: Area = {
   views: {
     '/runs': RunsView,
+    '/runs/new': NewRunView,
     '/runs/fleets/:fleet/:agent/:task': FleetTaskView,
     '/runs/:run': RunView,
     '/runs/:run/tasks/:task': TaskView,
@@ -50,7 +48,9 @@ export const RUNS: Area = {
 function RunsView({ query }: ViewProps): View {
   return (
     <>
-      <PageHeader title="Runs" />
+      <PageHeader title="Runs">
+        <NewRunButton />
+      </PageHeader>
       <Tabs label="Runs" tabs={TABS} />
       {query['tab'] === 'list' ? <RunList /> : <Board empty={NO_RUNS} />}
     </>

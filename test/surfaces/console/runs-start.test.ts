@@ -1,0 +1,104 @@
+// Starts, watches, resumes and retries runs in the console. The tests build on each other.
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type Api, startApi } from '../http/fixture.ts';
+import { startScene } from '../http/runs-start-fixture.ts';
+import { type ConsolePage, noChromium, openConsole } from './harness.ts';
+
+describe.skipIf(noChromium)('with Chromium, work that starts on the board', { timeout: 240_000 }, () => {
+  let scene: Awaited<ReturnType<typeof startScene>>;
+  let api: Api;
+  let ui: ConsolePage;
+  const agent = (name: string) => ui.page.getByRole('checkbox', { name });
+  async function confirm(name: string) {
+    await ui.press(name);
+    await ui.page.locator('dialog[open]').waitFor({ state: 'detached', timeout: 120_000 });
+  }
+
+  beforeAll(async () => {
+    scene = await startScene();
+    api = await startApi({ cwd: scene.top });
+    ui = await openConsole(api.urlAs('viewer'));
+  }, 240_000);
+  afterAll(async () => {
+    try {
+      await ui?.close();
+    } finally {
+      await scene.close();
+      await api.close();
+    }
+  }, 120_000);
+
+  it('tells a viewer which role is missing', async () => {
+    await ui.goto('/runs');
+    await ui.page.getByRole('button', { name: 'New run' }).click({ force: true });
+    await ui.see('This needs the operator role', '.toasts');
+    await ui.goto('/runs/new');
+    await ui.see('You cannot start a run');
+  });
+
+  it('starts a written task with a double click, and shows its diff grow', async () => {
+    await ui.signIn(api.urlAs('operator'), '/runs');
+    await ui.press('New run');
+    await ui.page.getByLabel('Task; its first line').fill('Slow notes\nKeep them short.');
+    await agent('script').check();
+    await ui.press('Show plan');
+    await ui.see(/\$5\.00.*Slow notes.*sh agent\.sh/s, '.runs-plan');
+    await ui.checkScreen('runs-new');
+    await ui.page.getByRole('button', { name: 'Start 1 task' }).dblclick();
+    await ui.see('first line', '.diff-lines');
+    scene.step('1', 'slow-notes', 1);
+    await ui.see('second line', '.diff-lines');
+    await ui.checkScreen('runs-live-diff');
+    expect(await scene.runs.list()).toHaveLength(1);
+  });
+
+  it('resumes the run from a later console, after its process has died', async () => {
+    await ui.page.goto('about:blank');
+    await api.close();
+    await scene.stop('1', 'SIGKILL');
+    api = await startApi({ cwd: scene.top });
+    await ui.signIn(api.urlAs('operator'), '/runs/1');
+    await ui.see(/^the run's process died\s+Resume…$/, '.view .notice');
+    await ui.checkScreen('runs-resume');
+    await ui.press('Resume…');
+    await confirm('Resume');
+    await ui.until(async () => {
+      const [task] = (await scene.view('1')).tasks;
+      if (task.state === 'working') for (const step of [1, 2]) scene.step('1', 'slow-notes', step);
+      expect(task.state).toBe('landed');
+    });
+    await scene.ends('1', 'landed');
+  });
+
+  it('shows why a plan fails, and drops a plan when the form changes', async () => {
+    await ui.goto('/runs/new');
+    await ui.press('Pick a task file');
+    await ui.page.getByRole('combobox', { name: 'Task file' }).fill('tasks.md');
+    await agent('absent').check();
+    await ui.press('Show plan');
+    await ui.see(/no-such-program is not on PATH\s+install it/, '.failure');
+    await agent('absent').uncheck();
+    await agent('script').check();
+    await ui.page.getByLabel('Cost limit').fill('0.75');
+    await ui.press('Show plan');
+    await ui.see(/\$0\.75.*Write two\s+after one.*test -e value/s, '.runs-plan');
+    await ui.checkScreen('runs-new-file');
+    await ui.press('Write a task');
+    await ui.see('Nothing starts before you have seen it');
+  });
+
+  it('retries a failed task of a second run, with a hint', async () => {
+    await ui.page.getByLabel('Task; its first line').fill('Stubborn');
+    await ui.press('Show plan');
+    await ui.press('Start 1 task');
+    await ui.see('You can retry the task', '.view .notice');
+    await scene.ends('2', 'open');
+    expect(await ui.page.locator('.view').innerText()).not.toMatch(/skein resume|git show/);
+    await ui.press('Retry…');
+    await ui.page.locator('dialog textarea').fill('Keep it good, please');
+    await ui.checkScreen('runs-retry');
+    await confirm('Retry');
+    await scene.ends('2', 'landed');
+    expect(await scene.ledger('2')).toContainEqual(expect.objectContaining({ reply: 'Keep it good, please', by: 'ada' }));
+  });
+});
