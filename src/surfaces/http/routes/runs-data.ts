@@ -29,6 +29,8 @@ export interface RunDigest {
   readonly commits?: { readonly base: string; readonly tasks: ReadonlyMap<string, string> };
   /** Set if the run carries out a fleet's coding task: the id by which the fleet knows the run. */
   readonly runId?: RunSnapshot['runId'];
+  /** The idempotency key and the plan of its start, if it had a key. */
+  readonly request?: work.RunSpec['request'];
   readonly tasks: readonly (Record<'id' | 'title' | 'state' | 'detail' | 'agent' | 'note', string> &
     Labelled & {
       /** Whether the task only merges other commits into the run's branch. */
@@ -153,7 +155,15 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     };
   });
   const commits = new Map(tasks.flatMap(({ spec, state, commit }) => (state === 'landed' ? [[spec.id, commit!] as const] : [])));
-  return { row, held, questions, tasks: rows, commits: { base: record.spec.base, tasks: commits }, runId: found.value.runId };
+  return {
+    row,
+    held,
+    questions,
+    tasks: rows,
+    commits: { base: record.spec.base, tasks: commits },
+    runId: found.value.runId,
+    request: record.spec.request,
+  };
 }
 
 /** The label of a landed task, or what a task in progress is doing for its evidence. `planned` is the number of candidates. */

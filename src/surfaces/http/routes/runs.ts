@@ -44,6 +44,7 @@ import {
   displayedTaskState,
 } from './runs-data.ts';
 import { readPlaces, type RunPlaces } from './runs-places.ts';
+import { RUN_START_ROUTES } from './runs-start.ts';
 import { Count, HeldChange, Run, RunRow, Task, TaskRow, Text } from './runs-schemas.ts';
 
 /** A graph with more tasks than this is sent without their titles. */
@@ -241,6 +242,7 @@ export const RUN_ROUTES: readonly Route[] = [
   ...FLEET_TASK_ROUTES,
   ...ATTEMPT_ROUTES,
   ...RUN_ACTION_ROUTES,
+  ...RUN_START_ROUTES,
 ];
 
 async function readReproduction(
@@ -275,7 +277,7 @@ function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRo
   return { ...row, ...taskLabel(task), place: places.placeOf(id) };
 }
 
-function toRunResponse({ view }: RunSnapshot, summary: RunSummary, places: RunPlaces): Static<typeof Run> {
+function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places: RunPlaces): Static<typeof Run> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
@@ -285,6 +287,9 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, places: RunPl
     ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),
   ];
   const total = (what: 'cost' | 'tokens'): number => usages.reduce((sum, usage) => sum + (usage[what] ?? 0), 0);
+  const next = nextCommands(summary, states, places.counts.onlyOnRunBranch);
+  // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
+  const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
   return {
     run,
     phase,
@@ -314,7 +319,9 @@ function toRunResponse({ view }: RunSnapshot, summary: RunSummary, places: RunPl
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
       ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
     ],
-    next: nextCommands(summary, states, places.counts.onlyOnRunBranch),
+    next,
+    startedBy: view.run.spec.startedBy ?? null,
+    resume: mayResume ? { session: view.run.sittings, needsCostMax: view.run.reason === 'budget' } : null,
   };
 }
 

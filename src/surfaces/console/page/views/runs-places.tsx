@@ -55,5 +55,5 @@ export function placeBadges({
 
 /** How a run ended. Its `status` is the CLI's sentence, in which "landed" means the run's branch. */
 export function runStatusText({ status, branch }: Schema<'Run'>): string {
-  return escapeInvisible(status.replace(/^all (?:remaining )?tasks landed/, (words) => `${words} on ${branch}`));
+  return status.replace(/^all (?:remaining )?tasks landed/, (words) => `${words} on ${branch}`);
 }
