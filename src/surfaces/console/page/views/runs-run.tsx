@@ -27,9 +27,13 @@ import {
   escapeInvisible,
   formatInteger,
 } from '../ui.ts';
-import { AddTask, Land } from './runs-actions.tsx';
+import { AddTask } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
-import { badge, Checks, formatCost, stateLabel, landingBadge, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import { NextStep } from './runs-continue.tsx';
+import { labelBadge } from './runs-evidence.tsx';
+import { badge, Checks, formatCost, stateLabel, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import { Land } from './runs-land.tsx';
+import { placeBadges, stateBadge } from './runs-places.tsx';
 
 type Run = Schema<'Run'>;
 type Row = Schema<'TaskRow'>;
@@ -58,6 +62,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
   const lede = data && (
     <>
       Started <Time at={data.startedAt} />
+      {data.startedBy !== null && ` by ${escapeInvisible(data.startedBy)}`}
       {branchAndAgents}
     </>
   );
@@ -71,7 +76,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
         {alerts.map((text) => (
           <Notice tone="bad">{escapeInvisible(text)}</Notice>
         ))}
-        <NextStep run={run} data={data!} />
+        <NextStep {...data!} />
         <div class="row">{pullRequests.map(pullRequestLink)}</div>
         <Stats items={runStats(data!)} />
         <Tabs label="Tasks" tabs={TABS} current={tab} />
@@ -104,7 +109,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       <PageHeader
         title={`Run ${run}`}
         trail={[['Runs', link('/runs')]]}
-        status={data && [badge(data.phase), landingBadge(data)]}
+        status={data && [badge(data.phase), placeBadges(data)]}
         lede={lede}
       >
         {data && (
@@ -116,36 +121,6 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       </PageHeader>
       <Load of={found}>{body}</Load>
     </>
-  );
-}
-
-/**
- * Shows how the run ended and the commands that continue it (`next`). The command `skein review` is replaced by a link to the
- * held changes. Nothing is shown while the run works and holds no change.
- */
-function NextStep({ run, data }: { readonly run: string; readonly data: Run }): View | null {
-  const { phase, status, endedAt, states, next } = data;
-  const held = states['held'] ?? 0;
-  const hasEnded = endedAt !== null || phase === 'interrupted';
-  if (!hasEnded && held === 0) return null;
-  const review = (
-    <a href={link(path`/runs/${run}`, { tab: 'list', state: 'held' })}>
-      Review {held === 1 ? 'the held change' : `${formatInteger(held)} held changes`}
-    </a>
-  );
-  const steps = next.map((command) => (command.startsWith('skein review') ? review : <code>{command}</code>));
-  return (
-    <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
-      <div class="said">
-        {hasEnded && <span>{escapeInvisible(status)}</span>}
-        {steps.length > 0 && (
-          <span>
-            <b>Next: </b>
-            {steps.map((step, i) => [i > 0 && ', then ', step])}
-          </span>
-        )}
-      </div>
-    </Notice>
   );
 }
 
@@ -161,7 +136,7 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
   const limitProgress = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
-    { ...counter('Landed', 'done'), ...limitProgress(landed, tasks, formatInteger) },
+    { ...counter('Done', 'done'), ...limitProgress(landed, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),
@@ -215,7 +190,15 @@ function TaskList({ run, filter }: TasksProps): View {
     `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
   const columns: Column<Row>[] = [
     { title: 'Task', cell: ({ id }: Row) => id },
-    { title: 'State', cell: ({ state }: Row) => badge(state) },
+    {
+      title: 'State',
+      cell: (row: Row) => (
+        <div class="row">
+          {stateBadge(row)}
+          {labelBadge(row)}
+        </div>
+      ),
+    },
     {
       title: 'Title',
       kind: 'wide',
