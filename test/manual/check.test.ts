@@ -1,4 +1,4 @@
-/** The examples of docs/guides/check.md. Its Stop hook is tested in test/real/stop-hook.test.ts. */
+/** The CI job of docs/guides/check.md. Its Stop hook is tested in test/real/stop-hook.test.ts. */
 import { spawnSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
 import { parse } from 'yaml';
@@ -14,19 +14,6 @@ const FILES = {
   'skein.yaml': 'checks: [node --test]\n',
 };
 const FIX = { ...add('a + b'), 'test/sum.test.mjs': testFile('sums', 'add(2, 3), 5') };
-
-it('verifies a fix in a terminal, and confirms it with a reproduction', { timeout: 300_000 }, async () => {
-  const project = scratchProject({ git: true, files: FILES });
-  project.write(FIX);
-  const command = blockOf(page, { heading: 'Check any change', language: 'sh' }).text.trim();
-  const onTerminal = 'data:text/javascript,Object.assign(process.stdout,{isTTY:true,columns:120,getColorDepth:()=>1})';
-  const shown = await project.run(command, { env: { NO_COLOR: '1', NODE_OPTIONS: `--import=${onTerminal}` } });
-  const stable = (text: string) => text.replace(/\([0-9a-f]{9}\)/, '(commit)').replace(/(2 passed) .*/, '$1');
-  expect(stable(shown.stdout), shown.stderr).toBe(stable(blockOf(page, { language: 'text' }).text));
-
-  const confirmed = await project.run(blockOf(page, { heading: 'Confirm a fix', language: 'sh' }));
-  expect(JSON.parse(confirmed.stdout)).toMatchObject({ exit: 0, label: 'confirmed' });
-});
 
 describe('the CI job', () => {
   const workflow = blockOf(page, { heading: 'In CI', language: 'yaml' }).text;

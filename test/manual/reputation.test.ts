@@ -13,7 +13,7 @@ async function json(project: Project, command: string, code = 0) {
 describe('the guide to reputation', () => {
   it('counts each attempt once through a fork, a drop, a restore, a revert and a reset', async ({ annotate }) => {
     await annotate('starts runs');
-    const page = blocksOf('docs/guides/routing.md#compare-agents-by-reputation');
+    const page = blocksOf('docs/reference/routing.md#compare-agents-by-reputation');
     const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
     project.write(page);
     project.commit();
@@ -60,7 +60,7 @@ describe('the guide to reputation', () => {
   }) => {
     await annotate('starts runs');
     const project = scratchProject({ git: true, files: { 'readme.txt': 'a\n' } });
-    project.write(blocksOf('docs/guides/routing.md#compare-agents-by-reputation'));
+    project.write(blocksOf('docs/reference/routing.md#compare-agents-by-reputation'));
     project.commit();
     const opened = await openFleet(project.directory);
     const standing = async (run: string) => (await opened.value.read(run)).value.view.run.spec.agents[0].standing;
@@ -113,7 +113,7 @@ for file in *.txt; do grep -q Copyright $file || { echo "error: $file has no lic
     expect((await json(project, `skein skills accept ${skill.name}`, 4)).what).toContain('its name must stay');
     writeFileSync(skill.path, `${text}\nEdited.\n`);
     const accepted = await project.run(
-      blockOf(blocksOf('docs/guides/routing.md#turn-recurring-failures-into-skills'), { language: 'sh' }),
+      blockOf(blocksOf('docs/reference/routing.md#turn-recurring-failures-into-skills'), { language: 'sh' }),
     );
     expect(accepted.code, accepted.stdout).toBe(0);
     expect(project.read(`.agents/skills/${skill.name}/SKILL.md`)).toBe(`${text}\nEdited.\n`);

@@ -1,4 +1,4 @@
-/** The example of docs/guides/routing.md, with a script as the agent. Only the expert can fix the race. */
+/** The example of docs/reference/routing.md, with a script as the agent. Only the expert can fix the race. */
 import { expect, test } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
@@ -16,7 +16,7 @@ interface Task {
 }
 
 test('tasks go to the agents that the guide names, and the run can be explained and replayed', async () => {
-  const page = blocksOf('docs/guides/routing.md#route-tasks-to-several-agents');
+  const page = blocksOf('docs/reference/routing.md#route-tasks-to-several-agents');
   const project = scratchProject({ git: true, files: page });
   project.write({ '../bin/agent': AGENT });
   const options = { env: { SKEIN_MAX_AGENTS: '4' } };

@@ -42,17 +42,12 @@ describe('the task file reference', () => {
   });
 });
 
-describe('the task list guide', () => {
-  it.each([
-    ['Write a task list', ['names', 'document-what-the-parser-rejects']],
-    ['Give tasks without a file', ['parser', 'update-the-docs']],
-  ])('plans the tasks under "%s" in order', async (heading, ids) => {
-    const page = blocksOf('docs/guides/run.md#write-a-task-list');
+describe('the reference of runs', () => {
+  it('plans the tasks of -m in order', async () => {
+    const page = blocksOf('docs/reference/run.md#give-tasks-without-a-file');
     const project = scratchProject({ git: true, files: { 'fix.sh': '#!/bin/sh\n', 'skein.yaml': 'checks: ["true"]\n' } });
-    project.write(page);
-    project.commit();
-    const { code, stdout, stderr } = await project.run(blockOf(page, { heading, language: 'sh' }));
+    const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh' }));
     expect(code, stdout + stderr).toBe(0);
-    expect(JSON.parse(stdout).tasks).toMatchObject([{ id: ids[0] }, { id: ids[1], needs: [ids[0]] }]);
+    expect(JSON.parse(stdout).tasks).toMatchObject([{ id: 'parser' }, { id: 'update-the-docs', needs: ['parser'] }]);
   });
 });

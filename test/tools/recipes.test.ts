@@ -12,7 +12,7 @@ interface Step {
   readonly with?: Record<string, unknown>;
 }
 
-const text = readFileSync(new URL('../../docs/guides/git.md', import.meta.url), 'utf8');
+const text = readFileSync(new URL('../../docs/reference/git.md', import.meta.url), 'utf8');
 const [workflow, steps] = [...text.matchAll(/^```yaml\n(.*?)^```/gms)].map(([, yaml]) => parse(yaml!) as unknown) as [
   { on: unknown; permissions: unknown; jobs: Record<string, { 'timeout-minutes': number; steps: Step[]; env?: unknown }> },
   Step[],

@@ -60,7 +60,7 @@ const PATTERNS = {
   runs: [
     '{src,test}/features/run/**',
     'test/chaos/{interrupted,kill}',
-    'test/manual/{check,reputation,run*,task-files}',
+    'test/manual/{check,guides-runs,reputation,run*,task-files}',
     'test/real/{acp,agent-memory,agents,attachments,draft,evidence,logins,logs,sandboxes,stop-hook}',
     'test/real/{build-caches,editable-installs,edited-tests,hidden-breaks,install-dependencies,maven,scanner}',
     'test/real/{cmake,gradle,python-environments}',

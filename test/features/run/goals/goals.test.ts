@@ -3,7 +3,7 @@ import type { RunNews, RunView } from '../../../../src/index.ts';
 import { openFleet } from '../../../../src/index.ts';
 import { defineGoal } from '../../../../src/features/run/goals/engine/goal-definition.ts';
 import { pack as builtIn } from '../../../../src/features/run/goals/index.ts';
-import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
+import { blocksOf, scratchProject } from '../../../manual/examples.ts';
 import { git, repository, request, runToEnd } from '../repositories.ts';
 import { pack } from './tidy-lines/pack.ts';
 
@@ -56,17 +56,12 @@ describe('a goal of somebody else, through the public types alone', () => {
 describe('docs/guides/goals.md', () => {
   const page = blocksOf('docs/guides/goals.md');
 
-  it('runs a built-in goal', async () => {
-    const project = scratchProject({ git: true, files: { 'a.js': "import './b.js';\n", 'b.js': "import './a.js';\n" } });
-    const { code, stdout, stderr } = await project.run(blockOf(page, { heading: 'Goals', language: 'sh' }));
-    expect(code, stdout + stderr).toBe(0);
-    expect(stdout).toContain('import cycle: ');
-  }, 120_000);
-
   it("loads the reader's goal, with and without an argument", async () => {
     const project = scratchProject({ git: true, files: { 'a.txt': 'a  \n', 'b.md': 'b \n' } });
     project.write(page);
-    const { code, stdout, stderr } = await project.run(blockOf(page, { heading: 'Write your own goal', language: 'sh' }));
+    const { code, stdout, stderr } = await project.run(
+      'skein run --goal ./tidy-lines/pack.ts && skein run --goal "./tidy-lines/pack.ts .md"',
+    );
     expect(code, stdout + stderr).toBe(0);
     expect(git(project.directory, 'diff', '--name-only', 'main', 'skein/1')).toBe('a.txt');
     expect(git(project.directory, 'diff', '--name-only', 'main', 'skein/2')).toBe('b.md');

@@ -30,7 +30,7 @@ const PATH = /^(?:\.{1,2}(?:\/|$)|\/)/;
 const EXTENSION = /\.[cm]?[jt]s$/;
 /** A reserved goal name. The built-in tasks that repair failing checks belong to this goal. */
 const RESERVED = 'red';
-const GUIDE = 'see docs/guides/goals.md';
+const GUIDE = 'see docs/reference/goals.md';
 
 /** Replaces each module among `request.goals` by the names of its goals, and adds those goals to `request.packs`. */
 export async function withGoalModules(request: RunRequest, where: GoalLocations): Promise<Outcome<RunRequest>> {

@@ -74,7 +74,7 @@ export interface GoalPlan {
   readonly notes: readonly string[];
 }
 
-/** What `GoalDefinition.plan` returns. Timeouts are in milliseconds; `docs/guides/goals.md` lists the defaults. */
+/** What `GoalDefinition.plan` returns. Timeouts are in milliseconds; `docs/reference/goals.md` lists the defaults. */
 export interface GoalPrograms {
   /** Programs that inspect the repository and print findings and tasks. */
   readonly probes?: readonly (Pick<work.ProbeSpec, 'argv'> & Partial<work.ProbeSpec>)[];
