@@ -2,10 +2,10 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createStateDirectory } from '../../platform/index.ts';
 import { refuse } from '../../platform/problem.ts';
 import type { Outcome } from '../../platform/types.ts';
 import { lockFile } from '../../runtime/embedded/file-lock.ts';
+import { createStateDirectory } from '../../runtime/embedded/state-directory.ts';
 import { runsWithStore, type Site, storedRun } from './run-records.ts';
 
 const POLL_MS = 100;

@@ -37,7 +37,11 @@ export interface DetachedCommand<T> {
 export async function runDetached<T>(context: ApiContext, { person, args, stdin = '', effect }: DetachedCommand<T>): Promise<T> {
   if (args.some((arg) => arg.includes('\0'))) throw new ApiError(422, 'invalid-request', 'a value contains a NUL character');
   const server = await context.shared('detached commands', () => {
-    const state = { pending: 0, isClosed: false, close: () => void (state.isClosed = true) };
+    const state: { pending: number; isClosed: boolean; close(): void } = {
+      pending: 0,
+      isClosed: false,
+      close: () => void (state.isClosed = true),
+    };
     return state;
   });
   if (server.pending >= PENDING_MAX) throw new ApiError(503, 'overloaded', `${PENDING_MAX} runs are being started already`);

@@ -57,8 +57,11 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
     await api.close();
     await scene.stop('1', 'SIGKILL');
     api = await startApi({ cwd: scene.top });
-    await ui.signIn(api.urlAs('operator'), '/runs/1');
-    await ui.see(/^the run's process died\s+Resume…$/, '.view .notice');
+    await ui.signIn(api.urlAs('operator'), '/runs/1/tasks/slow-notes');
+    await ui.see(/^the run's process died\s+Resume…$/, '.runs-next');
+    await ui.goto('/runs/1');
+    await ui.see('by ada', '.lede');
+    await ui.see(/^the run's process died\s+Resume…$/, '.runs-next');
     await ui.checkScreen('runs-resume');
     await ui.press('Resume…');
     await confirm('Resume');
@@ -83,22 +86,36 @@ describe.skipIf(noChromium)('with Chromium, work that starts on the board', { ti
     await ui.press('Show plan');
     await ui.see(/\$0\.75.*Write two\s+after one.*test -e value/s, '.runs-plan');
     await ui.checkScreen('runs-new-file');
-    await ui.press('Write a task');
+    await ui.page.getByLabel('Cost limit').fill('0.25');
     await ui.see('Nothing starts before you have seen it');
   });
 
-  it('retries a failed task of a second run, with a hint', async () => {
+  it('raises the limit of a run that has reached it', async () => {
+    await ui.press('Show plan');
+    await ui.press('Start 2 tasks');
+    await scene.ends('2', 'landed', 'ready');
+    await ui.press('Resume…');
+    await ui.see(/spent \$0\.25 of \$0\.25.*at most \$5\.00/s, 'dialog');
+    await ui.checkScreen('runs-resume-limit');
+    await confirm('Resume');
+    await scene.ends('2', 'landed', 'landed');
+    await ui.see(/\$0\.50\s+of \$0\.50/, '.stats');
+  });
+
+  it('retries a failed task, with a hint', async () => {
+    await ui.goto('/runs/new');
     await ui.page.getByLabel('Task; its first line').fill('Stubborn');
+    await agent('script').check();
     await ui.press('Show plan');
     await ui.press('Start 1 task');
     await ui.see('You can retry the task', '.view .notice');
-    await scene.ends('2', 'open');
+    await scene.ends('3', 'open');
     expect(await ui.page.locator('.view').innerText()).not.toMatch(/skein resume|git show/);
     await ui.press('Retry…');
     await ui.page.locator('dialog textarea').fill('Keep it good, please');
     await ui.checkScreen('runs-retry');
     await confirm('Retry');
-    await scene.ends('2', 'landed');
-    expect(await scene.ledger('2')).toContainEqual(expect.objectContaining({ reply: 'Keep it good, please', by: 'ada' }));
+    await scene.ends('3', 'landed');
+    expect(await scene.ledger('3')).toContainEqual(expect.objectContaining({ reply: 'Keep it good, please', by: 'ada' }));
   });
 });

@@ -88,7 +88,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
     ]) {
       appendFileSync(join(scene.top, path), more);
       expect((await start(choice, planned.plan, 'a')).body.detail).toContain('changed since the plan was made');
-      git(scene.top, 'checkout', path);
+      git(scene.top, 'checkout', '-q', path);
     }
     const halt = await scene.runs.halt({ scope: 'global', level: 'HALTED', reason: 'audit day', key: null });
     expect(JSON.stringify((await start(choice, planned.plan, 'a')).body)).toContain('audit day');

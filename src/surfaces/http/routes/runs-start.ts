@@ -94,7 +94,8 @@ export const RUN_START_ROUTES: readonly Route[] = [
     handle({ context, person, headers, body: { plan, ...choice } }) {
       const id = hash('sha256', `${person.name}\n${idempotencyKeyHeader(headers) ?? randomUUID()}`).slice(0, 32);
       const effect = async (): Promise<{ run: string } | undefined> => {
-        const found = (await allDigests(context)).find(({ request }) => request?.id === id);
+        // The oldest, because a fork of the run has its key too.
+        const found = (await allDigests(context)).findLast(({ request }) => request?.id === id);
         if (found === undefined || found.request!.plan === plan) return found && { run: found.row.run };
         throw new ApiError(409, 'refused', `this idempotency key has started run ${found.row.run}, with another plan`);
       };

@@ -20,6 +20,11 @@ import { formatCost, stateTone, taskHref } from './runs-labels.tsx';
 
 type Run = Schema<'Run'>;
 
+interface TaskProps {
+  readonly run: string;
+  readonly task: Schema<'Task'>;
+}
+
 /** The states in which a task does not wait for its run to be resumed. */
 const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']);
 
@@ -50,26 +55,32 @@ export function NextStep(data: Run): View | null {
   const withoutResume = sentence.replace(/[;,] (?:continue with|(?:then )?run) skein resume \d.*$/s, '');
   return (
     <Notice tone={held > 0 ? 'review' : stateTone(phase)}>
-      <div class="said">
-        {hasEnded && <span>{escapeInvisible(resume === null ? sentence : withoutResume)}</span>}
-        {steps.length > 0 && (
-          <span>
-            <b>Next: </b>
-            {steps.map((one, i) => [i > 0 && ', then ', one])}
-          </span>
-        )}
+      <div class="row runs-next">
+        <div class="said">
+          {hasEnded && <span>{escapeInvisible(resume === null ? sentence : withoutResume)}</span>}
+          {steps.length > 0 && (
+            <span>
+              <b>Next: </b>
+              {steps.map((one, i) => [i > 0 && ', then ', one])}
+            </span>
+          )}
+        </div>
+        <ResumeRun {...data} />
       </div>
-      <ResumeRun {...data} />
     </Notice>
   );
 }
 
-/** Offers to retry a task that was given up, or else to resume the stopped run that an unfinished task belongs to. */
-export function ContinueTask({ run, task }: { readonly run: string; readonly task: Schema<'Task'> }): View | null {
-  const mayContinue = task.fleetTask === null && !SETTLED.has(task.state);
-  const { data } = useLive(mayContinue ? endpoint('/runs/{run}', { run }) : null);
-  if (!mayContinue || data === undefined) return null;
-  if (task.state !== 'open' || data.resume?.needsCostMax === true) return <ResumeRun {...data} />;
+/** Shows why the run of an unfinished task has stopped, unless a retry of the task is enough to continue. */
+export function StoppedRun({ run, task }: TaskProps): View | null {
+  const { data } = useLive(endpoint('/runs/{run}', { run }));
+  if (data === undefined || task.live || SETTLED.has(task.state) || mayRetry(task, data)) return null;
+  return <NextStep {...data} />;
+}
+
+export function RetryTask({ run, task }: TaskProps): View | null {
+  const { data } = useLive(endpoint('/runs/{run}', { run }));
+  if (data === undefined || !mayRetry(task, data)) return null;
   const retry = async (hint: string): Promise<void> => {
     // The id is the same for every click and tab that sees this state of the task, so they cause one retry.
     const id = `retry-${task.attempts.length}-${task.messages.length}-${encodeURIComponent(task.id).slice(0, 80)}`;
@@ -82,6 +93,11 @@ export function ContinueTask({ run, task }: { readonly run: string; readonly tas
     comment: 'optional',
   } as const;
   return <Action label="Retry…" role="operator" kind="primary" confirm={confirm} run={retry} done={`Queued ${task.id} again`} />;
+}
+
+/** Whether the task was given up, and its run could pay for another attempt. A fleet's task is retried by a reply to the fleet. */
+function mayRetry({ state, fleetTask }: Schema<'Task'>, { resume }: Run): boolean {
+  return state === 'open' && fleetTask === null && resume?.needsCostMax !== true;
 }
 
 function ResumeRun({ run, phase, resume, cost }: Run): View | null {

@@ -33,7 +33,7 @@ import { Ansi } from '../components/ansi.tsx';
 import { Diff } from './review-diff.tsx';
 import { Conversation, ReplyButton } from './review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
-import { ContinueTask } from './runs-continue.tsx';
+import { RetryTask, StoppedRun } from './runs-continue.tsx';
 import { Disagreement, evidenceList, ReproductionTests } from './runs-evidence.tsx';
 import { badge, Checks, formatCost, pullRequestLink, ReviewReasons, taskHref, taskLink, stateTone } from './runs-labels.tsx';
 import { LiveDiff } from './runs-live-diff.tsx';
@@ -43,7 +43,7 @@ type Task = Schema<'Task'>;
 type Attempt = Schema<'TaskAttempt'>;
 
 const NEXT_STEPS: Readonly<Record<string, string>> = {
-  open: 'The verdict and the transcript below show why. You can retry the task, with a hint for its agent.',
+  open: 'The attempts below show why. You can retry the task, with a hint for its agent.',
 };
 
 const COLUMNS: readonly Column<Attempt>[] = [
@@ -87,6 +87,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     return (
       <>
         <TaskStatusNotice task={task} />
+        <StoppedRun run={run} task={task} />
         <Facts of={taskFacts(run, task)} />
         <Conversation task={name} messages={task.messages} isAsked={task.state === 'needs-input'} />
         {isDisputed && reproduction !== null && <Disagreement reproduction={reproduction} said={attempts.at(-1)!.said} />}
@@ -123,7 +124,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
           Show in graph
         </a>
         {data?.cancelledBy === null && <ReplyButton task={name} />}
-        {data && <ContinueTask run={run} task={data} />}
+        {data && <RetryTask run={run} task={data} />}
         {mayCancel && <CancelTask run={run} task={id} />}
       </PageHeader>
       <Load of={found}>{body}</Load>
