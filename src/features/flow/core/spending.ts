@@ -44,13 +44,18 @@ export function dayPrefix(at: Millis): string {
   return `${new Date(at).toISOString().slice(0, 10)}/`;
 }
 
+interface BatchEntry {
+  readonly key: string;
+  readonly record: SpendingRecord;
+}
+
 export class Spending {
   /** What the flow has spent in this partition. */
   spentBefore: () => Amount = () => ZERO;
   #head: SpendingHead | null = null;
   #day = -1;
   #prefix = '';
-  readonly #batch = new Map<string, { readonly key: string; readonly record: SpendingRecord }>();
+  readonly #batch = new Map<string, BatchEntry>();
 
   load(value: Json): void {
     this.#head = value as unknown as SpendingHead;
@@ -65,7 +70,7 @@ export class Spending {
     const amounts = { tokens, nanoUsd, estimatedNanoUsd: isEstimate === true ? nanoUsd : 0, unpricedTokens, unknownAttempts };
     for (const owner of user === undefined ? [undefined] : [undefined, user]) {
       const group = JSON.stringify([agent, model, owner]);
-      const entry = this.#batch.get(group) ?? {
+      const entry: BatchEntry = this.#batch.get(group) ?? {
         key: `${this.#prefix}${owner === undefined ? '' : `${userHash(owner)}/`}${this.#head!.batch}.${this.#batch.size}`,
         record: { agent, ...(model && { model }), ...(owner !== undefined && { user: owner }), at: now, tokens: 0, nanoUsd: 0 },
       };

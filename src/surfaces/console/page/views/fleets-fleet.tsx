@@ -53,7 +53,7 @@ export function FleetView({ params: { fleet: name }, query }: ViewProps<'fleet'>
           counter('Running', 'running'),
           counter('Waiting', 'waiting'),
           counter('Held for approval', 'approval', 'review'),
-          { ...counter('Completed', 'completed'), note: 'ever' },
+          { ...counter('Completed', 'completed'), note: 'in total' },
           counter('Failed', 'failed', 'bad'),
           { label: 'Cost', value: spent.text, note: 'in 30 days', href: spent.href },
           ...budgetStats(one.budget),

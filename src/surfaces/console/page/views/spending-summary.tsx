@@ -53,7 +53,7 @@ export function SpendingSummary({ filter }: { readonly filter: SpendingFilter })
         <Stats
           items={[
             { label: days.length === 1 ? 'Total' : `Total of ${plural(days.length, 'day')}`, value: formatAmount(total) },
-            days.length > 1 && { label: filter.to ? formatDay(to) : 'Today', value: formatAmount(days.at(-1)!), note: 'UTC' },
+            days.length > 1 && { label: `${filter.to ? formatDay(to) : 'Today'} (UTC)`, value: formatAmount(days.at(-1)!) },
             { label: 'Tokens', value: formatInteger(total.tokens) },
           ]}
         />

@@ -33,7 +33,7 @@ function SpendingView({ query }: ViewProps): View {
       </PageHeader>
       <div class="row">
         {!from && <Select label="Range" param="days" options={RANGES} />}
-        <Select label="Of" param="source" options={SOURCES} />
+        <Select label="Source" param="source" options={SOURCES} />
         {chosen.map((name) => (
           <a class="button spending-filter" href={linkHere({ [name]: '' })} title="Remove this filter">
             {name}: {escapeInvisible(filter[name]!)} <span aria-hidden="true">×</span>
