@@ -29,8 +29,8 @@ export interface Answerers {
   record(calls: readonly AnsweredCall[]): void;
   /** The members that offer the contract and match the selector, including quarantined ones, ordered by name. */
   list(type: string, selector: MemberSelector): Promise<readonly MeshMember[]>;
-  /** Whether a member from `list` has declared the result schema with this `Contract.resultHash`, or none at all. */
-  isBoundBy(member: MeshMember, resultHash: string): Promise<boolean>;
+  /** Whether a member from `list` has declared the result schema with this `Contract.resultHash`. */
+  declares(member: MeshMember, resultHash: string): Promise<boolean>;
   /**
    * Resolves with the member's whole answer, which the caller has to validate. `id` is the member's idempotency key. Rejects with the
    * member's error, or with the reason of `signal`, which also cancels the member's work.

@@ -28,11 +28,11 @@ export async function joinedTargets(
     ({ state, breaker, role }) =>
       state === 'up' && (admission === undefined || breaker === 'closed' || (breaker === 'half-open' && role === 'lead')),
   );
-  // A caller may have another version of the contract. If the fleet has no schema, the caller's counts against a member unless
-  // the member has declared another one.
+  // A caller may have another version of the contract. If the fleet has no schema, the caller's counts against a member only if
+  // the member has declared the same one.
   const isJudged = await Promise.all(
     members.map(
-      async (member) => contract?.result != null || (resultHash !== undefined && (await joined.isBoundBy(member, resultHash))),
+      async (member) => contract?.result != null || (resultHash !== undefined && (await joined.declares(member, resultHash))),
     ),
   );
   const calls: AnsweredCall[] | undefined = admission && [];

@@ -291,7 +291,7 @@ export class MeshNode implements Sector {
         })
         .toSorted(byName);
     },
-    isBoundBy: async (member, resultHash) => this.#resultsByMember.get(member)?.split(' ').includes(resultHash) ?? true,
+    declares: async (member, resultHash) => this.#resultsByMember.get(member)?.split(' ').includes(resultHash) === true,
     call: async (member, type, payload, options) => {
       const connection = this.#connectionByMember.get(member);
       if (connection === undefined || !this.#connections.has(connection)) throw new Error('its process has left the mesh');

@@ -73,7 +73,7 @@ export class MeshService implements HandlerMesh {
         judge: async (...args) => (await this.#node)?.answerers.judge(...args),
         record: (calls) => void this.#node?.then((node) => node.answerers.record(calls)),
         list: async (...args) => (await this.#node)?.answerers.list(...args) ?? [],
-        isBoundBy: async (...args) => (await this.#ensureStarted()).answerers.isBoundBy(...args),
+        declares: async (...args) => (await this.#ensureStarted()).answerers.declares(...args),
         call: async (...args) => (await this.#ensureStarted()).answerers.call(...args),
       },
     });

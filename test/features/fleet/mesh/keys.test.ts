@@ -428,7 +428,7 @@ test('a worker signs its results, also across a rotation that overtakes one of t
   ]);
 });
 
-test("a caller's schema counts unless the member has declared another one", async () => {
+test("a caller's schema counts only against the members that declared the same one", async () => {
   const api = await startApi({ fleets: [fleet({ name: 'edge', agents: [idle] })] });
   onTestFinished(() => api.close());
   const [app] = api.fleets;
@@ -438,20 +438,18 @@ test("a caller's schema counts unless the member has declared another one", asyn
   const refined = withResult(z.string().refine((one) => one === 'no'));
   const answer = (_, { member }) => (member === 'broken' ? 7 : 'yes');
   await remote({ url: api.origin, token, members: ['honest', 'broken'], offers: [current], answer });
-  await remote({ url: api.origin, token, members: ['untyped'], offers: [current.type], answer: () => 7 });
+  await remote({ url: api.origin, token, members: ['untyped'], offers: [current.type], answer });
   await joined(app, { members: ['local'], offers: [current], answer });
   const quarantined = async () => (await app.mesh.members()).filter(({ state }) => state !== 'up').map(({ name }) => name);
   const gather = (contract, members) => app.mesh.gather(contract, {}, { members });
 
   for (const contract of [outdated, refined])
     for (let round = 0; round < 3; round++)
-      for (const member of ['honest', 'local']) expect((await gather(contract, [member])).failures).toHaveLength(1);
+      for (const member of ['honest', 'untyped', 'local']) expect((await gather(contract, [member])).failures).toHaveLength(1);
   expect(await quarantined()).toEqual([]);
   // An answer that only the outdated schema accepts does not end the series.
   for (const contract of [current, outdated, current, current]) await gather(contract, ['broken']);
   expect(await quarantined()).toEqual(['broken']);
-  for (let round = 0; round < 3; round++) await gather(current, ['untyped']);
-  expect(await quarantined()).toEqual(['broken', 'untyped']);
 });
 
 test('the registry limits the names of each token, and forgets the oldest rotated keys', () => {
