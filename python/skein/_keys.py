@@ -69,7 +69,7 @@ class KeyStore:
     """The current key, in a file or, without a path, in memory. Its methods block, and threads can share it."""
 
     def __init__(self, path: KeyPath | None) -> None:
-        self._path = None if path is None else Path(path).resolve()
+        self.path = None if path is None else Path(path).resolve()
         self._lock = threading.Lock()
         self._retry_at = 0.0
         self.current = self._read() or self._create()
@@ -80,7 +80,7 @@ class KeyStore:
             self.current = self._read() or self.current
 
     def rotate(self, *, only_if_due: bool = False) -> None:
-        with self._exclusively():
+        with self.exclusively():
             old = self.current = self._read() or self.current
             if only_if_due and not old.is_due:
                 return
@@ -96,42 +96,42 @@ class KeyStore:
         return True
 
     def _create(self) -> SigningKey:
-        with self._exclusively():
+        with self.exclusively():
             return self._read() or self._store(_generate())
 
     def _read(self) -> SigningKey | None:
-        if self._path is None or not self._path.exists():
+        if self.path is None or not self.path.exists():
             return None
-        content = self._path.read_bytes()
+        content = self.path.read_bytes()
         with suppress(ValueError, TypeError, KeyError):  # the cause is left out, because it holds the key
             return SigningKey(json.loads(content), False)
-        problem = f"the key in {self._path} is damaged: restore it, or delete it and run skein mesh revoke NAME"
+        problem = f"the key in {self.path} is damaged: restore it, or delete it and run skein mesh revoke NAME"
         raise MemberError(problem, "invalid-data")
 
     def _store(self, record: Line) -> SigningKey:
-        if self._path is not None:
-            descriptor, temporary = tempfile.mkstemp(dir=self._path.parent, prefix=f"{self._path.name}.")  # mode 0600
+        if self.path is not None:
+            descriptor, temporary = tempfile.mkstemp(dir=self.path.parent, prefix=f"{self.path.name}.")  # mode 0600
             try:
                 with open(descriptor, "w", encoding="utf-8") as file:
                     json.dump(record, file)
                     file.flush()
                     os.fsync(descriptor)
-                os.replace(temporary, self._path)
+                os.replace(temporary, self.path)
             finally:
                 Path(temporary).unlink(missing_ok=True)
-        return SigningKey(record, self._path is None)
+        return SigningKey(record, self.path is None)
 
     @contextmanager
-    def _exclusively(self) -> Iterator[None]:
+    def exclusively(self) -> Iterator[None]:
         """A key must not get two successors, because the fleet would accept only one of them."""
         with self._lock, ExitStack() as cleanup:
-            if self._path is not None:
-                self._path.parent.mkdir(0o700, parents=True, exist_ok=True)
-            if self._path is not None and sys.platform != "win32":
+            if self.path is not None:
+                self.path.parent.mkdir(0o700, parents=True, exist_ok=True)
+            if self.path is not None and sys.platform != "win32":
                 import fcntl
 
                 with suppress(OSError):  # not every file system can lock a directory
-                    directory = os.open(self._path.parent, os.O_RDONLY)
+                    directory = os.open(self.path.parent, os.O_RDONLY)
                     cleanup.callback(os.close, directory)
                     cleanup.callback(_flush_directory, directory)
                     fcntl.flock(directory, fcntl.LOCK_EX)

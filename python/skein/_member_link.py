@@ -102,6 +102,7 @@ class Link:
         if problem is None and not isinstance(token, str):
             problem = TypeError("the token function must return a string")
         problem = problem or (await asyncio.shield(invoke(self._state.keys.reload)))[1]
+        problem = problem or (await asyncio.shield(invoke(self._state.commits.reload)))[1]
         if problem is not None:
             return MemberError(f"no connection was made: {describe_failure(problem)['error']}", "unavailable"), 0
         session = Session(url, token, self._state)

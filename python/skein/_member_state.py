@@ -9,6 +9,7 @@ from typing import Any
 
 from ._errors import MemberError
 from ._keys import KeyStore
+from ._member_commits import CommitLog
 from ._member_context import ActionContext, AnswerContext, describe_failure, invoke
 from ._member_spending import SpendOutbox
 from ._values import Line
@@ -41,8 +42,7 @@ class MemberState:
         self.options = options
         self.keys = keys
         self.spending = SpendOutbox()
-        self.committed: dict[str, str] = {}
-        """For the latest operations in which a member has committed: the run in which it did, by the operation's id."""
+        self.commits = CommitLog(keys)
         self.tasks: set[asyncio.Task[None]] = set()
         self._changed = asyncio.Event()
 

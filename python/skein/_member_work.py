@@ -8,13 +8,13 @@ from typing import Any, Literal
 
 from ._canonical import canonical_json
 from ._errors import MemberError
+from ._member_commits import Entry, entry_for
 from ._member_context import ActionContext, AnswerContext, describe_failure, invoke, is_async
 from ._member_lease import Lease, wall_ms
 from ._member_signer import LineSigner, Statement
 from ._member_state import MemberState
 from ._values import Line
 
-_COMMITTED_KEPT = 10_000
 _ANSWER_BYTES_MAX = 16 * 2**20
 _ESCAPED_BYTES_MAX = 31 * 2**20
 """An answer is escaped again in its line. A line over 32 MiB would close the connection of all members."""
@@ -26,6 +26,7 @@ class _Run:
 
     name: str
     id: str
+    entry: Entry
     at: float | None
     parts: dict[str, "_Part"] = field(default_factory=dict)
     timers: list[asyncio.TimerHandle] = field(default_factory=list)
@@ -90,7 +91,8 @@ class Work:
         self.keep_decided()
 
     def _prepare(self, line: Line) -> None:
-        run = self._runs.setdefault(line["run"], _Run(line["run"], line["id"], line["at"]))
+        entry = entry_for(line["fleet"], line["id"], line["run"])
+        run = self._runs.setdefault(line["run"], _Run(line["run"], line["id"], entry, line["at"]))
         statement, payload = self._signer.begin(line), json.dumps(line["payload"])
 
         def local_time() -> float | None:
@@ -118,8 +120,8 @@ class Work:
             self._track(self._report(run, part, "prepared", {}))
 
     def _find_repeat(self, run: _Run) -> MemberError | None:
-        is_repeat = self._state.committed.get(run.id, run.name) != run.name
-        return MemberError(f"it has already committed {run.id}", "conflict") if is_repeat else None
+        is_repeat = self._state.commits.is_repeat(run.entry)
+        return MemberError(f"it may have already committed {run.id}", "conflict") if is_repeat else None
 
     def _arm(self, run: _Run, parts: list[_Part], at: float) -> None:
         run.at = at
@@ -127,9 +129,26 @@ class Work:
             for part in parts:
                 self._abort(run, part, "missed")
             return
+        if not parts:
+            return
         for part in parts:
             part.state = "armed"
-        self._commit_at(run, parts, at)
+
+        def proceed(error: MemberError | None) -> None:
+            armed = [part for part in parts if part.state == "armed"]
+            if error is not None:
+                for part in armed:
+                    self._abort(run, part, "failed", **describe_failure(error))
+            elif armed:
+                self._commit_at(run, armed, at)
+
+        # An earlier connection may have got the decision since this one prepared.
+        repeat = self._find_repeat(run)
+        # The id is stored now, so that the write is over by the target time.
+        if repeat is None and (writing := self._state.commits.add(run.entry)) is not None:
+            writing.add_done_callback(lambda done: None if done.cancelled() else proceed(done.result()))
+        else:
+            proceed(repeat)
 
     def _commit_at(self, run: _Run, parts: list[_Part], at: float) -> None:
         if (remaining_ms := at - self._lease.node_time()) > 0:
@@ -141,7 +160,7 @@ class Work:
             self._track(self._call_commit(run, part))
 
     async def _call_commit(self, run: _Run, part: _Part) -> None:
-        commit, committed = self._options.commit, self._state.committed
+        commit = self._options.commit
         assert commit is not None
         began: list[float] = []
 
@@ -153,12 +172,6 @@ class Work:
             return commit(part.payload, part.prepared, part.ctx)
 
         while await self._lease.confirm() and part.state == "armed":
-            if (repeat := self._find_repeat(run)) is not None:
-                self._abort(run, part, "failed", **describe_failure(repeat))
-                return
-            committed[run.id] = run.name
-            if len(committed) > _COMMITTED_KEPT:
-                del committed[next(iter(committed))]
             part.state = "committing"
             _, error = await invoke(begin, in_thread=not is_async(commit))
             if began:

@@ -1,7 +1,7 @@
 /** The Python package as a remote member of a real fleet, and as a worker that signs. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -155,6 +155,27 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     const { members } = await second.app.mesh.act(Switch, { version: 1 }, { marginMs: 5000, idempotencyKey: 'k' });
     expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining('already committed k') }]);
     expect(lines).toEqual(['joined', 'decided', 'commit']);
+  });
+
+  it('does not repeat an action after a restart, shares that log with skein/member, and needs it to commit', async () => {
+    const key = join(newHome(), 'a.key');
+    const act = async ({ app }, idempotencyKey) =>
+      outcomes(await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey })).a;
+    const [first, second, third] = [await start(), await start(), await start()];
+    writeFileSync(`${key}.commits`, `${'0'.repeat(16)} ${'0'.repeat(16)}\n`.repeat(9_999));
+    const killed = await joinedMember({ url: first.url, token: first.token, key });
+    expect([await act(first, 'é'), await act(first, 'two')]).toEqual(['committed', 'committed']);
+    expect(statSync(`${key}.commits`).size).toBe(34);
+    killed.child.kill('SIGKILL');
+    await remote({ url: second.url, token: second.token, key, members: ['a'], actions: [Switch], commit() {} });
+    expect(await act(second, 'é')).toBe('failed');
+    const restarted = await joinedMember({ url: third.url, token: third.token, key });
+    expect([await act(third, 'é'), await act(third, 'three')]).toEqual(['failed', 'committed']);
+    rmSync(`${key}.commits`);
+    mkdirSync(`${key}.commits`);
+    expect(await act(third, 'four')).toBe('failed');
+    await restarted.seen('abort');
+    expect(restarted.events('commit').map(({ id }) => id)).toEqual(['three']);
   });
 
   it('keeps its key in a private file that skein/member can read, rotates it, and stops when it is revoked', async () => {

@@ -1,11 +1,9 @@
 /** Generates, stores, rotates and uses the Ed25519 key of a member or an external agent. It needs only web-standard APIs. */
 import { InvalidDataError, SkeinError } from '../../../core/kernel/errors.ts';
-import { type KeyStorage, openKeyStorage, type StoredText } from './key-storage.ts';
+import { exclusively, type KeyStorage, openKeyStorage, type StoredText } from './key-storage.ts';
 import { type PresentedKey, ROTATIONS_MAX, type SignedStatement, type Statement, STATEMENT_PREFIX } from './statement.ts';
 
 const ROTATE_AFTER_MS = 30 * 86_400_000;
-
-let lastChange: Promise<unknown> = Promise.resolve();
 
 type PrivateKey = Parameters<typeof crypto.subtle.sign>[1];
 
@@ -107,18 +105,6 @@ export class SigningKey {
 export async function saltedHash(salt: string, text: string): Promise<string> {
   const bytes = new Uint8Array(await crypto.subtle.digest('SHA-256', new TextEncoder().encode(salt + text)));
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
-}
-
-/** Runs one change of a stored key at a time: in this process and, in a browser, in all tabs. */
-function exclusively<T>(change: () => Promise<T>): Promise<T> {
-  const { navigator, process } = globalThis as {
-    readonly navigator?: { readonly locks?: { request(name: string, run: () => Promise<T>): Promise<T> } };
-    readonly process?: unknown;
-  };
-  const locks = process === undefined ? navigator?.locks : undefined;
-  const done = lastChange.then(() => locks?.request('skein-member-key', change) ?? change());
-  lastChange = done.catch(() => {});
-  return done;
 }
 
 async function generate(): Promise<KeyRecord> {

@@ -6,13 +6,14 @@ import { errorMessage, InvalidOptionError, SkeinError } from '../../../core/kern
 import { checkOptions, is, type OptionRules, TIMER_MS_MAX } from '../../../core/kernel/options.ts';
 import { MemberKey } from '../keys/member-key.ts';
 import { SigningKey } from '../keys/signing-key.ts';
+import { checkDeclaration, JOIN_RULES, JOIN_TIMEOUT_MS } from '../mesh/join-options.ts';
+import { CommitLog } from './commit-log.ts';
 import { Session } from './session.ts';
 import { PendingSpend } from './pending-spend.ts';
 import type { ConnectedMember, ConnectMemberOptions, MemberContract } from './types.ts';
 import type { MemberState } from './work.ts';
 
 const PATH = '/api/v1/members/connect';
-const TIMEOUT_MS = 30_000;
 const [RETRY_MS_MIN, RETRY_MS_MAX] = [250, 10_000];
 /** The backoff starts again only after a connection has lasted this long, so that two clients with one name do not spin. */
 const STABLE_MS = 10_000;
@@ -41,14 +42,8 @@ const RULES: OptionRules<ConnectMemberOptions> = {
   key: is.anything, // `SigningKey.open` checks it
   labels: is.recordOf(is.string),
   actions: is.listOf(aContract),
-  prepare: is.function,
-  commit: is.function,
-  abort: is.function,
   offers: is.listOf(aContract),
-  answer: is.function,
-  idempotent: is.boolean,
-  timeoutMs: is.number(0),
-  onError: is.function,
+  ...JOIN_RULES,
 };
 
 /**
@@ -67,16 +62,9 @@ export async function connectMember<
 >(given: ConnectMemberOptions<A, F, P>): Promise<ConnectedMember> {
   checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
-  const { members, actions = [], offers = [], timeoutMs = TIMEOUT_MS } = options;
-  if ((actions.length === 0) !== (options.commit === undefined))
-    throw new InvalidOptionError('connectMember: actions and commit require each other');
-  if ((offers.length === 0) !== (options.answer === undefined))
-    throw new InvalidOptionError('connectMember: offers and answer require each other');
-  const seen = new Set<string>();
-  const twice = members.find((name) => seen.size === seen.add(name).size);
-  if (twice !== undefined) throw new InvalidOptionError(`connectMember: members has the name ${twice} twice`);
+  checkDeclaration('connectMember', options);
   const member = new RemoteMember(options, [options.url].flat().map(endpointUrl), await SigningKey.open(options.key));
-  await member.start(timeoutMs);
+  await member.start(options.timeoutMs ?? JOIN_TIMEOUT_MS);
   return member;
 }
 
@@ -102,7 +90,8 @@ class RemoteMember implements ConnectedMember {
         console.warn(`skein: onError failed: ${errorMessage(thrown)}`);
       }
     };
-    this.#state = { options, report, key: new MemberKey(key, report), spending: new PendingSpend(), committed: new Map() };
+    const commits = new CommitLog(options.commit === undefined ? undefined : options.key);
+    this.#state = { options, report, key: new MemberKey(key, report), spending: new PendingSpend(), commits };
     this.#urls = urls;
   }
 
@@ -179,7 +168,7 @@ class RemoteMember implements ConnectedMember {
   async #runSession(url: string, onJoined: () => void): Promise<SkeinError | null> {
     const { token: source } = this.#state.options;
     const token = typeof source === 'string' ? source : await source();
-    await this.#state.key.reload();
+    await Promise.all([this.#state.key.reload(), this.#state.commits.reload()]);
     if (this.#hasLeft) return null;
     const session = new Session(url, token, this.#state, onJoined);
     this.#sessions.add(session);

@@ -6,12 +6,12 @@ import type { ActionContext } from '../../flow/actions.ts';
 import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/join-types.ts';
 import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
+import type { CommitLog, Execution } from './commit-log.ts';
 import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
 import type { LeaseClock } from './lease.ts';
 import type { PendingSpend } from './pending-spend.ts';
 import type { ConnectMemberOptions, MemberContract } from './types.ts';
 
-const COMMITTED_KEPT = 10_000;
 /** The reports of a large batch wait this long, so that they take no CPU from other connections that are still committing. */
 const [LARGE_BATCH_MIN, QUIET_MS] = [100, 100];
 
@@ -23,16 +23,13 @@ export interface MemberState {
   readonly options: ConnectMemberOptions;
   readonly spending: PendingSpend;
   readonly key: MemberKey;
-  /** For the latest operations in which a member has committed: the run in which it did, by the operation's id. */
-  readonly committed: Map<string, string>;
+  readonly commits: CommitLog;
   /** Tells the user of an error. It does not throw. */
   readonly report: (error: Error) => void;
 }
 
 /** One execution of an action on one connection. `at` is the target time on the node's clock. */
-interface Run {
-  readonly run: string;
-  readonly id: string;
+interface Run extends Execution {
   readonly parts: Map<string, Part>;
   readonly timers: Set<ReturnType<typeof setTimeout>>;
   at: number | null;
@@ -106,13 +103,11 @@ export class Work {
   }
 
   #prepare(line: Extract<NodeLine, { type: 'prepare' }>): void {
-    const { id, contract: type, ticket = '' } = line;
-    const { options, spending, committed } = this.#state;
-    const run: Run = this.#runs.get(line.run) ?? { run: line.run, id, parts: new Map(), timers: new Set(), at: line.at };
-    const earlier = committed.get(id);
-    if (earlier !== undefined && earlier !== run.run) {
-      for (const member of line.members)
-        this.#send({ type: 'failed', run: run.run, member, error: `it has already committed ${id}` });
+    const { id, contract: type, ticket = '', fleet = '' } = line;
+    const { options, spending, commits } = this.#state;
+    const run: Run = this.#runs.get(line.run) ?? { fleet, run: line.run, id, parts: new Map(), timers: new Set(), at: line.at };
+    if (commits.isRepeat(run)) {
+      for (const member of line.members) this.#send({ type: 'failed', run: run.run, member, error: repeatMessage(id) });
       return;
     }
     this.#runs.set(run.run, run);
@@ -154,8 +149,16 @@ export class Work {
       for (const part of armed) this.#abort(run, part, 'missed', 'the decision arrived after the target time');
       return;
     }
+    if (armed.length === 0) return;
+    const { commits } = this.#state;
+    const fail = (reason: string): void => {
+      for (const part of armed) this.#abort(run, part, 'failed', reason);
+    };
+    // An earlier connection may have got the decision since this one prepared.
+    if (commits.isRepeat(run)) return fail(repeatMessage(run.id));
     for (const part of armed) part.state = 'armed';
     const wait = (): void => {
+      if (!armed.some(({ state }) => state === 'armed')) return;
       const remainingMs = at - this.#lease.nodeTime();
       if (remainingMs > 0) {
         // A timer may fire early, so the time is checked again.
@@ -164,17 +167,15 @@ export class Work {
       }
       this.#commitAll(run, armed);
     };
-    wait();
+    // The id is stored now, so that the write is over by the target time.
+    const written = commits.add(run);
+    if (written === null) wait();
+    else written.then(wait, (error: unknown) => fail(errorMessage(error)));
   }
 
   /** The loop does as little as it can, because each step delays the members after it. */
   #commitAll(run: Run, parts: readonly Part[]): void {
-    const { options, committed } = this.#state;
-    // An earlier connection may have committed the operation since this one prepared it.
-    if ((committed.get(run.id) ?? run.run) !== run.run) {
-      for (const part of parts) this.#abort(run, part, 'aborted', `it has already committed ${run.id}`);
-      return;
-    }
+    const { options } = this.#state;
     const offsetMs = this.#lease.nodeTime() - performance.now();
     const calls: CommitCall[] = [];
     for (const part of parts) {
@@ -194,7 +195,6 @@ export class Work {
       }
     }
     if (calls.length === 0) return;
-    if (committed.set(run.id, run.run).size > COMMITTED_KEPT) committed.delete(committed.keys().next().value!);
     const isLarge = Math.max(calls.length, latest.id === run.id ? latest.members : 0) >= LARGE_BATCH_MIN;
     const quiet = isLarge ? new Promise((resolve) => setTimeout(resolve, QUIET_MS)) : Promise.resolve(null);
     this.#track(quiet.then(() => Promise.all(calls.map((call) => this.#reportCommit(run, call)))));
@@ -208,10 +208,11 @@ export class Work {
   }
 
   /** Does nothing if the member has begun to commit. */
-  #abort(run: Run, part: Part, type: 'aborted' | 'missed', reason: string): void {
+  #abort(run: Run, part: Part, type: 'aborted' | 'missed' | 'failed', reason: string): void {
     const { state } = part;
     if (state === 'committing' || state === 'ended') return;
-    this.#finish(run, part, { type, run: run.run, member: part.ctx.member });
+    const about = { run: run.run, member: part.ctx.member };
+    this.#finish(run, part, type === 'failed' ? { type, ...about, error: reason } : { type, ...about });
     part.controller.abort(new CancelledError(reason));
     // If `prepare` is still running, `abort` is called when it returns.
     if (state !== 'preparing') this.#callAbort(part);
@@ -278,6 +279,10 @@ export class Work {
     this.#calls.delete(call);
     controller?.abort(new CancelledError(reason));
   }
+}
+
+function repeatMessage(id: string): string {
+  return `it may have already committed ${id}`;
 }
 
 function settle(result: unknown): Promise<Failure> {

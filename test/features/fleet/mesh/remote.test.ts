@@ -1,7 +1,7 @@
 // Members that join a real fleet over WebSocket.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -271,8 +271,42 @@ test('a member does not repeat an action for a fleet that has forgotten it', asy
   await act(first);
   link.cutClients();
   await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
-  expect((await act(second)).members).toMatchObject([{ outcome: 'failed', reason: 'it has already committed once' }]);
+  expect((await act(second)).members).toMatchObject([{ outcome: 'failed', reason: 'it may have already committed once' }]);
   expect(calls).toHaveLength(1);
+});
+
+test.each(['a file', 'an object'])('a restarted member whose key is in %s does not repeat an action', async (kind) => {
+  const [items, file] = [new Map(), join(newHome(), 'a.key')];
+  const key = kind === 'a file' ? file : { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
+  const log = () => (key === file ? readFileSync(`${file}.commits`, 'utf8') : items.get('skein-member-commits'));
+  // The log is one entry short of its limit, and ends with a torn write.
+  const earlier = `${Array.from({ length: 9_999 }, (_, i) => `${String(i).padStart(16, '0')} ${'0'.repeat(16)}\n`).join('')}abc`;
+  if (key === file) writeFileSync(`${file}.commits`, earlier);
+  else items.set('skein-member-commits', earlier);
+  const seen = [];
+  const actInNewFleet = async (...ids) => {
+    const { app, url, token } = await start();
+    const { joined } = await remote({ url, token, key, members: ['a'], actions: [Switch], commit: () => seen.push(log()) });
+    const results = [];
+    for (const idempotencyKey of ids) results.push(await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey }));
+    await joined.leave();
+    return results.map(({ members: [{ outcome }] }) => outcome);
+  };
+  expect(await actInNewFleet('one', 'two')).toEqual(['committed', 'committed']);
+  // Each entry was stored before its commit began, and the log is bounded.
+  expect(seen.map(({ length }) => length)).toEqual(key === file ? [340_003, 34] : [340_000, 340_000]);
+  expect(await actInNewFleet('one', 'two', 'three')).toEqual(['failed', 'failed', 'committed']);
+  expect(seen).toHaveLength(3);
+});
+
+test('a member that cannot store the id of an action does not commit it', async () => {
+  const { app, url, token } = await start();
+  const [key, { calls, handlers }] = [join(newHome(), 'a.key'), recorder()];
+  await remote({ url, token, key, members: ['a'], actions: [Switch], ...handlers });
+  mkdirSync(`${key}.commits`);
+  const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
+  expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining("cannot store the action's id") }]);
+  expect(calls).toEqual(['abort a undefined']);
 });
 
 test('a member commits once if a forgetful fleet repeats an action that it is still waiting to commit', async () => {
