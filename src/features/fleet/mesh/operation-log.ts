@@ -5,7 +5,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Json } from '../../../core/kernel/index.ts';
+import { type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
 import { hostId } from '../../../platform/host-address.ts';
 import { openHost } from '../../../platform/open-host.ts';
 import { fileBlobs } from '../../../runtime/embedded/index.ts';
@@ -38,20 +38,28 @@ export async function openOperationLog({ name, retention }: FleetDefinition, hom
     /**
      * Writes each given part (begin, decision, result) unless it is already stored, and returns all stored parts. `host.say`
      * sends a message to the actor.
+     *
+     * The actor evicts old operations, but the host keeps the idempotency key of each `begin` for a day, and drops a repeat.
      */
     async store(id, records) {
       const description = `the operation ${id}`;
       for (const part of OPERATION_PARTS) {
         if (records[part] === undefined) continue;
         const record = await storePayload(blobs, JSON.parse(JSON.stringify(records[part])) as Json, description);
-        await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0 });
+        const once = part === 'begin' ? { idempotencyKey: sha256Hex(id) } : {};
+        await host.say(StorePart, { id, part, record, entry: ledgerEntry(id, part, records) }, { priority: 0, ...once });
       }
       const found = await host.read(OPERATION_ACTOR, { table: PART_TABLE, keys: OPERATION_PARTS.map((part) => `${part}/${id}`) });
       const parts = found.map(async ({ key, value }) => [
         key.slice(0, key.indexOf('/')),
         await loadPayload(blobs, value, description),
       ]);
-      return Object.fromEntries(await Promise.all(parts)) as OperationRecords;
+      const stored = Object.fromEntries(await Promise.all(parts)) as OperationRecords;
+      if (records.begin === undefined || stored.begin !== undefined) return stored;
+      throw new SkeinError(
+        'conflict',
+        `${description} has run within the last day, and its result is no longer stored: use a new idempotency key to run it again`,
+      );
     },
     async storeSector(sector, entry) {
       const record = await storePayload(blobs, JSON.parse(JSON.stringify(sector)) as Json, SECTOR_DESCRIPTION);

@@ -1,13 +1,14 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { openOperationLog } from '../../../../src/features/fleet/mesh/operation-log.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
 import { agent, Ask, Broadcast, Delegate, fleet } from '../../../../src/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli, expectVerified } from '../erasure.ts';
 import { embeddedPlace, runCli } from '../places.ts';
-import { idle, joined, PATIENT, Vote } from './meshes.ts';
+import { idle, joined, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
 
 const ALL = [Broadcast, Ask, Delegate];
 const names = (prefix, count) => Array.from({ length: count }, (_, i) => `${prefix}-${i}`);
@@ -107,6 +108,36 @@ it('tasks go to idle members, whole, and a repeated key runs nothing, also after
   expect(calls).toHaveLength(3);
   await expectVerified(place);
 }, 60_000);
+
+it('a key runs nothing again after 10,000 later operations have displaced its result', async () => {
+  const { place, app } = await shop();
+  let calls = 0;
+  const member = {
+    members: ['one'],
+    offers: [Delegate],
+    answer: () => (calls += 1),
+    actions: [Switch],
+    commit: () => (calls += 1),
+  };
+  await joined(app, member);
+  const delegate = ({ mesh }) => mesh.delegate('pay', { idempotencyKey: 'k' });
+  const act = ({ mesh }) => mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'k' });
+  await Promise.all([delegate(app), act(app)]);
+  await app.close();
+  const log = await openOperationLog({ name: 'shop' }, place.home);
+  const decision = { decision: 'abort', at: null, reason: '' };
+  for (let batch = 0; batch < 20; batch++)
+    await Promise.all(names(`later-${batch}`, 500).map((id) => log.store(id, { decision })));
+  await log.close();
+  const reopened = await place.open(fleet({ name: 'shop', agents: [idle] }));
+  await expect.poll(async () => (await reopened.mesh.members()).length, PATIENT).toBe(2);
+  await expect(delegate(reopened)).rejects.toMatchObject({
+    code: 'conflict',
+    message: expect.stringContaining('no longer stored'),
+  });
+  await expect(act(reopened)).rejects.toThrow('no longer stored');
+  expect(calls).toBe(2);
+}, 120_000);
 
 it('only an idempotent member hands a failed task on, and only to another such member', async () => {
   const { app, mesh } = await shop();
