@@ -34,6 +34,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, broadcast, ask and deleg
     expect(first).toMatchObject({ outcome: 'done', node: 'b', value: 'b' });
     expect(second).toEqual(first);
 
+    const cancelled = a.mesh.delegate('hang', { ...options, idempotencyKey: 'c' });
+    await expect.poll(() => tasks, PATIENT).toEqual(['pay', 'hang']);
+    const follower = b.mesh.delegate('hang', { ...options, idempotencyKey: 'c', signal: AbortSignal.timeout(200) });
+    await expect(follower).rejects.toMatchObject({ name: 'TimeoutError' });
+    expect(await cancelled).toMatchObject({ outcome: 'unknown', error: expect.stringContaining('cancelled') });
+    tasks.pop();
+
     const hanging = a.mesh.delegate('hang', { ...options, idempotencyKey: 'h' }).catch(() => null);
     await expect.poll(() => tasks, PATIENT).toEqual(['pay', 'hang']);
     await a.close();

@@ -21,6 +21,7 @@ import type { MemberFailure, MeshDelegateResult } from './verb-types.ts';
 
 const ATTEMPTS_MAX = 3;
 const POLL_MS = 250;
+const CANCEL_MS = 5_000;
 /** How long after a task's time limit another node still waits for its result to be stored. */
 const RESULT_GRACE_MS = 30_000;
 
@@ -43,7 +44,7 @@ interface TaskRecords extends OperationRecords {
 export interface DelegationOptions {
   readonly gathers: FleetGathers;
   readonly store: (id: string, records: OperationRecords) => Promise<OperationRecords>;
-  readonly cluster: Pick<ClusterNode, 'name' | 'nodes'> | undefined;
+  readonly cluster: Pick<ClusterNode, 'name' | 'nodes' | 'ask'> | undefined;
   readonly warn: (detail: string) => void;
 }
 
@@ -52,8 +53,6 @@ export class Delegations {
   readonly #jobs = new Jobs();
   /** By `run`: each task that this process has begun, or is about to, and whose result it has not stored yet. */
   readonly #running = new Map<string, { readonly id: string; readonly cancelled: AbortController }>();
-  /** The runs that are waiting for a member. */
-  readonly #calling = new Set<string>();
   /** The last request for each task. A repeat waits for it, so that it does not reserve a member that it will never call. */
   readonly #requests = new Map<string, Promise<unknown>>();
 
@@ -74,12 +73,23 @@ export class Delegations {
     return (await this.#store({ key }, {})).begin?.assignment ?? null;
   }
 
-  /** Aborts the call of the task with this operation id. Returns false if this process is not calling a member for it. */
-  cancel(id: string): boolean {
-    const runs = [...this.#running].filter(([, one]) => one.id === id);
-    const isCalling = runs.some(([run]) => this.#calling.has(run));
-    for (const [, { cancelled }] of runs) cancelled.abort(new CancelledError('it was cancelled, and may be partly done'));
-    return isCalling;
+  /**
+   * Aborts the task with this operation id, on whichever node runs it. Resolves with false if it may still be running, because that
+   * node is gone or does not answer.
+   */
+  async cancel(id: string): Promise<boolean> {
+    for (const one of this.#running.values())
+      if (one.id === id) one.cancelled.abort(new CancelledError('it was cancelled, and may be partly done'));
+    const { cluster } = this.#options;
+    if (cluster === undefined) return true;
+    const { begin, result } = await this.#store({ key: id.slice(TASK_PREFIX.length) }, {});
+    if (begin?.assignment === undefined || result !== undefined) return true;
+    const { session } = begin.assignment;
+    const owner = (await cluster.nodes()).find((node) => node.session === session && node.state !== 'dead');
+    if (owner === undefined || owner.name === cluster.name) return owner !== undefined;
+    const request = { op: 'mesh', do: 'cancel', id };
+    const reply = await cluster.ask({ node: owner.name }, { verb: 'fleet', request }, { timeoutMs: CANCEL_MS });
+    return (reply as { readonly value?: unknown }).value === true;
   }
 
   async #runOrFollow(task: Task, earlier: Promise<unknown> | undefined): Promise<MeshDelegateResult> {
@@ -111,7 +121,6 @@ export class Delegations {
           throw new SkeinError('conflict', 'another request has begun the task');
         }
         state.target = target;
-        if (this.#running.has(run)) this.#calling.add(run);
       };
       const earlier: MemberFailure[] =
         last === null ? [] : [...failures, { member: last.member, node: last.node, error: last.error! }];
@@ -141,8 +150,6 @@ export class Delegations {
         if (state.target === undefined && last === null) throw error;
         if (state.target === undefined) break; // no other member can take it, so the last failure stands
         ending = { outcome: 'unknown', error: errorMessage(error) };
-      } finally {
-        this.#calling.delete(run);
       }
       const { name: member, node = null, idempotent } = state.target!;
       failures.splice(0, Infinity, ...earlier);

@@ -13,7 +13,7 @@ export interface MeshTextOptions extends Pick<GatherOptions, 'priority' | 'appro
   readonly timeoutMs?: number;
   /** Who asks. The members and the ledger get this name, which is not verified. Default: the user of this process. */
   readonly from?: string;
-  /** Rejects the call with the signal's reason. Open calls are aborted, but a delegated task continues. */
+  /** Rejects the call with the signal's reason. Open calls are aborted, and a delegated task is cancelled. */
   readonly signal?: AbortSignal;
 }
 
@@ -104,8 +104,8 @@ export interface MeshDelegateResult {
   /** Names the last attempt in the ledger and for `skein proof`. */
   readonly id: string;
   /**
-   * `failed`: the member threw or was lost. `timeout`: its call was aborted at the time limit. `unknown`: the process that ran
-   * the delegation ended first. In all three cases the member may have done some or all of the work.
+   * `failed`: the member threw or was lost. `timeout`: its call was aborted at the time limit. `unknown`: it was cancelled, or
+   * the process that ran the delegation ended first. In all three cases the member may have done some or all of the work.
    */
   readonly outcome: 'done' | 'failed' | 'timeout' | 'unknown';
   /** The member that had the task last. With `unknown`, the one that had it first. */
@@ -140,7 +140,8 @@ export interface MeshTextMethods {
    * Gives a task to the least busy available member that offers `Delegate`, and waits for its answer. Another member gets the task
    * only if the first fails and both are `idempotent`.
    *
-   * @throws SkeinError as `ask` does, and with the code `conflict` if the idempotency key was used with another task.
+   * @throws SkeinError as `ask` does; with the code `conflict` if the idempotency key was used with another task, or its result is no
+   * longer stored; and with `unreachable` if `signal` could not cancel the task.
    */
   delegate(task: string, options?: MeshDelegateOptions): Promise<MeshDelegateResult>;
 }

@@ -1,6 +1,6 @@
 /**
  * The caller's side of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`. A question is a gather whose members the fleet chooses
- * (`gather-choice.ts`). A broadcast is such a gather, and an action for the members that act on it. A task outlives its caller,
+ * (`gather-choice.ts`). A broadcast is such a gather, and an action for the members that act on it. A task outlives a lost caller,
  * so the fleet runs it (`delegations.ts`).
  */
 import { randomUUID } from 'node:crypto';
@@ -22,6 +22,7 @@ import { Ask, Broadcast } from '../../flow/member-rules.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
+import { TASK_PREFIX } from '../names.ts';
 import { runJob } from '../users/jobs.ts';
 import { ACT_RULES, type VerbTransport } from './requests.ts';
 import { selectorNames } from './cascade.ts';
@@ -41,6 +42,7 @@ import type {
 
 const SAMPLE = 100;
 const TASK_TIMEOUT_MS = 300_000;
+const CANCEL_MS = 10_000;
 /** The quorum of a broadcast's action. It is one member, because a member that fails must not keep the text from the others. */
 const ANY_MEMBER = 1e-9;
 
@@ -95,7 +97,15 @@ export async function delegate(
   acceptPayload(text, 'the task');
   aborted?.throwIfAborted();
   const task = { key, text, from, choice, admission, timeoutMs: limitMs, trace: activeTrace() };
-  return runJob((job) => send({ op: 'delegate', wait: true, task, ...job }, aborted));
+  try {
+    return await runJob((job) => send({ op: 'delegate', wait: true, task, ...job }, aborted));
+  } catch (error) {
+    if (aborted?.aborted !== true) throw error;
+    const cancel = { op: 'mesh', do: 'cancel', id: TASK_PREFIX + key } as const;
+    if ((await send(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false)) === true) throw error;
+    const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${key}`;
+    throw new SkeinError('unreachable', message, { cause: error });
+  }
 }
 
 export async function broadcast(

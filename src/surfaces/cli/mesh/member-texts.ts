@@ -13,7 +13,6 @@ import type {
   MeshDelegateOptions,
   MeshTextMethods,
 } from '../../../features/fleet/mesh/verb-types.ts';
-import { TASK_PREFIX } from '../../../features/fleet/names.ts';
 import { failure } from '../../../platform/problem.ts';
 import type { Pair, TargetTime } from '../../shared/flag-types.ts';
 import type { Parsed } from '../../shared/flags.ts';
@@ -27,7 +26,6 @@ type Verb = keyof MeshTextMethods;
 type Options = MeshAskOptions & MeshBroadcastOptions & MeshDelegateOptions;
 
 const SHOWN_MAX = 10;
-const CANCEL_MS = 10_000;
 /** The flags that only a numbered mesh supports. */
 const UNSUPPORTED: Readonly<Record<Verb, readonly string[]>> = {
   broadcast: ['strategy'],
@@ -65,10 +63,7 @@ export function sendText(verb: Verb, flags: Parsed, surface: Surface): Promise<E
       const cause = interrupted.signal.aborted ? 'interrupted' : 'the fleet stopped answering';
       if (verb !== 'delegate')
         return { kind: 'refused', what: `${cause}: some members may have the text`, details: [], next: '' };
-      const cancel = { op: 'mesh', do: 'cancel', id: TASK_PREFIX + options.idempotencyKey! } as const;
-      const wasCancelled =
-        interrupted.signal.aborted && (await connection.request(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false));
-      if (wasCancelled === true)
+      if (error === interrupted.signal.reason)
         return { kind: 'refused', what: 'interrupted: the task was cancelled, and may be partly done', details: [], next: '' };
       const next = flags.text('key') === null ? flags.commandLine('--key', options.idempotencyKey!) : flags.commandLine();
       const details = ['repeat it with the same key to get its result'];

@@ -1,4 +1,5 @@
 /** The routes that send an operator's text to the members of a fleet's mesh: a broadcast, a question or a task. */
+import { unlessAborted } from '../../../features/fleet/client/abort.ts';
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { FleetParams, IDEMPOTENCY, idempotencyKeyHeader } from '../fleet-requests.ts';
@@ -97,12 +98,10 @@ export const MEMBER_TEXT_ROUTES: readonly Route[] = [
     }),
     async handle({ context, params, headers, person, body: { text, ...options }, signal }) {
       const key = idempotencyKeyHeader(headers);
-      return createMeshClient(await context.fleet(params.fleet)).delegate(text, {
-        ...options,
-        from: person.name,
-        signal,
-        ...(key === undefined ? {} : { idempotencyKey: key }),
-      });
+      const mesh = createMeshClient(await context.fleet(params.fleet));
+      // A caller that disconnects finds its task again by the key. Without a key nobody could, so the task is cancelled.
+      const lifetime = key === undefined ? { signal } : { idempotencyKey: key };
+      return unlessAborted(mesh.delegate(text, { ...options, from: person.name, ...lifetime }), signal);
     },
   }),
 ];

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openOperationLog } from '../../../../src/features/fleet/mesh/operation-log.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, Ask, Broadcast, Delegate, fleet } from '../../../../src/index.ts';
+import { agent, Ask, Broadcast, connectFleet, Delegate, fleet } from '../../../../src/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli, expectVerified } from '../erasure.ts';
@@ -181,6 +181,38 @@ it('interrupting skein delegate cancels the task, and its key runs nothing again
   const repeated = await mesh.delegate('pay', { idempotencyKey: 'k' });
   expect(repeated).toMatchObject({ outcome: 'unknown', error: expect.stringContaining('cancelled') });
   expect(signals).toHaveLength(1);
+}, 60_000);
+
+it('a task ends with its signal, and with an HTTP request unless that has a key', async () => {
+  const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [idle] })] });
+  onTestFinished(() => api.close());
+  const [[app], signals, release] = [api.fleets, [], Promise.withResolvers()];
+  await joined(app, { members: ['one'], offers: [Delegate], answer: (_, { signal }) => (signals.push(signal), release.promise) });
+  const post = (headers, signal?) =>
+    fetch(`${api.origin}/api/v1/fleets/shop/mesh/delegate`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${api.token}`, 'content-type': 'application/json', ...headers },
+      body: '{"text":"pay"}',
+      signal,
+    });
+  const keyed = { 'idempotency-key': 'k' };
+  const connected = await connectFleet({ home: api.home });
+  const callers = [
+    (signal) => post(keyed, signal),
+    (signal) => post({}, signal),
+    ...[app, connected].map((one) => (signal) => one.mesh.delegate('pay', { signal })),
+  ];
+  for (const [i, call] of callers.entries()) {
+    const caller = new AbortController();
+    const calling = call(caller.signal);
+    await expect.poll(() => signals.length, PATIENT).toBe(i + 1);
+    caller.abort(new Error('enough'));
+    await expect(calling).rejects.toThrow('enough');
+  }
+  await expect.poll(() => signals.map(({ aborted }) => aborted), PATIENT).toEqual([false, true, true, true]);
+  release.resolve('paid');
+  expect(await (await post(keyed)).json()).toMatchObject({ outcome: 'done', value: 'paid' });
+  expect(signals).toHaveLength(4);
 }, 60_000);
 
 it('a task whose fleet is killed is not run again', async () => {
