@@ -48,7 +48,7 @@ export function agentTarget(
 ): GatherTarget {
   const to = agent.plan.name;
   const isPerson = agent.plan.person !== undefined;
-  // A broadcast does not wait for a person. They have received it once it is stored for their inbox.
+  // A broadcast does not wait for a person. The call ends once it is stored for their inbox.
   const isNotice = isPerson && choice !== undefined && type === Broadcast.type;
   // If this process is killed, nobody cancels the question, so it has to expire by itself.
   const lifetimeMs = isNotice ? NOTICE_MS : isPerson ? personTimeoutMs : undefined;

@@ -47,17 +47,19 @@ export interface MemberFailure {
   readonly error: string;
 }
 
-/** How a broadcast ended. Each invited member is counted in `received`, or listed in `failures` or `unanswered`. */
+/** How a broadcast ended. Each invited member is counted in `received`, or listed in `inInbox`, `failures` or `unanswered`. */
 export interface MeshBroadcastResult {
   /** Names the broadcast in the ledger. */
   readonly id: string;
-  /** Whether a quorum of the invited members received it. */
+  /** Whether a quorum of the invited members received it or have it in their inbox. */
   readonly reached: boolean;
   /** The selected members that take broadcasts and are available. */
   readonly invited: number;
   /** The members whose function returned. */
   readonly received: number;
-  /** Those among them that answered `true`, or committed it as an action. */
+  /** The people to whose inbox it was delivered. They may not have read it. */
+  readonly inInbox: readonly string[];
+  /** Those among `received` that answered `true`, or committed it as an action. */
   readonly acknowledged: number;
   /** The members that threw, were stopped by a halt, a policy or a budget, or were lost. */
   readonly failures: readonly MemberFailure[];

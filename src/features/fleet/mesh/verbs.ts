@@ -67,7 +67,7 @@ const ASK_RULES: OptionRules<MeshAskOptions> = {
 const DELEGATE_RULES: OptionRules<MeshDelegateOptions> = { ...RULES, idempotencyKey: ACT_RULES.idempotencyKey };
 
 /** What became of a broadcast among the members of its gather, or among those of its action. */
-type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'acknowledged' | 'failures' | 'unanswered'> & {
+type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'inInbox' | 'acknowledged' | 'failures' | 'unanswered'> & {
   /** The `memberKey` of each invited member. */
   readonly keys: readonly string[];
 };
@@ -142,7 +142,8 @@ export async function broadcast(
   const parts = [
     {
       members: gathered.filter(isUp),
-      run: () => transport.gather(Broadcast, payload, limits, { id, from, choice }).then(fromGather),
+      run: () =>
+        transport.gather(Broadcast, payload, limits, { id, from, choice }).then((result) => fromGather(result, gathered)),
     },
     {
       members: acting.filter(isUp),
@@ -160,14 +161,16 @@ export async function broadcast(
 
   const sum = (field: 'invited' | 'received' | 'acknowledged'): number =>
     deliveries.reduce((total, one) => total + one[field], 0);
-  const [invited, received] = [sum('invited'), sum('received')];
+  const [invited, received, inInbox] = [sum('invited'), sum('received'), deliveries.flatMap((one) => one.inInbox)];
+  const delivered = received + inInbox.length;
   const invitedKeys = new Set(deliveries.flatMap(({ keys }) => keys));
   const wasInvited = ({ name, node }: MeshMember): boolean => invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);
   return {
     id,
-    reached: received > 0 && received >= amountToCount(quorum, invited),
+    reached: delivered > 0 && delivered >= amountToCount(quorum, invited),
     invited,
     received,
+    inInbox,
     acknowledged: sum('acknowledged'),
     failures: deliveries.flatMap(({ failures }) => failures),
     unanswered: deliveries.flatMap(({ unanswered }) => unanswered),
@@ -219,10 +222,13 @@ function actionSelectors(chosen: readonly MeshMember[], all: readonly MeshMember
   return [...new Set(names)];
 }
 
-function fromGather({ invited, answers, failures, unanswered }: GatherResult): Delivery {
+function fromGather({ invited, answers, failures, unanswered }: GatherResult, takers: readonly MeshMember[]): Delivery {
+  const people = new Set(takers.flatMap(({ name, kind }) => (kind === 'person' ? [name] : [])));
+  const inInbox = answers.flatMap(({ member }) => (people.has(member) ? [member] : [])).toSorted();
   return {
     invited,
-    received: answers.length,
+    received: answers.length - inInbox.length,
+    inInbox,
     acknowledged: answers.filter(({ value }) => value === true).length,
     failures: failures.map(toFailure),
     unanswered,
@@ -240,6 +246,7 @@ function fromAction({ counts, members: outcomes, reason, unreachable }: ActResul
   return {
     invited: outcomes.length + silent.length,
     received: counts.committed,
+    inInbox: [],
     acknowledged: counts.committed,
     failures: missing
       .filter(({ outcome }) => outcome !== 'unknown')
@@ -252,7 +259,7 @@ function fromAction({ counts, members: outcomes, reason, unreachable }: ActResul
 function refused(group: readonly MeshMember[], cause: unknown): Delivery {
   const failures = group.map(({ name, node }) => ({ member: name, node, error: errorMessage(cause) }));
   const keys = group.map(({ name, node }) => memberKey(name, node));
-  return { invited: group.length, received: 0, acknowledged: 0, failures, unanswered: [], keys };
+  return { invited: group.length, received: 0, inInbox: [], acknowledged: 0, failures, unanswered: [], keys };
 }
 
 function toFailure({ member, node, error }: GatherFailure): MemberFailure {

@@ -98,9 +98,10 @@ export async function runVerb(mesh: MeshTextMethods, verb: Verb, text: string, o
     return { result, exit: exitCode(reached, failures), lines };
   }
   const result = await mesh.broadcast(text, options);
-  const { reached, invited, received, acknowledged, failures, unanswered, unsupported, unavailable } = result;
+  const { reached, invited, received, inInbox, acknowledged, failures, unanswered, unsupported, unavailable } = result;
   const lines = [
     `${received} of ${plural(invited, 'member')} received it, ${acknowledged} acknowledged`,
+    ...nameLines('delivered to the inbox', inInbox),
     ...failureLines(failures),
     ...nameLines('no reply', unanswered),
     ...nameLines('unavailable', unavailable),

@@ -53,6 +53,7 @@ export const MEMBER_TEXT_ROUTES: readonly Route[] = [
     response: Type.Object({
       ...RESULT,
       received: Count,
+      inInbox: Type.Array(Type.String(), { description: 'The people to whose inbox it was delivered' }),
       acknowledged: Count,
       unsupported: Type.Array(Type.String(), { description: 'The members that do not take broadcasts' }),
       unavailable: Type.Array(Type.String(), { description: 'The members that are quarantined or behind a breaker' }),

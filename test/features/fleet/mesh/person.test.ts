@@ -64,7 +64,12 @@ it('a person holds up nothing that does not need them, and gets an hour otherwis
   const late = await app.mesh.delegate('d', { members: ['class/F'], timeoutMs: 1500 });
   expect(late).toMatchObject({ member: 'desk', outcome: 'timeout', error: expect.stringContaining('--timeout') });
 
-  expect(await app.mesh.broadcast('closed', { from: 'bob' })).toMatchObject({ reached: true, received: 1, acknowledged: 0 });
+  expect(await app.mesh.broadcast('closed', { from: 'bob' })).toMatchObject({
+    reached: true,
+    received: 0,
+    inInbox: ['desk'],
+    acknowledged: 0,
+  });
   await expect.poll(async () => (await questions(api))[0].data).toEqual({ text: 'closed', from: 'bob' });
   await reply(api, (await questions(api))[0], { value: true });
 

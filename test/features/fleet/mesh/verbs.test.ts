@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openOperationLog } from '../../../../src/features/fleet/mesh/operation-log.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, Ask, Broadcast, connectFleet, Delegate, fleet } from '../../../../src/index.ts';
+import { agent, Ask, Broadcast, connectFleet, Delegate, fleet, person } from '../../../../src/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli, expectVerified } from '../erasure.ts';
@@ -58,6 +58,14 @@ it('a broadcast counts receipts and acknowledgements, and names everyone else', 
   expect(ledger(place)).toContainEqual(expect.objectContaining({ operation: `${timed.id}/act`, from: 'ann' }));
   await expect(mesh.broadcast('hello', { members: ['acks', 'akcs'] })).rejects.toThrow('called akcs');
 }, 60_000);
+
+it("a broadcast in a person's inbox does not count as received", async () => {
+  const { place } = await shop([person('ann'), agent('desk', { offers: [Broadcast] }, () => true)]);
+  expect(await runCli(['broadcast', 'hi', ...place.flags], true)).toMatchObject({
+    code: 0,
+    out: '1 of 2 members received it, 1 acknowledged\n  delivered to the inbox (1): ann\n',
+  });
+});
 
 it('a question goes to a sample, whose equal answers are grouped', async () => {
   const { place, app } = await shop();

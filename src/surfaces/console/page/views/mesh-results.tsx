@@ -40,13 +40,14 @@ export function askResult({ reached, invited, answered, groups, failures, unansw
 }
 
 export function broadcastResult(result: Result<'broadcast'>): View {
-  const { reached, invited, received, acknowledged, failures, unanswered, unavailable, unsupported } = result;
+  const { reached, invited, received, inInbox, acknowledged, failures, unanswered, unavailable, unsupported } = result;
   return (
     <>
       <Notice tone={reached ? 'ok' : 'bad'}>
         {formatInteger(received)} of {plural(invited, 'member')} received it, and {formatInteger(acknowledged)} acknowledged it.
       </Notice>
       {groupTable('Without a receipt', [
+        { value: 'Delivered to the inbox', members: inInbox },
         ...groupFailures(failures),
         { value: 'No reply within the time limit. They may have received it', members: unanswered },
         { value: 'Quarantined, or behind a circuit breaker', members: unavailable },
