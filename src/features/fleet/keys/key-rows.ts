@@ -15,7 +15,7 @@ export interface NameRow {
   readonly quarantine?: string;
 }
 
-/** The row `key/<public key>`, which exists once the key may no longer be used. */
+/** The row `key/<public key>`, which exists once the key may no longer be used. A revoked token has one under its id. */
 export interface EndedKey {
   readonly ended: 'rotated' | 'revoked';
   readonly at: number;

@@ -6,6 +6,7 @@ import { type Json, SkeinError } from '../../../core/kernel/index.ts';
 import { reportKey } from '../mesh/sector-report.ts';
 import type { RevokedKey } from '../mesh/types.ts';
 import type { EndedKey, KeyRow, NameRow } from './key-rows.ts';
+import { isTokenId } from './token-ids.ts';
 import type { VerifiedKey } from './verify.ts';
 
 const NAMES_PER_ENTRY = 100;
@@ -175,14 +176,14 @@ export class KeyChange {
   }
 
   /**
-   * Revokes public keys, and the keys of names. An agent's name also stands for its workers on each node.
+   * Revokes public keys, the keys of names, and tokens by id. An agent's name also stands for its workers on each node.
    *
    * @throws SkeinError with the code `not-found`, before anything is changed.
    */
   revoke(targets: readonly string[]): RevokedKey[] {
     const { state } = this;
     const keys = targets.flatMap((target) => {
-      if (state.ended.has(target) || state.namesOf(target).length > 0) return [target];
+      if (isTokenId(target) || state.ended.has(target) || state.namesOf(target).length > 0) return [target];
       const found = [...state.names].filter(([name]) => name === target || name.startsWith(`${target}@`));
       if (found.length > 0) return found.map(([, { key }]) => key);
       throw new SkeinError('not-found', `nothing was revoked: "${target}" is neither a name with a key nor a registered key`);
@@ -191,7 +192,8 @@ export class KeyChange {
       const members = state.namesOf(key).toSorted();
       if (state.revokedAt(key) === null) {
         this.put(`key/${key}`, { ended: 'revoked', at: this.#now });
-        this.#log('revoked', key, members);
+        if (isTokenId(key)) this.entries.push({ member_token: key, event: 'token-revoked', at: this.#now });
+        else this.#log('revoked', key, members);
       }
       return { key, members, revokedAt: state.revokedAt(key)! };
     });

@@ -132,6 +132,10 @@ export class MemberConnection {
     }
   }
 
+  endIfTokenRevoked(): void {
+    if (!this.#isClosed) this.#remote?.endIfRevoked();
+  }
+
   #watchCalls({ id, contract: type, payload, calls }: AskLine): void {
     if (this.#remote === null || this.#isClosed) return;
     const { guard, clock } = this.#sector;

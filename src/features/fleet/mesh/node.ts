@@ -26,6 +26,7 @@ import { Coordinator, meshHealth } from '../../mesh/core/index.ts';
 import type { FleetDefinition } from '../types.ts';
 import type { KeyRegistry } from '../keys/registry.ts';
 import { SectorKeys } from '../keys/sector-keys.ts';
+import { isTokenId } from '../keys/token-ids.ts';
 import type { MeshAccounts } from './accounts.ts';
 import { type AgentHost, hostAgent } from './agent-host.ts';
 import { type MeshClock, systemClock } from './alarm.ts';
@@ -116,6 +117,9 @@ export class MeshNode implements Sector {
       hasRun: (run) => this.#coordinator.hasRun(run),
       holderOf: (name) => this.#hosts.get(this.#coordinator.hostOf(name) ?? '')?.holder,
       findConnected: async (members) => (await this.#survey({ members })).members.map(({ name }) => name),
+    });
+    registry.onChange((_names, keys) => {
+      if (keys.some(isTokenId)) for (const connection of this.#connections) connection.endIfTokenRevoked();
     });
   }
 

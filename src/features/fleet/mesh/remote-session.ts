@@ -112,10 +112,21 @@ export class RemoteSession implements NameHolder {
     this.#connection.end('replaced', `a newer connection has joined as ${name}`);
   }
 
+  endIfRevoked(): void {
+    if (this.#admission !== null) this.#refuseRevoked(this.#admission.grant);
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#leaseEnd.set(null);
     this.release(this.#names);
+  }
+
+  /** Returns whether the token is revoked, and the connection has ended. */
+  #refuseRevoked({ id }: MemberGrant): boolean {
+    if (this.#sector.keys.registry.state.revokedAt(id) === null) return false;
+    this.#connection.end('unauthenticated', `the token is revoked: its id is ${id}`);
+    return true;
   }
 
   #checkToken(): void {
@@ -136,6 +147,7 @@ export class RemoteSession implements NameHolder {
     if (this.#isClosed) return;
     if (check === 'invalid') return this.#connection.end('unauthenticated', 'the token is invalid');
     if (check === 'expired') return this.#connection.end('token-expired', 'the token has expired');
+    if (this.#refuseRevoked(check.grant)) return;
     this.#recheckAt = performance.now() + RECHECK_MS;
     if (this.#admission !== null) return;
     if (!this.#sector.guard.isInformed()) return this.#connection.end('unavailable', 'the node has no lease');

@@ -116,7 +116,10 @@ export class MeshService implements HandlerMesh {
     if (incoming.do === 'cancel' && incoming.id.startsWith(TASK_PREFIX))
       return (await this.#openDelegations()).cancel(incoming.id);
     if (incoming.do === 'revoke') {
-      const revoked = await (await this.#openRegistry()).revoke(incoming.targets);
+      const { resolveTarget } = await import('../keys/token-ids.ts');
+      const targets = incoming.targets.map((one) => resolveTarget(this.#options.definition.name, one, this.#checkMemberToken));
+      const [resolved, registry] = await Promise.all([Promise.all(targets), this.#openRegistry()]);
+      const revoked = await registry.revoke(resolved);
       await (await this.#openAccounts()).written();
       return revoked;
     }
@@ -248,6 +251,10 @@ export class MeshService implements HandlerMesh {
     }));
   }
 
+  /** `open` has set `#answerToken` before any connection or request arrives. */
+  readonly #checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
+    (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
+
   readonly #warn = (detail: string): void => {
     const { onEvent } = this.#options;
     if (onEvent === undefined) process.emitWarning(detail, 'SkeinWarning');
@@ -269,10 +276,7 @@ export class MeshService implements HandlerMesh {
 
   async #start(): Promise<MeshNode> {
     const accounts = await this.#openAccounts();
-    // Only a connection calls this, and `open` has set `#answerToken` before it accepts any.
-    const checkMemberToken = async (token: string): Promise<MemberTokenCheck> =>
-      (await this.#answerToken!({ op: 'check-member-token', token })) as MemberTokenCheck;
-    const options = { ...this.#options, checkMemberToken };
+    const options = { ...this.#options, checkMemberToken: this.#checkMemberToken };
     const node = new (await import('./node.ts')).MeshNode(options, this.#warn, accounts, await this.#openRegistry());
     accounts.onOverspent = (id, reason) => node.stop(id, reason);
     try {

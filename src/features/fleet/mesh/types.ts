@@ -54,20 +54,21 @@ export interface FleetMesh extends MeshTextMethods {
   quarantine(members: readonly string[]): Promise<readonly string[]>;
   /**
    * Revokes the keys of these members or external agents, or these public keys, for good. Every member of such a key is
-   * disconnected, and needs a new key and a new token.
+   * disconnected, and needs a new key and a new token. A target may also be a member token or its `id`: the connections of that
+   * token end, and their members need only a new token.
    *
-   * @throws SkeinError with the code `not-found` if a name has no key. Nothing is revoked then.
+   * @throws SkeinError with the code `not-found` if a name has no key, or a token is not valid. Nothing is revoked then.
    */
   revoke(targets: readonly string[]): Promise<readonly RevokedKey[]>;
   /** The operating mode of the mesh, the health of each sector and cluster, and the unresolved conflicts that members have reported. */
   status(): Promise<MeshHealth>;
 }
 
-/** A key that `FleetMesh.revoke` has revoked, now or earlier. */
+/** A key or token that `FleetMesh.revoke` has revoked, now or earlier. */
 export interface RevokedKey {
-  /** The public key, in base 64. */
+  /** The public key, in base 64, or the id of the token. */
   readonly key: string;
-  /** The names that it was registered for. */
+  /** The names that it was registered for. A token has none. */
   readonly members: readonly string[];
   /** In milliseconds since the epoch. */
   readonly revokedAt: number;

@@ -39,6 +39,8 @@ export interface MemberTokenOptions {
 
 /** The result of `createMemberToken`. */
 export interface MemberToken {
+  /** Names the token for `mesh.revoke`. It is no secret. */
+  readonly id: string;
   /** The secret to pass to `connectMember`. */
   readonly token: string;
   /** When it expires, in milliseconds since the epoch. */
@@ -47,6 +49,7 @@ export interface MemberToken {
 
 /** What a member token allows. */
 export interface MemberGrant {
+  readonly id: string;
   readonly members: readonly string[];
   readonly contracts?: readonly string[] | undefined;
   readonly labels?: Readonly<Record<string, string>> | undefined;

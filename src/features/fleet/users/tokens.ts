@@ -10,11 +10,13 @@ import type { Contract } from '../../../core/protocol/index.ts';
 import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync, writeAtomicSync } from '../../../runtime/embedded/atomic-file.ts';
 import { someLabels } from '../../flow/member-rules.ts';
+import { newTokenId } from '../keys/token-ids.ts';
 import type { FleetDefinition } from '../types.ts';
 import { acceptMemberTokenOptions, acceptTokenOptions } from './token-options.ts';
 import { ERASURES_FILE, readErasures, type UserMemory } from './node-data.ts';
 import type {
   MemberGrant,
+  MemberToken,
   MemberTokenCheck,
   MemberTokenOptions,
   MemberTokenRequest,
@@ -92,11 +94,12 @@ export class UserTokens {
     return (await this.#lastErasure(grant.user)) > erasedAt ? 'invalid' : grant;
   }
 
-  async #createForMembers(options: MemberTokenOptions): Promise<UserToken> {
+  async #createForMembers(options: MemberTokenOptions): Promise<MemberToken> {
     const { ttlMs = MEMBER_TTL_MS, leaseMs = LEASE_MS, ...scope } = acceptMemberTokenOptions(options);
     checkArgument('createMemberToken', 'labels', scope.labels, is.optional(someLabels));
-    const grant: MemberGrant = { ...scope, leaseMs, issuedAt: Date.now(), expiresAt: Date.now() + ttlMs };
-    return this.#seal('member', grant, await this.#secret());
+    const id = newTokenId(this.#source.definition.name);
+    const grant: MemberGrant = { ...scope, id, leaseMs, issuedAt: Date.now(), expiresAt: Date.now() + ttlMs };
+    return { id, ...this.#seal('member', grant, await this.#secret()) };
   }
 
   async #checkForMembers(token: string): Promise<MemberTokenCheck> {

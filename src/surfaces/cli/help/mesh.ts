@@ -44,7 +44,7 @@ export const MESH: Commands = {
       ['token <name>...', 'Create a token with which remote members of these names join; `sensor-*` is a prefix'],
       ['act <contract> [json]', 'Have the members prepare an action and commit it at a common time'],
       ['gather <contract> [json]', 'Ask the members, and print their answers until a quorum is reached'],
-      ['revoke <name | key>...', 'Revoke the key of a member or external agent for good, and disconnect its members'],
+      ['revoke <name | key | token>...', 'Revoke a token, or the key of a member or external agent, and disconnect its members'],
       ['up', 'Start a mesh in the foreground'],
       ['down', 'Stop the mesh'],
       ['freeze [target]', 'Accept no new work. For a fleet: quarantine a member, cluster or sector'],

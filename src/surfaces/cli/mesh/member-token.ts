@@ -24,6 +24,7 @@ export function createMemberToken(flags: Parsed, surface: Surface): Promise<Exit
     emit(surface, json, { schema: 'skein.mesh-token.v1', fleet: connection.fleet.name, ...created }, () => [
       created.token,
       `expires at ${new Date(created.expiresAt).toISOString()}`,
+      `to revoke it: skein mesh revoke ${created.id}`,
     ]);
     return 0;
   });

@@ -4,6 +4,7 @@
  * and sector of members also has a circuit breaker, which healing resets.
  */
 import { createMeshClient } from '../../../features/fleet/client/connect.ts';
+import { isTokenId } from '../../../features/fleet/keys/token-ids.ts';
 import type { FleetMesh, MeshMember } from '../../../features/fleet/index.ts';
 import { selectorNames } from '../../../features/fleet/mesh/cascade.ts';
 import { formatDuration } from '../../../core/kernel/index.ts';
@@ -107,10 +108,11 @@ export function revokeKeys(targets: readonly string[], flags: Parsed, surface: S
     const revoked = await createMeshClient(connection).revoke(targets);
     emit(surface, json, { schema: 'skein.mesh-revoked.v1', fleet: connection.fleet.name, revoked }, () => [
       ...revoked.map(({ key, members }) => {
+        if (isTokenId(key)) return `revoked ${key}`;
         const names = members.length > ROWS_MAX ? `${members.length} members; --json lists them` : members.join(', ');
         return clean(`revoked ${key}, the key of ${names || 'no member'}`);
       }),
-      'to come back, a member needs a new key and a new token',
+      `to come back, a member needs ${revoked.every(({ key }) => isTokenId(key)) ? '' : 'a new key and '}a new token`,
     ]);
     return 0;
   });

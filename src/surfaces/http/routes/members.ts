@@ -62,7 +62,11 @@ export const MEMBER_ROUTES: readonly Route[] = [
       },
       closed,
     ),
-    response: Type.Object({ token: Type.String(), expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }) }),
+    response: Type.Object({
+      id: Type.String({ description: 'Names the token for a revocation' }),
+      token: Type.String(),
+      expiresAt: Type.Integer({ description: 'In milliseconds since the epoch' }),
+    }),
     handle: async ({ context, params, body, signal }) =>
       askFleet<MemberToken>(await context.fleet(params.fleet), { op: 'create-member-token', options: body }, signal),
   }),
@@ -209,10 +213,13 @@ export const MEMBER_ROUTES: readonly Route[] = [
     id: 'revokeKeys',
     method: 'POST',
     path: '/fleets/:fleet/mesh/revoke',
-    summary: 'Revoke the keys of members or external agents, and disconnect those members',
+    summary: 'Revoke member tokens or the keys of members or external agents, and disconnect those members',
     role: 'operator',
     params: FleetParams,
-    body: Type.Object({ targets: Type.Array(Type.String(), { minItems: 1, description: 'Names or public keys' }) }, closed),
+    body: Type.Object(
+      { targets: Type.Array(Type.String(), { minItems: 1, description: 'Names, public keys, member tokens or their ids' }) },
+      closed,
+    ),
     response: Type.Object({ revoked: Type.Array(Type.Object({ key: Type.String(), members: Names, revokedAt: Type.Number() })) }),
     handle: async ({ context, params, body }) => ({
       revoked: await createMeshClient(await context.fleet(params.fleet)).revoke(body.targets),

@@ -325,6 +325,27 @@ test('a member commits once if a forgetful fleet repeats an action that it is st
   expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1);
 });
 
+test('revoking a token, or its id, ends its connections and no others', async () => {
+  const { app, url, token, joinedMembers } = await start();
+  const create = () => app.createMemberToken({ members: ['*'], ...LONG_LEASE });
+  const [byId, byToken, key] = [await create(), await create(), join(newHome(), 'a.key')];
+  const revoked = [
+    await remote({ url, token: byId.token, key, members: ['a'] }),
+    await remote({ url, token: byToken.token, members: ['b'] }),
+  ];
+  await remote({ url, token, members: ['c'] });
+  for (const wrong of [byId.id.slice(0, -1), `${byToken.token}AAAA`])
+    await expect(app.mesh.revoke([byId.id, wrong])).rejects.toMatchObject({ code: 'not-found' });
+  expect(await joinedMembers()).toHaveLength(3);
+
+  expect((await command(app.home, 'mesh', 'revoke', byId.id)).code).toBe(0);
+  expect(await app.mesh.revoke([byToken.token])).toMatchObject([{ key: byToken.id }]);
+  expect(await joinedMembers()).toMatchObject([{ name: 'c' }]);
+  await soon(() => expect(revoked.map(({ errors }) => errors[0])).toEqual(['unauthenticated', 'unauthenticated']));
+  await expect(connectMember({ url, token: byId.token, members: ['d'] })).rejects.toThrow('the token is revoked');
+  await remote({ url, token, key, members: ['a'] });
+});
+
 test('tokens come from the library, the API and the CLI, and allow only what they name', async () => {
   const { api, app, url, tokenFor, joinedMembers } = await start();
   const scope = { members: ['door', 'sensor-*'], contracts: ['vote'], labels: { site: 'a' } };

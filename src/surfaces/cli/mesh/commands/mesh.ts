@@ -72,7 +72,8 @@ export async function meshCommand(flags: Parsed, surface: Surface): Promise<Exit
       if (first !== undefined) throw failure('usage', `unexpected argument "${first}"`, 'skein mesh members');
       return (await import('../members.ts')).listMembers(flags, surface);
     case 'revoke':
-      if (first === undefined) throw failure('usage', 'revoke needs a name or a public key', 'skein mesh members --json');
+      if (first === undefined)
+        throw failure('usage', 'revoke needs a name, a public key or a token', 'skein mesh members --json');
       return (await import('../members.ts')).revokeKeys(words, flags, surface);
     case 'token':
       return (await import('../member-token.ts')).createMemberToken(flags, surface);

@@ -1,0 +1,41 @@
+/**
+ * The id of a member token, by which it is revoked. Tokens are not stored, so an id ends in check digits: a mistyped one, or that of
+ * another fleet, is refused instead of revoking nothing.
+ */
+import { hash, randomBytes } from 'node:crypto';
+import { SkeinError } from '../../../core/kernel/index.ts';
+import type { MemberTokenCheck } from '../users/token-types.ts';
+
+/** No name and no public key has a colon. */
+const PREFIX = 'token:';
+const CHECK_DIGITS = 4;
+
+export function newTokenId(fleet: string): string {
+  return withCheckDigits(fleet, PREFIX + randomBytes(8).toString('hex'));
+}
+
+export function isTokenId(target: string): boolean {
+  return target.startsWith(PREFIX);
+}
+
+/**
+ * Replaces a token by its id, and leaves any other target of a revocation as it is.
+ *
+ * @throws SkeinError with the code `not-found` for a token or an id that is not valid in this fleet.
+ */
+export async function resolveTarget(
+  fleet: string,
+  target: string,
+  check: (token: string) => Promise<MemberTokenCheck>,
+): Promise<string> {
+  if (isTokenId(target) && withCheckDigits(fleet, target.slice(0, -CHECK_DIGITS)) !== target)
+    throw new SkeinError('not-found', `nothing was revoked: ${target} is not the id of a token of the fleet ${fleet}`);
+  if (!/^skein_member\.[^.]+\.[\w-]{100}/.test(target)) return target;
+  const checked = await check(target);
+  if (typeof checked === 'string') throw new SkeinError('not-found', `nothing was revoked: a given token is ${checked}`);
+  return checked.grant.id;
+}
+
+function withCheckDigits(fleet: string, text: string): string {
+  return text + hash('sha256', `${fleet} ${text}`).slice(0, CHECK_DIGITS);
+}
