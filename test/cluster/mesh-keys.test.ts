@@ -54,7 +54,7 @@ describe.skipIf(!hasCluster)("with PostgreSQL and NATS, members' keys", { timeou
     const prove = async () => (await skein(cluster, ['proof', id, ...remote(cluster)])).json;
     await expect.poll(async () => (await prove()).revocations?.length, PATIENT).toBe(1);
     expect((await checkSender(await prove(), 'gate', '--answer', '"yes"')).sent).toMatchObject([
-      { memberSignatures: [{ key: key.key, revokedAt: expect.any(Number) }] },
+      { memberSignatures: [{ key: key.key, claimedRevokedAt: expect.any(Number) }] },
     ]);
 
     await b.close();

@@ -143,16 +143,14 @@ export function haltAnswers(register: HaltRegister): (epoch: number) => HaltResu
     const { order, level } = halts.find((one) => one.order.epoch === epoch) ?? {};
     if (order === undefined || level === undefined) return { stopped: [], left: [] }; // the halt has already been lifted
     const { scope } = order;
-    const { answers, silent } = tallyAcknowledgements(
-      register.present(),
-      { level, scope },
-      register.acknowledged(epoch),
-      isAlive,
-    );
+    const acks = register.acknowledged(epoch);
+    const { answers, silent } = tallyAcknowledgements(register.present(), { level, scope }, acks, isAlive);
     const since = firstAskedAt.get(epoch) ?? performance.now();
     firstAskedAt.set(epoch, since);
     if (silent.length > 0 && performance.now() - since < ACK_WAIT_MS) return null;
-    return { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
+    const caveat = [...new Set(acks.flatMap((ack) => ack.caveat ?? []))].join('; ');
+    const result = { stopped: answers.flatMap(({ stopped }) => stopped), left: answers.flatMap(({ left }) => left) };
+    return caveat === '' ? result : { ...result, caveat };
   };
 }
 

@@ -7,8 +7,8 @@ import type { MessageProof } from './proof.ts';
 /** A member's verified signature of an answer or a commit. */
 export interface MemberSignature {
   readonly key: string;
-  /** When the key was revoked, according to the proof's unsigned `revocations`. */
-  readonly revokedAt?: number;
+  /** When the key was revoked, according to the proof's `revocations`. Nobody has signed those, so this is not proven. */
+  readonly claimedRevokedAt?: number;
   /** For an answer: the call, and the signed hash of `salt` and the answer's JSON text. */
   readonly answer?: { readonly call: number; readonly salt: string; readonly sha256: string };
 }
@@ -39,7 +39,7 @@ export function memberSignatures(report: SectorReport, revocations: MessageProof
     const revokedAt = revocations?.find(({ key }) => key === signed.key)?.at;
     if (revokedAt !== undefined && Number.isNaN(new Date(revokedAt).getTime()))
       throw new SignatureError('its revocation has no time');
-    const signer = { key: signed.key, ...(revokedAt !== undefined && { revokedAt }) };
+    const signer = { key: signed.key, ...(revokedAt !== undefined && { claimedRevokedAt: revokedAt }) };
     if (statement.type === 'commits') for (const [member] of statement.commits) add(member, signer);
     else for (const [call, member, sha256] of statement.answers) add(member, { ...signer, answer: { call, salt, sha256 } });
   }

@@ -42,7 +42,7 @@ const REQUEST_CHECK_MS = 50; // how often a follower checks whether a lease requ
 const IDLE_TIMEOUT_MS = 10_000; // a connection that is silent for this long is closed
 
 /** The result of a halt on the follower: what has stopped and what is still running. */
-export type HaltResult = Pick<HaltAck, 'stopped' | 'left' | 'scopes'>;
+export type HaltResult = Pick<HaltAck, 'stopped' | 'left' | 'scopes' | 'caveat'>;
 
 type FollowerMessage =
   | { readonly session: string; readonly after: number; readonly who: string }

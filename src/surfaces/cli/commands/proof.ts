@@ -130,9 +130,11 @@ function checkProof(
 
 function describeSignatures(signatures: SentMessage['memberSignatures']): string[] {
   if (signatures?.length === 0) return ['  its own signature is for another text: give --answer exactly as the member wrote it'];
-  const lines = (signatures ?? []).map(
-    ({ key, revokedAt }) =>
-      `  it signed with its own key ${key}${revokedAt === undefined ? '' : `, which was revoked later, at ${iso(revokedAt)}`}`,
-  );
+  const lines = (signatures ?? []).flatMap(({ key, claimedRevokedAt }) => [
+    `  it signed with its own key ${key}`,
+    ...(claimedRevokedAt === undefined
+      ? []
+      : [`  not proven: an unsigned note says that this key was revoked at ${iso(claimedRevokedAt)}`]),
+  ]);
   return [...new Set(lines)];
 }

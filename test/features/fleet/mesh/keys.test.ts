@@ -87,7 +87,7 @@ test('members of one connection share signatures, and a proof shows their key an
   writeFileSync(keys, proof.keys.join('\n'));
   writeFileSync(file, JSON.stringify(await prove(app, gathered.id)));
   expect((await runCli(['proof', '--check', file, '--keys', keys, '--sender', 'm7'], true)).out).toContain(
-    `it signed with its own key ${all.publicKey}, which was revoked later`,
+    `it signed with its own key ${all.publicKey}\n  not proven: an unsigned note says that this key was revoked`,
   );
 
   const again = { url, members: ['m7'], ...voter };
@@ -389,7 +389,7 @@ test("an HTTP agent's signature is proved until its user is erased, and a result
 
   const proof = await prove(app, id);
   const signaturesOf = async (answer) => (await checkSender(proof, 'quote', '--answer', answer)).sent[0].memberSignatures;
-  expect(await signaturesOf('{"usd": 5}')).toMatchObject([{ key: publicKey, revokedAt: expect.any(Number) }]);
+  expect(await signaturesOf('{"usd": 5}')).toMatchObject([{ key: publicKey, claimedRevokedAt: expect.any(Number) }]);
   expect(await signaturesOf('{"usd":5}')).toEqual([]);
   expect((await command(app.home, 'forget', '--user', 'ann')).code).toBe(0);
   expect(JSON.parse((await command(app.home, 'proof', id)).out).reports ?? []).toEqual([]);

@@ -13,6 +13,7 @@ import { createClient } from '../../../../src/client.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { connectFleet, fleet } from '../../../../src/index.ts';
 import { connectMember } from '../../../../src/member.ts';
+import { followHalts } from '../../../../src/platform/index.ts';
 import { openAccess } from '../../../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
@@ -209,6 +210,23 @@ test('a halt stops a member that has the decision, and an answer that is running
   expect(calls).toEqual(['abort a undefined']);
   for (const target of ['fleet/edge', 'all']) expect(await command(app.home, 'halt', target)).toMatchObject(uncertain);
   expect((await command(app.home, 'halt', 'agent:edge/idle')).out).not.toContain('cut off');
+});
+
+test('a machine that follows a halt reports that its remote members may still work', async () => {
+  const { app, url, token } = await start();
+  await remote({ url, token, members: ['a'] });
+  const [served, stop, leased] = [newHome(), new AbortController(), Promise.withResolvers()];
+  const onChange = (why) => void (why === null && leased.resolve());
+  const following = followHalts({
+    home: app.home,
+    place: { home: served },
+    clockBoundMs: Infinity,
+    signal: stop.signal,
+    onChange,
+  });
+  onTestFinished(() => (stop.abort(), following));
+  await leased.promise;
+  expect((await command(served, 'halt', 'all')).out).toContain('a remote member that is cut off may work');
 });
 
 test('when its lease ends, a member that is cut off aborts its decided action and its answer, is dropped, and returns', async () => {

@@ -17,8 +17,6 @@ interface Acknowledgement extends HaltResult {
    * do exist there.
    */
   readonly unknown: readonly string[] | null;
-  /** See `HaltAck`. */
-  readonly caveat?: string;
 }
 
 export interface NodeAnswer extends Acknowledgement {
@@ -54,10 +52,8 @@ export function createHaltAcknowledger(
       const result = haltResultOf(localEpoch);
       isComplete &&= result !== null;
       if (result === null) continue;
-      const caveat = register.acknowledged(localEpoch).find((ack) => ack.caveat !== undefined)?.caveat;
       const answer: Acknowledgement = {
         ...result,
-        ...(caveat === undefined ? {} : { caveat }),
         unknown: result.stopped.length > 0 ? null : scopesIfUnmatched(register, order.scope),
       };
       const values = [order.epoch, fleet, node, JSON.stringify(answer)];
