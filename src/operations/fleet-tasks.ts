@@ -65,7 +65,10 @@ export class FleetTaskReader {
     const tasks: FleetTask[] = [];
     for (const agent of codingAgents(stored)) {
       const tickets = await this.#tickets(stored);
-      for (const summary of await this.#summarise(stored, agent, summariseTask)) {
+      const summarise = (state: TaskState, task: string): ReturnType<typeof summariseTask> | null =>
+        state.keptDecisions === undefined ? summariseTask(state, task) : null;
+      for (const summary of await this.#summarise(stored, agent, summarise)) {
+        if (summary === null) continue;
         tasks.push({ fleet, agent, work: summary, ticket: tickets.get(summary.task) ?? null });
         tickets.delete(summary.task);
       }
@@ -78,9 +81,9 @@ export class FleetTaskReader {
   /** Reads one task with its full state. Throws the `SkeinError` `not-found` if it does not exist. */
   async find(fleet: string, stored: StoredFleet, agent: string, task: string): Promise<FoundTask> {
     const [found] = codingAgents(stored).includes(agent) ? await listStates(stored.source, agent, task) : [];
-    if (found === undefined)
+    const state = (await found?.load()) as TaskState | undefined;
+    if (state === undefined || state.keptDecisions !== undefined)
       throw new SkeinError('not-found', `the fleet ${fleet} has no task ${task} of a coding agent ${agent}`);
-    const state = (await found.load()) as TaskState;
     return {
       fleet,
       agent,
@@ -105,7 +108,7 @@ export class FleetTaskReader {
     const read = async (state: AgentState): Promise<T> =>
       summarise((await state.load()) as never, typeof state.key === 'string' ? state.key : '');
     for (const state of await listStates(source, agent))
-      current.set(state.version, (cached?.get(state.version) as T | undefined) ?? (await read(state)));
+      current.set(state.version, cached?.has(state.version) === true ? (cached.get(state.version) as T) : await read(state));
     this.#summaries.set(agent, current);
     return [...current.values()];
   }

@@ -1,4 +1,5 @@
-import { rmSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { LocalForge } from '../../examples/watch/local-forge.ts';
 import { watchFleet } from '../../src/index.ts';
@@ -46,5 +47,35 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the watch service', { ti
     local.say(kept, 'owner', '', { review: 'approved' });
     await reaches(`${kept} merged`);
     expect([git(origin, 'show', 'main:notes'), local.pulls.size]).toEqual(['one\nalpha\nbeta', 1]);
+  });
+
+  it('gives a ticket the decisions of a blocker that was merged on another node', async () => {
+    const { at, origin, clone } = scene();
+    appendFileSync(at('agent.sh'), `\necho '<decisions>[{"decision": "Use '"$word"'"}]</decisions>'`);
+    const cluster = await servers.create({ partitions: 2 });
+    const local = new LocalForge(origin, () => ({ name: 'ci', state: 'passed', summary: '', url: '' }));
+    const statuses = [];
+    const open = (node, repository) => {
+      const settings = { base: 'main', agent: 'script', request: { sandbox: false }, merge: 'approved', intervalMs: 500 };
+      const services = { tickets: local.tracker, forge: local.forge, people: ['owner'] };
+      const onStatus = ({ ticket, state }) => statuses.push(`${ticket} ${state}`);
+      return cluster.open(watchFleet({ repository, ...settings, ...services, onStatus }), { node });
+    };
+    const reaches = (status) => expect.poll(() => statuses, { timeout: 120_000 }).toContain(status);
+
+    const repository = clone();
+    const first = await open('a', repository);
+    const blocker = local.open('owner', 'Add a word');
+    local.tickets.get(blocker).text = 'USE alpha';
+    await reaches(`${blocker} in-review`);
+    local.say(blocker, 'owner', '', { review: 'approved' });
+    await reaches(`${blocker} merged`);
+    await until(() => !existsSync(join(repository, '.skein/runs/1')));
+    await first.close();
+    await open('b', clone());
+    const dependent = local.open('owner', 'Add another word');
+    Object.assign(local.tickets.get(dependent), { text: 'USE beta', closedBlockers: [blocker] });
+    await reaches(`${dependent} in-review`);
+    expect(readFileSync(at('prompt'), 'utf8')).toContain('decided "Use alpha"');
   });
 });

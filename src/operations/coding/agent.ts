@@ -65,6 +65,7 @@ export function codingAgent(name: string, options: CodingAgentOptions): CodingAg
     const call = new TaskCall(workplace, request, ctx, new ProgressReporter(options.onProgress, request, ctx.message.id));
     // An internal request that reports the cost of a run which was abandoned on another node.
     if (request.lostRun !== undefined) return ctx.step('count a lost run', () => steps.countLostRunStep(call), LONG_RETRY);
+    if (request.readsDecisions === true) return steps.decisionsVerdict(call);
     ctx.onAbort('count the cost', () => steps.settleStep(call), LONG_RETRY);
     if (request.forget === true) return ctx.step('forget', () => steps.forgetStep(call), LONG_RETRY);
     for (;;) {

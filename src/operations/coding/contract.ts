@@ -4,7 +4,7 @@
  */
 import { work } from '../../core/contracts/index.ts';
 import { type Contract, defineContract, Type } from '../../core/protocol/index.ts';
-import type { TaskAttributes } from '../../features/run/index.ts';
+import type { LandedDecisions, TaskAttributes } from '../../features/run/index.ts';
 
 /** A file for a coding agent to read: a text, or an image that is downloaded from `source`. `name` may be any text. */
 export type Attachment = { readonly name: string; readonly text: string } | { readonly name: string; readonly source: string };
@@ -59,6 +59,10 @@ export interface CodingRequest {
   readonly startsOver?: true;
   /** @internal For the supervisor: the keys of the finished tasks that this one depends on. It gets their decision records. */
   readonly needs?: readonly string[];
+  /** @internal The `landedDecisions` of the tasks in `needs`. In a cluster, their runs may have been in other clones. */
+  readonly neededDecisions?: readonly LandedDecisions[];
+  /** @internal Asks only for the task's `landedDecisions`, and changes nothing. */
+  readonly readsDecisions?: true;
   /** @internal Identifies the call for the agent's `onProgress`. */
   readonly progressKey?: readonly string[];
   /**
@@ -119,6 +123,8 @@ export interface CodingVerdict {
    * otherwise those of the latest attempt. Absent if no agent has finished an attempt at that work.
    */
   readonly decisionRecord?: work.DecisionRecord & { readonly landed: boolean };
+  /** @internal The answer to `readsDecisions`. Nothing else then describes the task. */
+  readonly landedDecisions?: readonly LandedDecisions[];
   /** Markdown for a pull request, with the evidence and the cost. */
   readonly description: string;
   /** The cost of the task over all calls. */
@@ -134,6 +140,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
   const [Name, Text] = [Type.String({ minLength: 1, maxLength: 200 }), Type.String()];
   const [Flag, Word, Texts] = [Type.Optional(Type.Literal(true)), Type.Optional(Text), Type.Optional(Type.Array(Text))];
   const Micros = Type.Number({ minimum: 0 });
+  const Landed = Type.Optional(Type.Unsafe<readonly LandedDecisions[]>({ type: 'array', items: { type: 'object' } }));
   const MaybeText = Type.Union([Text, Type.Null()]);
   // It sets no limits, because an attachment that is too large must not fail its task.
   const File = Type.Union([Type.Object({ name: Text, text: Text }, closed), Type.Object({ name: Text, source: Text }, closed)]);
@@ -158,6 +165,8 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
       maxCostUsd: Type.Optional(Type.Number({ minimum: 0 })),
       attachments: Type.Optional(Type.Array(File)),
       needs: Texts,
+      neededDecisions: Landed,
+      readsDecisions: Flag,
       progressKey: Texts,
       isSupervised: Flag,
       pullRequest: Type.Optional(Type.Number()),
@@ -194,6 +203,7 @@ export function codingContract(agent: string): Contract<CodingRequest, CodingVer
         omitted: Type.Number(),
       }),
     ),
+    landedDecisions: Landed,
     description: Text,
     costUsd: Type.Number(),
     version: Text,

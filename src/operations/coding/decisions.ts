@@ -9,11 +9,13 @@ import {
 import { earlierField, type RunView } from '../../features/run/index.ts';
 import { direct } from '../../runtime/embedded/index.ts';
 import type { Runs } from '../repo/index.ts';
+import type { CodingRequest } from './contract.ts';
 import { type Decided, joinDecided, type TaskState } from './task-state.ts';
 import type { Workplace } from './workplace.ts';
 
 interface Call {
   readonly workplace: Workplace;
+  readonly request: Pick<CodingRequest, 'neededDecisions'>;
   readonly runs: Runs;
   readonly signal: AbortSignal;
 }
@@ -32,9 +34,11 @@ export async function findInherited(call: Call, state: TaskState, base: string):
   const { places, name } = call.workplace;
   const needs = state.call?.terms.needs ?? [];
   const { landed = [], landedOmitted = 0, earlier } = state.earlierDecided ?? {};
-  const needed = (needs.length === 0 ? [] : await readLandedDecisions(places)).filter(
+  const local = (needs.length === 0 ? [] : await readLandedDecisions(places)).filter(
     ({ caller }) => caller?.agent === name && needs.includes(caller.task),
   );
+  const distinct = new Map([...(call.request.neededDecisions ?? []), ...local].map((one) => [one.result.commit, one]));
+  const needed = [...distinct.values()].toSorted((a, b) => a.since - b.since);
   const present = await findInBase({ exec: direct, signal: call.signal }, call.runs.repository, base, [...needed, ...landed]);
   const why = 'its commit is no longer in the branch';
   const lost = landed

@@ -47,6 +47,8 @@ export interface TaskState {
   /** What agents decided before the current run. `recentDecided` is what they decided within it. */
   readonly earlierDecided?: Decided | undefined;
   readonly recentDecided?: Decided | undefined;
+  /** Set if the task was forgotten, and only these records remain for the tasks that need it on other nodes. */
+  readonly keptDecisions?: readonly LandedDecisions[];
   /** The keys of the current run's attempts that are already recorded in the fleet's ledger. */
   readonly noted: readonly string[];
   /** The ids of the most recent merges that were requested of the current run, so that none is requested twice. */
@@ -175,6 +177,11 @@ export function withNewRun(state: TaskState, runId: string | null): TaskState {
     ...(summary && { summary }),
     ...(earlierDecided && { earlierDecided }),
   };
+}
+
+/** The newest decision records of the task's landed work. */
+export function storedDecisions({ keptDecisions = [], earlierDecided, recentDecided }: TaskState): LandedDecisions[] {
+  return [...keptDecisions, ...(earlierDecided?.landed ?? []), ...(recentDecided?.landed ?? [])].slice(-DECIDED_MAX);
 }
 
 /** Appends the records of a later run. Once work has landed, the failed attempts of the runs before it no longer matter. */

@@ -16,7 +16,7 @@ import type { CodingVerdict } from './contract.ts';
 import { followRemote, pushAndStoreVerdict, withBranch } from './delivery.ts';
 import { nextSession } from './sessions.ts';
 import type { CurrentRun, TaskCall } from './task-call.ts';
-import { spendBetween, totalCost, withCost, withNewRun } from './task-state.ts';
+import { newState, spendBetween, storedDecisions, totalCost, withCost, withNewRun } from './task-state.ts';
 import { formatDollars, emptyVerdict, hasWorkLeft, isInterrupted } from './verdict.ts';
 import { orRetry } from './workplace.ts';
 
@@ -104,6 +104,10 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
   });
 }
 
+export function decisionsVerdict({ state }: TaskCall): CodingVerdict {
+  return { ...emptyVerdict(0), landedDecisions: storedDecisions(state) };
+}
+
 /** After a cancellation, counts the cost that the stopped step could not report. */
 export function settleStep(call: TaskCall): Promise<void> {
   return call.step(async () => {
@@ -124,7 +128,10 @@ export function forgetStep(call: TaskCall): Promise<CodingVerdict> {
     for (const { run, id } of call.workplace.runsForConversation(conversation)) await call.drop(run, id);
     if (pushed !== undefined) await remote.untrack(pushed.branch);
     const last = runId === null ? call.state : withCost(call.state, runId, running);
-    await call.meter.checkpoint(null, spendBetween(call.state, last), [{ note: 'the task was forgotten' }]);
+    // The runs leave their records in this clone, which the other nodes cannot read.
+    const keptDecisions = call.cluster === null || call.workplace.supervisor === undefined ? [] : storedDecisions(call.state);
+    const rest = keptDecisions.length === 0 ? null : { ...newState(call.ctx.message.id), keptDecisions };
+    await call.meter.checkpoint(rest, spendBetween(call.state, last), [{ note: 'the task was forgotten' }]);
     return emptyVerdict(totalCost(last));
   });
 }

@@ -6,6 +6,7 @@ import { errorMessage, sha256Hex } from '../../core/kernel/index.ts';
 import type { Agent, AgentContext } from '../../features/flow/index.ts';
 import { metered } from '../../features/flow/meter.ts';
 import { agent } from '../../features/flow/open.ts';
+import type { CodingVerdict } from '../coding/contract.ts';
 import type { QueueState } from './merge-queue.ts';
 import {
   Changed,
@@ -96,7 +97,14 @@ export function watchAgents(service: Service, pauseMs: () => number): Agent[] {
       async ({ idempotencyKey }) => (await service.fleet()).send(Worked, cancelled, idempotencyKey),
       RETRY_FOREVER,
     );
-    const outcome = await ctx.call(coding, { ...request, progressKey: [ticket, key] }).then(
+    const readDecisions = async (task: string): Promise<NonNullable<typeof request.neededDecisions>> =>
+      (await ctx.call(coding, { task, readsDecisions: true })).landedDecisions ?? [];
+    const work = async (): Promise<CodingVerdict> => {
+      const { needs = [], neededDecisions } = request;
+      const needed = neededDecisions && { neededDecisions: (await Promise.all(needs.map(readDecisions))).flat() };
+      return ctx.call(coding, { ...request, ...needed, progressKey: [ticket, key] });
+    };
+    const outcome = await work().then(
       (verdict) => {
         if (verdict.isWithdrawn !== true) return { verdict };
         // The ticket repeats its own round when it can, but not a person's reply from the console.
