@@ -9,7 +9,7 @@ import { hasCluster, until, useCluster } from './cluster.ts';
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a remote member', () => {
   const servers = useCluster();
 
-  it('that moves to another node counts once, and its spending follows it', async () => {
+  it('that moves to another node counts once, its spending follows it, and any node revokes its token', async () => {
     const cluster = await servers.create({ partitions: 1, leaseMs: 30_000 });
     const up = async (node) => {
       const app = await cluster.open(fleet({ name: 'edge', agents: [idle], budget: { usd: 1 } }), { node });
@@ -18,7 +18,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a remote member', () => 
       return { app, url: api.origin };
     };
     const [a, b] = [await up('a'), await up('b')];
-    const { token } = await b.app.createMemberToken({ members: ['device'], ...LONG_LEASE });
+    const { id, token } = await b.app.createMemberToken({ members: ['device'], ...LONG_LEASE });
     const link = await startLink(a.url);
     const { calls, handlers } = recorder();
     let context;
@@ -36,5 +36,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a remote member', () => 
     expect((await a.app.mesh.act(Switch, { version: 1 }, SAFE)).counts).toMatchObject({ invited: 1, committed: 1 });
     expect(calls).toEqual(['commit device routes-1']);
     await until(async () => (await a.app.status()).budget.total.usd === 0.5);
+
+    await a.app.mesh.revoke([id]);
+    await until(() => errors.includes('unauthenticated'));
+    expect((await b.app.mesh.members()).map(({ name }) => name)).toEqual(['idle']);
   }, 180_000);
 });

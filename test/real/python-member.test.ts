@@ -154,7 +154,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
     await soon(async () => expect(await second.app.mesh.members()).toHaveLength(2));
     const { members } = await second.app.mesh.act(Switch, { version: 1 }, { marginMs: 5000, idempotencyKey: 'k' });
     expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining('already committed k') }]);
-    expect(lines).toEqual(['joined', 'decided', 'commit']);
+    await soon(() => expect(lines).toEqual(['joined', 'decided', 'commit']));
   });
 
   it('does not repeat an action after a restart, shares that log with skein/member, and needs it to commit', async () => {

@@ -7,7 +7,15 @@
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CancelledError, canonicalJson, errorMessage, type Json, sha256Hex, SkeinError } from '../../../core/kernel/index.ts';
+import {
+  CancelledError,
+  canonicalJson,
+  errorMessage,
+  getField,
+  type Json,
+  sha256Hex,
+  SkeinError,
+} from '../../../core/kernel/index.ts';
 import type { GatherTarget } from '../../../platform/gather-types.ts';
 import { Delegate } from '../../flow/member-rules.ts';
 import type { ActResult, BeginRecord, OperationRecords } from '../../mesh/core/index.ts';
@@ -89,7 +97,7 @@ export class Delegations {
     if (owner === undefined || owner.name === cluster.name) return owner !== undefined;
     const request = { op: 'mesh', do: 'cancel', id };
     const reply = await cluster.ask({ node: owner.name }, { verb: 'fleet', request }, { timeoutMs: CANCEL_MS });
-    return (reply as { readonly value?: unknown }).value === true;
+    return getField(reply, 'value') === true;
   }
 
   async #runOrFollow(task: Task, earlier: Promise<unknown> | undefined): Promise<MeshDelegateResult> {

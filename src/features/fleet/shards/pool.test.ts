@@ -1,4 +1,3 @@
-/* oxlint-disable typescript/no-explicit-any -- a model of the host that has only what the pool uses */
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
 import { Pool } from './pool.ts';
@@ -10,17 +9,17 @@ function simulate(seed: number) {
   for (let skipped = 0; skipped < 3; skipped++) draw(1);
   const min = draw(3);
   const rules = { min, max: min + 1 + draw(4), concurrency: 1 + draw(3), growAfterMs: 20, retireAfterMs: 100 };
-  const [running, queue, decisions, stopped] = [[], [], [], []] as any[][];
+  const [running, queue, decisions, stopped] = [[], [], [], []];
   let [now, waiting, backlogSince, isHalted, isOverBudget] = [0, 0, 0, false, false];
-  let [record, wakesAt]: any[] = [null, null];
-  const out: any = {
+  let [record, wakesAt] = [null, null];
+  const out = {
     audit({ body }) {
       decisions.push({ ...body, now });
       if (body.scale === 'spawn') expect(isOverBudget).toBe(false);
       if (body.why.startsWith('work has waited')) expect(now - backlogSince).toBeGreaterThanOrEqual(rules.growAfterMs);
     },
   };
-  const turn = (): any => ({ context: { now }, out, isOverBudget });
+  const turn = () => ({ context: { now }, out, isOverBudget });
   const grant = () => {
     for (let name; waiting > 0 && (name = pool.choose(undefined, out)) !== undefined; waiting--) {
       assert.equal(record.instances.find((one) => one.name === name).isDraining, undefined);
@@ -29,7 +28,7 @@ function simulate(seed: number) {
       assert.ok(running.filter((one) => one === name).length <= rules.concurrency);
     }
   };
-  const host: any = {
+  const host = {
     isOwner: true,
     waiting: () => waiting,
     isScalerBusy: () => queue.length > 0,

@@ -324,7 +324,7 @@ test('a member that cannot store the id of an action does not commit it', async 
   mkdirSync(`${key}.commits`);
   const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
   expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining("cannot store the action's id") }]);
-  expect(calls).toEqual(['abort a undefined']);
+  expect(calls).toEqual(['abort a routes-1']);
 });
 
 test('a member commits once if a forgetful fleet repeats an action that it is still waiting to commit', async () => {
@@ -340,7 +340,7 @@ test('a member commits once if a forgetful fleet repeats an action that it is st
   link.cutClients();
   await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
   expect((await act(second)).counts.committed).toBe(0);
-  expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1);
+  await soon(() => expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1));
 });
 
 test('revoking a token, or its id, ends its connections and no others', async () => {
