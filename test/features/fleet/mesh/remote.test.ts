@@ -1,7 +1,7 @@
 // Members that join a real fleet over WebSocket.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -13,6 +13,7 @@ import { createClient } from '../../../../src/client.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/index.ts';
 import { connectFleet, fleet } from '../../../../src/index.ts';
 import { connectMember } from '../../../../src/member.ts';
+import { followHalts } from '../../../../src/platform/index.ts';
 import { openAccess } from '../../../../src/surfaces/http/index.ts';
 import { hasOpenssl, issue } from '../../../cluster/security/certificates.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
@@ -211,6 +212,23 @@ test('a halt stops a member that has the decision, and an answer that is running
   expect((await command(app.home, 'halt', 'agent:edge/idle')).out).not.toContain('cut off');
 });
 
+test('a machine that follows a halt reports that its remote members may still work', async () => {
+  const { app, url, token } = await start();
+  await remote({ url, token, members: ['a'] });
+  const [served, stop, leased] = [newHome(), new AbortController(), Promise.withResolvers()];
+  const onChange = (why) => void (why === null && leased.resolve());
+  const following = followHalts({
+    home: app.home,
+    place: { home: served },
+    clockBoundMs: Infinity,
+    signal: stop.signal,
+    onChange,
+  });
+  onTestFinished(() => (stop.abort(), following));
+  await leased.promise;
+  expect((await command(served, 'halt', 'all')).out).toContain('a remote member that is cut off may work');
+});
+
 test('when its lease ends, a member that is cut off aborts its decided action and its answer, is dropped, and returns', async () => {
   const { app, url, tokenFor, joinedMembers } = await start();
   const link = await startLink(url);
@@ -271,8 +289,42 @@ test('a member does not repeat an action for a fleet that has forgotten it', asy
   await act(first);
   link.cutClients();
   await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
-  expect((await act(second)).members).toMatchObject([{ outcome: 'failed', reason: 'it has already committed once' }]);
+  expect((await act(second)).members).toMatchObject([{ outcome: 'failed', reason: 'it may have already committed once' }]);
   expect(calls).toHaveLength(1);
+});
+
+test.each(['a file', 'an object'])('a restarted member whose key is in %s does not repeat an action', async (kind) => {
+  const [items, file] = [new Map(), join(newHome(), 'a.key')];
+  const key = kind === 'a file' ? file : { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
+  const log = () => (key === file ? readFileSync(`${file}.commits`, 'utf8') : items.get('skein-member-commits'));
+  // The log is one entry short of its limit, and ends with a torn write.
+  const earlier = `${Array.from({ length: 9_999 }, (_, i) => `${String(i).padStart(16, '0')} ${'0'.repeat(16)}\n`).join('')}abc`;
+  if (key === file) writeFileSync(`${file}.commits`, earlier);
+  else items.set('skein-member-commits', earlier);
+  const seen = [];
+  const actInNewFleet = async (...ids) => {
+    const { app, url, token } = await start();
+    const { joined } = await remote({ url, token, key, members: ['a'], actions: [Switch], commit: () => seen.push(log()) });
+    const results = [];
+    for (const idempotencyKey of ids) results.push(await app.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey }));
+    await joined.leave();
+    return results.map(({ members: [{ outcome }] }) => outcome);
+  };
+  expect(await actInNewFleet('one', 'two')).toEqual(['committed', 'committed']);
+  // Each entry was stored before its commit began, and the log is bounded.
+  expect(seen.map(({ length }) => length)).toEqual(key === file ? [340_003, 34] : [340_000, 340_000]);
+  expect(await actInNewFleet('one', 'two', 'three')).toEqual(['failed', 'failed', 'committed']);
+  expect(seen).toHaveLength(3);
+});
+
+test('a member that cannot store the id of an action does not commit it', async () => {
+  const { app, url, token } = await start();
+  const [key, { calls, handlers }] = [join(newHome(), 'a.key'), recorder()];
+  await remote({ url, token, key, members: ['a'], actions: [Switch], ...handlers });
+  mkdirSync(`${key}.commits`);
+  const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
+  expect(members).toMatchObject([{ outcome: 'failed', reason: expect.stringContaining("cannot store the action's id") }]);
+  expect(calls).toEqual(['abort a routes-1']);
 });
 
 test('a member commits once if a forgetful fleet repeats an action that it is still waiting to commit', async () => {
@@ -288,7 +340,28 @@ test('a member commits once if a forgetful fleet repeats an action that it is st
   link.cutClients();
   await soon(async () => expect(await second.joinedMembers()).toHaveLength(1));
   expect((await act(second)).counts.committed).toBe(0);
-  expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1);
+  await soon(() => expect(calls.filter((call) => call.startsWith('commit'))).toHaveLength(1));
+});
+
+test('revoking a token, or its id, ends its connections and no others', async () => {
+  const { app, url, token, joinedMembers } = await start();
+  const create = () => app.createMemberToken({ members: ['*'], ...LONG_LEASE });
+  const [byId, byToken, key] = [await create(), await create(), join(newHome(), 'a.key')];
+  const revoked = [
+    await remote({ url, token: byId.token, key, members: ['a'] }),
+    await remote({ url, token: byToken.token, members: ['b'] }),
+  ];
+  await remote({ url, token, members: ['c'] });
+  for (const wrong of [byId.id.slice(0, -1), `${byToken.token}AAAA`])
+    await expect(app.mesh.revoke([byId.id, wrong])).rejects.toMatchObject({ code: 'not-found' });
+  expect(await joinedMembers()).toHaveLength(3);
+
+  expect((await command(app.home, 'mesh', 'revoke', byId.id)).code).toBe(0);
+  expect(await app.mesh.revoke([byToken.token])).toMatchObject([{ key: byToken.id }]);
+  expect(await joinedMembers()).toMatchObject([{ name: 'c' }]);
+  await soon(() => expect(revoked.map(({ errors }) => errors[0])).toEqual(['unauthenticated', 'unauthenticated']));
+  await expect(connectMember({ url, token: byId.token, members: ['d'] })).rejects.toThrow('the token is revoked');
+  await remote({ url, token, key, members: ['a'] });
 });
 
 test('tokens come from the library, the API and the CLI, and allow only what they name', async () => {
