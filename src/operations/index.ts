@@ -34,7 +34,7 @@ export {
   visitLetters,
 } from './letter-groups.ts';
 export { cancelMessages, planCancel } from './message-cancel.ts';
-export { countMessages } from './message-counts.ts';
+export type { countMessages } from './message-counts.ts';
 export { parseFilter } from './message-filter.ts';
 export { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
 export { FLOW_HOST, owningFleet } from './host-names.ts';
@@ -49,8 +49,8 @@ export { readReadiness, scrapeMetrics } from './monitoring.ts';
 export { Resources } from './resources.ts';
 export { chosenRun, runNumber } from './run-names.ts';
 export { connectToFleet, hasRunningFleet, type RunningFleetLink } from './running-fleet.ts';
-export { readSpending, type Spending, SPENDING_GROUPS, type SpendingTable } from './spending.ts';
-export { runSpending } from './spending-sources.ts';
+export type { readSpending, Spending, SPENDING_GROUPS, SpendingTable } from './spending.ts';
+export type { runSpending } from './spending-sources.ts';
 export type { DirectoryStatus, FleetStatus, HostRow, HostsStatus, NodeRow, Status } from './status.ts';
 export { explainTarget, haltTarget, hostTarget, ledgerTarget, type Target } from './targets.ts';
 export type { Explained, StoredApprovals, Verification } from './types.ts';

@@ -5,7 +5,8 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, w
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { openRuns } from '../../../src/index.ts';
-import { Deployments, readSpending } from '../../../src/operations/index.ts';
+import { Deployments } from '../../../src/operations/index.ts';
+import { readSpending } from '../../../src/operations/spending.ts';
 import { repositoryPlaces } from '../../../src/runtime/embedded/places.ts';
 import { opened } from '../../features/fleet/running-fleets.ts';
 import { typedHere } from '../../features/run/process.ts';

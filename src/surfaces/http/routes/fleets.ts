@@ -1,7 +1,8 @@
 /** The routes that describe the fleets, flows and shards of the state directory and its cluster, running or stopped. */
 import type { AgentStatus } from '../../../features/flow/index.ts';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
-import { countMessages, readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
+import { readFleetSeries, requireFleet, type StoredFleet } from '../../../operations/index.ts';
+import { countMessages } from '../../../operations/message-counts.ts';
 import { listHosts } from '../../../platform/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
 import { hideLogins } from '../../shared/surface.ts';

@@ -1,7 +1,9 @@
 /** The route that adds up the spending of the runs and fleets of the state directory and its cluster. */
 import { existsSync, realpathSync } from 'node:fs';
 import { Type } from '../../../core/protocol/index.ts';
-import { type Deployment, readSpending, runSpending, SPENDING_GROUPS } from '../../../operations/index.ts';
+import type { Deployment } from '../../../operations/index.ts';
+import { readSpending, SPENDING_GROUPS } from '../../../operations/spending.ts';
+import { runSpending } from '../../../operations/spending-sources.ts';
 import { hideLogins } from '../../shared/surface.ts';
 import { type Route, route } from '../route.ts';
 import { Notes } from './message-search-schemas.ts';

@@ -7,7 +7,6 @@ import { allot, type TaskUsage, findExhaustedLimit, formatExceededLimit } from '
 import { refuse } from '../../../../platform/problem.ts';
 import type { Outcome } from '../../../../platform/types.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { saveCharges } from '../../history/spending.ts';
 import { configuredModel } from '../../projection.ts';
 import type { Spending } from '../../core/outcomes.ts';
 import { recordStandaloneSpending } from '../../plan/daily-budget.ts';
@@ -91,8 +90,10 @@ export class DraftSpending {
     if (spent + this.tokens + this.unknown === 0) return;
     const [at, agent, model] = [this.#startedAt, this.#agent.name, configuredModel(this.#agent)];
     const amounts = { cost: spent, tokens: this.tokens, isEstimate: this.isEstimate, unknownAttempts: this.unknown };
-    const save = (): Promise<void> =>
-      saveCharges(this.#places, String(process.pid), [{ id: `${at}/${this.#spec.run}`, at, agent, model, ...amounts }]);
+    const save = async (): Promise<void> =>
+      (await import('../../history/spending.ts')).saveCharges(this.#places, String(process.pid), [
+        { id: `${at}/${this.#spec.run}`, at, agent, model, ...amounts },
+      ]);
     await (this.#saving = this.#saving.then(save, save));
   }
 }
