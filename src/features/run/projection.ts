@@ -2,7 +2,6 @@
  * A read model of a run with the latest value of each committed record. It is updated only after a commit is durable, so commands
  * and reports can read it without querying the actor.
  */
-import { estimateFlag } from '../../core/kernel/cost-estimate.ts';
 import type { RecordWrite } from '../../core/ports/index.ts';
 import { StoreError } from '../../core/ports/store.ts';
 import * as work from '../../core/contracts/work.ts';
@@ -67,7 +66,7 @@ export function runningUsage({ run }: RunView, { state, metered, attempts }: wor
   const agent = isAgent ? agents.find(({ name }) => name === last.agent) : state === 'vetting' && metered ? reviewer : undefined;
   if (agent === undefined) return null;
   const cost = metered?.cost ?? agent.attemptPrice;
-  return { agent: agent.name, cost, tokens: metered?.tokens ?? 0, ...estimateFlag([metered]) };
+  return { agent: agent.name, cost, tokens: metered?.tokens ?? 0, ...(metered?.isEstimate && { isEstimate: true }) };
 }
 
 /** The cost of a run as every view shows it, including its running agents. `spent` lacks the `unknownAttempts`. */
@@ -76,7 +75,7 @@ export function runCost(view: RunView): RunCost {
   const running = tasks.flatMap((task) => runningUsage(view, task) ?? []);
   return {
     spent: running.reduce((sum, { cost }) => sum + (cost ?? 0), run.spent),
-    ...estimateFlag([...Object.values(run.used ?? {}), ...running]),
+    ...([...Object.values(run.used ?? {}), ...running].some(({ isEstimate }) => isEstimate) && { isEstimate: true }),
     unknownAttempts: run.unknownCosts + running.filter(({ cost }) => cost === null).length,
   };
 }

@@ -95,6 +95,12 @@ export async function spendAndCount(api, open, courier) {
     const erased = await spending();
     expect([erased.total.usd, costs(erased.users)]).toEqual([3.35, { null: 2.15, bob: 1.2, cy: 0 }]);
     expect((await spending('user=ada@example.com')).total.tokens).toBe(0);
+    // A user who comes back starts from nothing.
+    await send('eve', 'hi', 0.25);
+    await expect.poll(async () => (await spending('user=eve')).total.usd, WAIT).toBe(0.25);
+    await running.forgetUser('eve');
+    await send('eve', 'hi again', 0.75);
+    await expect.poll(async () => (await spending('user=eve')).total.usd, WAIT).toBe(0.75);
     return running;
   } catch (error) {
     await running.close();

@@ -55,7 +55,10 @@ export class Spending {
   #head: SpendingHead | null = null;
   #day = -1;
   #prefix = '';
-  readonly #batch = new Map<string, BatchEntry>();
+  /** The number of records that the batch has had. */
+  #count = 0;
+  readonly #totals = new Map<string, BatchEntry>();
+  readonly #byUser = new Map<string, BatchEntry>();
 
   load(value: Json): void {
     this.#head = value as unknown as SpendingHead;
@@ -66,26 +69,25 @@ export class Spending {
     const { tokens, nanoUsd } = toAmount(spend);
     const { model, isEstimate, unpricedTokens = nanoUsd === 0 ? tokens : 0, unknownAttempts = 0 } = details;
     if (tokens === 0 && nanoUsd === 0 && unpricedTokens === 0 && unknownAttempts === 0) return;
-    if (Math.floor(now / DAY_MS) !== this.#day || this.#batch.size >= BATCH_RECORDS_MAX) this.#startBatch(now, out);
+    if (Math.floor(now / DAY_MS) !== this.#day || this.#count >= BATCH_RECORDS_MAX) this.#startBatch(now, out);
     const amounts = { tokens, nanoUsd, estimatedNanoUsd: isEstimate === true ? nanoUsd : 0, unpricedTokens, unknownAttempts };
     for (const owner of user === undefined ? [undefined] : [undefined, user]) {
-      const group = JSON.stringify([agent, model, owner]);
-      const entry: BatchEntry = this.#batch.get(group) ?? {
-        key: `${this.#prefix}${owner === undefined ? '' : `${userHash(owner)}/`}${this.#head!.batch}.${this.#batch.size}`,
+      const [entries, group] = [owner === undefined ? this.#totals : this.#byUser, JSON.stringify([agent, model, owner])];
+      const entry: BatchEntry = entries.get(group) ?? {
+        key: `${this.#prefix}${owner === undefined ? '' : `${userHash(owner)}/`}${this.#head!.batch}.${(this.#count += 1)}`,
         record: { agent, ...(model && { model }), ...(owner !== undefined && { user: owner }), at: now, tokens: 0, nanoUsd: 0 },
       };
       const record = { ...entry.record, at: now };
       for (const field of Object.keys(amounts) as (keyof typeof amounts)[])
         if (amounts[field] !== 0) record[field] = (record[field] ?? 0) + amounts[field];
-      this.#batch.set(group, { key: entry.key, record });
+      entries.set(group, { key: entry.key, record });
       out.put(owner === undefined ? SPENDING_TABLE : USER_SPENDING_TABLE, entry.key, record);
     }
   }
 
-  /** Deletes a record, and ends the batch so that later spending does not write it again. */
+  /** Deletes a user's record, or the total of a past day. Later spending does not write it again. */
   remove(table: string, key: string, out: Effects): void {
-    this.#day = -1;
-    this.#batch.clear();
+    if (key.startsWith(this.#prefix)) this.#byUser.clear();
     out.put(table, key, null);
   }
 
@@ -93,7 +95,9 @@ export class Spending {
     const { tokens, nanoUsd } = this.spentBefore();
     this.#head = { since: now, hasEarlier: tokens + nanoUsd > 0, ...this.#head, batch: (this.#head?.batch ?? 0) + 1 };
     [this.#day, this.#prefix] = [Math.floor(now / DAY_MS), dayPrefix(now)];
-    this.#batch.clear();
+    this.#count = 0;
+    this.#totals.clear();
+    this.#byUser.clear();
     out.put(SPENDING_HEAD_TABLE, SPENDING_HEAD_TABLE, { ...this.#head });
   }
 }
