@@ -60,7 +60,7 @@ export async function explainSubject(
     throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
   });
   if (explained.run !== null) return explained;
-  const line = (kind: string, who: string, what: string, plain = what) => ({
+  const line = (kind: string, who: string, what: string, plain: string | undefined) => ({
     ...explained.lines.at(-1)!,
     entry: null,
     kind,
@@ -68,25 +68,19 @@ export async function explainSubject(
     what,
     plain,
   });
+  const noteLine = (note: string) => line('incomplete', 'explain', note, note);
   // If the waits cannot be read, still show the history, with a note.
   const unreadableWaits = (error: unknown): Explained['lines'] => {
     if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
-    return 'code' in error && error.code === 'not-found'
-      ? []
-      : [line('incomplete', 'explain', `waits cannot be read: ${error.message}`)];
+    return 'code' in error && error.code === 'not-found' ? [] : [noteLine(`waits cannot be read: ${error.message}`)];
   };
   const waitsIn = async (fleet: string): Promise<Explained['lines']> => {
     const { waits, notes } = await explainTimeline(deployment, fleet, subject);
     return [
       ...waits.map((wait) =>
-        line(
-          'waiting',
-          `agent ${wait.agent}`,
-          `${formatWait(wait)} (message ${wait.message})`,
-          `now, ${wait.agent}: ${formatWait(wait)}`,
-        ),
+        line('waiting', `agent ${wait.agent}`, `${formatWait(wait)} (message ${wait.message})`, plainWait(wait)),
       ),
-      ...notes.map((note) => line('incomplete', 'explain', note)),
+      ...notes.map(noteLine),
     ];
   };
   const added = await deployment
@@ -152,6 +146,12 @@ async function findMessageOfUser(deployment: Deployment, subject: string, user: 
 async function findBacklogged(deployment: Deployment, fleet: string, id: string): Promise<string | null> {
   const { explainBacklogged } = await import('../features/fleet/inspect/backlogged.ts');
   return explainBacklogged(deployment.kind === 'directory' ? deployment.home : await deployment.link(), fleet, id);
+}
+
+/** The waits of Skein's own agents repeat those of the handler that called them, except for an approval. */
+function plainWait(wait: Wait): string | undefined {
+  if (!wait.agent.startsWith('skein-')) return `now, ${wait.agent}: ${formatWait(wait)}`;
+  return wait.kind === 'approval' ? `now: ${formatWait(wait)}` : undefined;
 }
 
 function formatWait({ kind, reason, until, behind }: Wait): string {

@@ -110,22 +110,17 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
 }
 
 /** Formats an error and its causes, each with its first stack frame outside Node. */
-function formatError(error: ErrorInfo): string {
-  const [{ name, message, cause }, frame] = [error, firstFrame(error)];
+function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
+  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
   const text = `${name}: ${clip(message)}${frame === undefined ? '' : ` ${frame.trim()}`}`;
   return cause === undefined ? text : `${text}, caused by ${formatError(cause)}`;
 }
 
-/** The name of the file and the line in which an error was thrown. */
-export function throwSite(error: ErrorInfo): string | undefined {
-  return /([^/\s(?]+)(?:\?load=\d+)?(:\d+):\d+\)?$/
-    .exec(firstFrame(error) ?? '')
-    ?.slice(1)
-    .join('');
-}
-
-function firstFrame({ stack = '' }: ErrorInfo): string | undefined {
-  return stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:/.test(line));
+/** The file's name and the line of an error's first stack frame outside Node and installed packages. */
+export function throwSite({ stack = '' }: ErrorInfo): string | undefined {
+  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:|\/node_modules\//.test(line));
+  const [, file, line] = /\/([^/?]+)(?:\?[^/]*)?:(\d+):\d+\)?$/.exec(frame ?? '') ?? [];
+  return file === undefined ? undefined : `${file}:${line}`;
 }
 
 function formatCompletion(

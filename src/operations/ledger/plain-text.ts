@@ -71,16 +71,20 @@ export function plainEntry(kind: string, body: Body | null): string | undefined 
       return `${agent} gave up on ${type}, ${failureText(body['gave_up'], body)}; ${fate}`;
     }
     if (typeof body['requested'] === 'string') {
-      const subject = isBuiltInAgent(agent) ? 'it' : `${type} for ${agent}`;
-      return `${subject} waits for approval ${String(body['approval_id'])}: ${body['requested']}`;
+      const subject = isBuiltInAgent(agent) ? 'that' : `${type} for ${agent}`;
+      return `${subject} needs approval: ${body['requested']} (${String(body['approval_id'])})`;
     }
-    if (typeof body['decision'] !== 'string' && isBuiltInAgent(agent)) return undefined;
+    if (!('approval_id' in body) && isBuiltInAgent(agent)) return undefined;
     if (typeof note === 'string') return `${agent}: ${note}`;
     if (Array.isArray(on)) return `${agent} waits for ${on.map((one) => waitName(String(one))).join(', ')}`;
     if (Array.isArray(body['said'])) return [`${agent} completed ${type}`, ...completionFacts(body)].join(', ');
   }
-  const subject = typeof took === 'string' ? { took: isBuiltInType(took) ? 'the request' : type } : {};
-  return formatEntry(kind, { ...body, ...subject });
+  if (kind === 'decision' && typeof body['approval_id'] === 'string' && typeof body['decision'] === 'string') {
+    const { by, decision, comment } = body;
+    const remark = typeof comment === 'string' && comment !== '' ? `: ${comment}` : '';
+    return `${String(by)} ${decision === 'approve' ? 'approved' : 'rejected'} ${body['approval_id']}${remark}`;
+  }
+  return formatEntry(kind, type === '' ? body : { ...body, took: type });
 }
 
 /** A run's decision about a task, with the number of the attempt if it is about one. */
@@ -124,5 +128,5 @@ function isBuiltInAgent(name: string): boolean {
 }
 
 function isBuiltInType(type: string): boolean {
-  return type.startsWith('skein.');
+  return /^(?:skein|flow|system)\./.test(type);
 }

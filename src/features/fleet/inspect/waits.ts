@@ -130,7 +130,12 @@ class WaitReader {
     });
     const callees = this.#history.open.filter(({ record }) => record.caller?.key === item.key);
     for (const [name, behind] of Map.groupBy(callees, ({ record }) => record.caller!.name ?? record.type))
-      causes.push({ kind: 'call', name, behind, reason: `Waits for ${pluralize(behind.length, 'call')} of ${name}` });
+      causes.push({
+        kind: 'call',
+        name,
+        behind,
+        reason: `Waits for ${operationName(name) === name ? `${pluralize(behind.length, 'call')} of ${name}` : operationName(name)}`,
+      });
     if (item.record.awaitsCallees === true) causes.push({ kind: 'call', reason: 'Waits for its cancelled calls to stop' });
     return causes;
   }
