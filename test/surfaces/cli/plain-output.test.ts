@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { agent, defineContract, fleet, Type } from '../../../src/index.ts';
+import { agent, defineContract, fleet, openMemory, Type } from '../../../src/index.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { documentOf, newHome, opened } from '../../features/fleet/running-fleets.ts';
 import { scratchProject } from '../../manual/examples.ts';
@@ -50,6 +50,14 @@ test('explain and dlq tell a result, a thrown error and an invalid result apart'
   ]);
   const { steps } = JSON.parse((await runCli(['explain', 'fine', '--home', app.home])).out);
   expect(Object.keys(steps[0]).toSorted()).toEqual(['at', 'commit', 'entry', 'incarnation', 'kind', 'what', 'who']);
+});
+
+test("status lists a fleet's memory beside the other memories", async () => {
+  const app = await opened(fleet({ name: 'shop', agents: [desk, pricer] }));
+  await app.call(Ask, 'fine');
+  await app.settled();
+  await (await openMemory({ home: app.home, host: 'notes' })).close();
+  expect(await terminal(app.home, 'status')).toMatch(/memories (?=.*shop running)(?=.*notes stopped)/);
 });
 
 test("a policy with a contract's short name is told the full one", async () => {

@@ -1,6 +1,6 @@
 /**
- * Renders the part of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's own memory and shard are
- * not listed separately.
+ * Renders the part of `skein status` about fleets, flows, shards, memories and other hosts. A fleet's own shard is not listed
+ * separately, and its memory only beside other memories, under the fleet's name.
  */
 import type { FleetVitals } from '../../../features/fleet/index.ts';
 import { FLOW_HOST, owningFleet } from '../../../operations/host-names.ts';
@@ -16,7 +16,8 @@ import { shardLines } from '../shards/text.ts';
 export function hostsText(status: HostsStatus, style: Style): string[] {
   const { attention, flows, fleets, health, hosts } = status;
   const isStandalone = ({ ledger }: { readonly ledger: string }): boolean => owningFleet(ledger, fleets) === null;
-  const [shards, memories] = [status.shards.filter(isStandalone), status.memories.filter(isStandalone)];
+  const shards = status.shards.filter(isStandalone);
+  const memories = status.memories.some(isStandalone) ? status.memories : [];
   const shown = new Set([...[...shards, ...memories].map(({ ledger }) => ledger), ...flows.map(({ name }) => FLOW_HOST + name)]);
   const others = hosts.filter(({ name }) => !shown.has(name) && isStandalone({ ledger: name }));
   const section = (title: string, rows: readonly Cell[][]): string[] =>
@@ -34,7 +35,7 @@ export function hostsText(status: HostsStatus, style: Style): string[] {
     shards.length === 0 ? [] : shardLines({ shards, health, unreadable: [] }, style),
     section(
       'memories',
-      memories.map(({ host, ledger }) => hostCells(host ?? 'default', findHost(ledger))),
+      memories.map(({ host, ledger }) => hostCells(owningFleet(ledger, fleets) ?? host ?? 'default', findHost(ledger))),
     ),
     section(
       'other hosts',
