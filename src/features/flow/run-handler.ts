@@ -27,7 +27,6 @@ import {
 } from '../../core/kernel/index.ts';
 import { aContract, referencedBlob, type Contract } from '../../core/protocol/index.ts';
 import { ActivityError, InterruptedError } from '../../runtime/embedded/activity.ts';
-import { beforeReturn } from './before-return.ts';
 import { CALLBACK_STEP, parseCallbackToken } from './callbacks.ts';
 import { findRethrown, type RethrownFailure } from './caught-failures.ts';
 import type { AgentContext, AgentRuntime, Callback, SignalOptions, SpendReport } from './context.ts';
@@ -54,7 +53,7 @@ import { type Meter, meters } from './meter.ts';
 import { offlineLink } from './offline.ts';
 import { deterministicHex, Operations, splitIntoParts } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
-import { storedMarkers } from './markers.ts';
+import { beforeReturn, storedMarkers } from './run-hooks.ts';
 import { Publisher } from './publisher.ts';
 import { trackWrappedCalls } from './race.ts';
 import { ReplayCheck } from './replay-check.ts';

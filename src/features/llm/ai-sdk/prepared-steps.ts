@@ -4,7 +4,7 @@
  */
 import { sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
-import { hasMarker } from '../../flow/markers.ts';
+import { hasMarker } from '../../flow/run-hooks.ts';
 import type { DurableContext } from '../durable-calls.ts';
 
 export interface StepQuery {

@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { errorMessage } from '../../../core/kernel/index.ts';
-import { beforeReturn } from '../../flow/before-return.ts';
+import { beforeReturn } from '../../flow/run-hooks.ts';
 import { NonRetryableError } from '../../flow/open.ts';
 import { runningStep } from '../../flow/step-runner.ts';
 import type { DurableContext } from '../durable-calls.ts';
