@@ -119,9 +119,10 @@ export {
 export { calledId, warnOfConflict } from './key-conflict.ts';
 export { ambiguousId, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
+export { type WaitingSend, WaitingSends } from './admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
 export type { Input } from './input.ts';
-export { beforeReturn } from './before-return.ts';
+export { beforeReturn, hasMarker } from './run-hooks.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';
@@ -171,8 +172,10 @@ export {
 } from './stream-events.ts';
 export { openStream } from './stream-reader.ts';
 export { openSigner, type Operator } from './signer.ts';
+export type { SpendDetails, SpendingRecord } from './core/index.ts';
+export type { lettersByAgent } from './inspect.ts';
+export type { withBasis } from './usage.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
-export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
 export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';

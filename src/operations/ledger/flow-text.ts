@@ -116,6 +116,13 @@ function formatError({ name, message, stack = '', cause }: ErrorInfo): string {
   return cause === undefined ? text : `${text}, caused by ${formatError(cause)}`;
 }
 
+/** The file's name and the line of an error's first stack frame outside Node and installed packages. */
+export function throwSite({ stack = '' }: ErrorInfo): string | undefined {
+  const frame = stack.split('\n').find((line) => /^\s+at /.test(line) && !/[( ]node:|\/node_modules\//.test(line));
+  const [, file, line] = /\/([^/?]+)(?:\?[^/]*)?:(\d+):\d+\)?$/.exec(frame ?? '') ?? [];
+  return file === undefined ? undefined : `${file}:${line}`;
+}
+
 function formatCompletion(
   { tries, edition, steps, results, usage, said_count: count }: Body,
   emitted: readonly unknown[],
@@ -139,7 +146,7 @@ function formatResults(results: unknown): readonly string[] {
   return Array.isArray(results) ? results.map(({ step, value }: Body) => `${String(step)} returned ${preview(value)}`) : [];
 }
 
-function formatUsage(usage: unknown): readonly string[] {
+export function formatUsage(usage: unknown): readonly string[] {
   const { tokens, usd } = (usage ?? {}) as Body;
   const parts = [
     ...(typeof tokens === 'number' && tokens > 0 ? [`${tokens} tokens`] : []),
@@ -148,7 +155,7 @@ function formatUsage(usage: unknown): readonly string[] {
   return parts.length === 0 ? [] : [`used ${parts.join(' and ')}`];
 }
 
-function preview(value: unknown): string {
+export function preview(value: unknown): string {
   return clip(JSON.stringify(value) ?? 'null');
 }
 

@@ -19,6 +19,8 @@ export interface FleetOverview {
   readonly kind: 'fleet' | 'flow' | 'cluster';
   readonly state: 'running' | 'stopped' | FlowHalt;
   readonly status: FlowStatus;
+  /** The number of dead letters, by agent. */
+  readonly letters: Readonly<Record<string, number>>;
   readonly cluster: Pick<ClusterStatus, 'nodes' | 'partitions'> | null;
 }
 
@@ -33,6 +35,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
     kind: isFleet ? 'fleet' : 'flow',
     state: isRunning ? (readFlowHalt(home, `host flow/${name}`) ?? 'running') : 'stopped',
     status: live ?? (await storedStatus(source.partitions[0]!)),
+    letters: (await import('../../flow/inspect.ts')).lettersByAgent(store),
     cluster: null,
   };
 }
@@ -40,7 +43,7 @@ export async function embeddedOverview(home: string, source: FleetSource, outlin
 export async function clusterOverview(link: ClusterClient): Promise<FleetOverview> {
   const { flow, nodes, partitions } = await readClusterStatus(link);
   const state = flow.nodes.length === 0 ? 'stopped' : (flow.halt ?? 'running');
-  return { kind: 'cluster', state, status: flow.status, cluster: { nodes, partitions } };
+  return { kind: 'cluster', state, status: flow.status, letters: flow.letters, cluster: { nodes, partitions } };
 }
 
 async function storedStatus(partition: PartitionReader): Promise<FlowStatus> {

@@ -2,10 +2,12 @@
  * Reads the runs of the served git repository for the routes about runs. Here `fleet` is the handle to all runs of a repository.
  * A `RunSnapshot` has all the records of one run (`view`), and says whether a process is running it (`live`).
  */
+import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import { Deliveries } from '../../../features/run/delivery/deliveries.ts';
+import { runCost } from '../../../features/run/projection.ts';
 import { type Fleet, RunReader, type RunSnapshot } from '../../../operations/repo/index.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
@@ -94,7 +96,7 @@ export function isInterrupted({ view, live }: RunSnapshot): boolean {
 /** Summarizes a run. A run that could not be read gets an empty summary with the phase `unreadable`. */
 function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
   if (!found.ok) {
-    const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 0 };
+    const emptyRow = { title: '', startedAt: null, tasks: 0, landed: 0, held: 0, cost: 'unknown' as const };
     return { row: { run, phase: 'unreadable', reason: found.problem.what, ...emptyRow }, held: [], questions: [], tasks: [] };
   }
   const { run: record, tasks } = found.value.view;
@@ -111,6 +113,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
       const { by: agent, text: question, at } = messages!.at(-1)!;
       return { run, task: spec.id, title: spec.title, agent, question, since: iso(at) };
     });
+  const cost = runCost(found.value.view);
   const row = {
     run,
     phase: isInterrupted(found.value) ? 'interrupted' : record.phase,
@@ -120,8 +123,8 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     tasks: tasks.length,
     landed: record.landed,
     held: held.length,
-    cost: record.unknownCosts > 0 ? ('unknown' as const) : record.spent,
-    ...estimateFlag(Object.values(record.used ?? {})),
+    cost: cost.unknownAttempts > 0 ? ('unknown' as const) : cost.spent,
+    ...estimateFlag([cost]),
   };
   const landed = new Set(tasks.flatMap(({ spec, state }) => (state === 'landed' ? spec.id : [])));
   const rows = tasks.map((task) => {
@@ -129,7 +132,7 @@ function buildDigest(run: string, found: Outcome<RunSnapshot>): RunDigest {
     const { agent = '', endedAt = null, startedAt = record.startedAt } = attempts.at(-1) ?? {};
     const reasons = needsReview.map(({ kind, detail }) => `${kind}: ${detail}`).join('\n');
     const needs = state === 'waiting' ? spec.needs.filter((id) => !landed.has(id)) : [];
-    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : task.detail;
+    const waitOrDetail = needs.length > 0 ? `waits for ${needs.join(', ')}` : taskDetailText(task.detail);
     // The detail depends on the task's state: the reasons for review if it is held, the agent's question if it needs input, and
     // its unfinished dependencies if it is waiting. Otherwise it is the stored detail.
     const detail = state === 'held' ? reasons : state === 'needs-input' ? messages!.at(-1)!.text : waitOrDetail;

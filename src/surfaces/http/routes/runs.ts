@@ -4,7 +4,9 @@
  * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `delivered` says
  * where a run's changes went: into pull requests, or onto the user's checked-out branch (`landing`).
  */
+import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
+import { runCost, runningUsage } from '../../../features/run/projection.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Delivered } from '../../../features/run/index.ts';
@@ -25,6 +27,7 @@ import {
   landedStatusText,
   type Task as TaskSummary,
   taskEvidenceLines,
+  concernsUser,
 } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
@@ -221,7 +224,7 @@ export const RUN_ROUTES: readonly Route[] = [
               evidence: rest.evidence === undefined ? [] : [rest.evidence.label, ...evidenceLines(rest.evidence, 'full')],
               startedAt,
               durationMs,
-              cost,
+              cost: (task.state === 'working' && i === task.attempts.length - 1 ? runningUsage(view, task)?.cost : null) ?? cost,
               ...estimateFlag([rest]),
               change,
               filesTotal,
@@ -269,19 +272,21 @@ function filterTasks(
 
 function taskRow(task: work.TaskRecord): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
-  return { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
+  return {
+    id,
+    title,
+    state: displayedTaskState(task),
+    detail: taskDetailText(task.detail),
+    needs,
+    attempts: task.attempts.length,
+  };
 }
 
 function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, delivered: Delivered): Static<typeof Run> {
   const { run, phase, reason, startedAt, endedAt, landed, cost, limits, halts } = summary;
   const states: Record<string, number> = {};
   for (const state of view.tasks.map(displayedTaskState)) states[state] = (states[state] ?? 0) + 1;
-  // Include the usage that running agents have reported so far (`metered`), which is not yet part of the run's totals.
-  const usages = [
-    ...Object.values(view.run.used ?? {}),
-    ...view.tasks.flatMap(({ state, metered }) => (state === 'working' && metered != null ? metered : [])),
-  ];
-  const total = (what: 'cost' | 'tokens'): number => usages.reduce((sum, usage) => sum + (usage[what] ?? 0), 0);
+  const usages = [...Object.values(view.run.used ?? {}), ...view.tasks.flatMap((task) => runningUsage(view, task) ?? [])];
   const next = nextCommands(summary, states, delivered.landing?.tasks.size ?? 0);
   // A fleet continues its own runs, and of the limits that can stop a run for good, a client can raise only that of the cost.
   const mayResume = runId === undefined && next.some((command) => /^skein resume \d(?!.*--limit)/.test(command));
@@ -299,20 +304,18 @@ function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, delive
     states,
     columns: countColumns(view.tasks.map((task) => displayedState(phase, displayedTaskState(task)))),
     cost: {
-      spent: Math.max(cost.spent, total('cost')),
-      ...estimateFlag([cost, ...usages]),
-      unknownAttempts: cost.unknownAttempts,
+      ...runCost(view),
       // The budget that the user set, or else the default budget.
       limit: cost.cap ?? limits.all?.cost ?? null,
     },
-    tokens: { used: total('tokens'), limit: limits.all?.tokens ?? null },
+    tokens: { used: usages.reduce((sum, { tokens }) => sum + tokens, 0), limit: limits.all?.tokens ?? null },
     landedOn: landedOn(delivered),
     pullRequests: [...delivered.pullRequests],
     baseline: summary.baseline?.verdicts ?? [],
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
-      ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
+      ...summary.alerts.filter((alert) => alert.state === 'firing' && concernsUser(alert)).map(({ detail }) => detail),
     ],
     next,
     startedBy: view.run.spec.startedBy ?? null,
