@@ -122,7 +122,7 @@ describe.skipIf(noChromium)('with Chromium, a review', { timeout: 240_000 }, () 
       }),
     );
     await ui.goto('/runs');
-    await ui.see(/Name the product\s+Which word\?/, '[aria-label="Needs you"]');
+    await ui.see(/Name the product\s+needs input\s+Ticket 1\s+Which word\?/, '[aria-label="Needs you"]');
     expect(await ui.page.getByRole('link', { name: `Ticket ${id}` }).getAttribute('href')).toBe(
       'https://example.invalid/issues/1',
     );

@@ -41,7 +41,7 @@ describe.skipIf(noChromium)('with Chromium, the views of runs', { timeout: 240_0
     await open('Not done');
     await ui.see(/^Break it$/, '.board h3');
     await ui.goto('/runs/1');
-    await ui.see(/Later\s+waits for slow.*Slow work.*Tune CI.*Break it/s, '.board');
+    await ui.see(/Later\s+waiting\s+waits for slow.*Slow work.*Tune CI.*Break it/s, '.board');
     await ui.checkScreen('runs-run');
   });
 
