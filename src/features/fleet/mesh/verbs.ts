@@ -1,6 +1,6 @@
 /**
  * The caller's side of `mesh.broadcast`, `mesh.ask` and `mesh.delegate`. A question is a gather whose members the fleet chooses
- * (`gather-choice.ts`). A broadcast is such a gather, and an action for the members that act on it. A task outlives its caller,
+ * (`gather-choice.ts`). A broadcast is such a gather, and an action for the members that act on it. A task outlives a lost caller,
  * so the fleet runs it (`delegations.ts`).
  */
 import { randomUUID } from 'node:crypto';
@@ -22,6 +22,7 @@ import { Ask, Broadcast } from '../../flow/member-rules.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { GATHER_RULES } from '../../mesh/gather/options.ts';
 import { amountToCount } from '../../mesh/gather/tally.ts';
+import { TASK_PREFIX } from '../names.ts';
 import { runJob } from '../users/jobs.ts';
 import { ACT_RULES, type VerbTransport } from './requests.ts';
 import { selectorNames } from './cascade.ts';
@@ -41,6 +42,7 @@ import type {
 
 const SAMPLE = 100;
 const TASK_TIMEOUT_MS = 300_000;
+const CANCEL_MS = 10_000;
 /** The quorum of a broadcast's action. It is one member, because a member that fails must not keep the text from the others. */
 const ANY_MEMBER = 1e-9;
 
@@ -65,7 +67,7 @@ const ASK_RULES: OptionRules<MeshAskOptions> = {
 const DELEGATE_RULES: OptionRules<MeshDelegateOptions> = { ...RULES, idempotencyKey: ACT_RULES.idempotencyKey };
 
 /** What became of a broadcast among the members of its gather, or among those of its action. */
-type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'acknowledged' | 'failures' | 'unanswered'> & {
+type Delivery = Pick<MeshBroadcastResult, 'invited' | 'received' | 'inInbox' | 'acknowledged' | 'failures' | 'unanswered'> & {
   /** The `memberKey` of each invited member. */
   readonly keys: readonly string[];
 };
@@ -95,7 +97,15 @@ export async function delegate(
   acceptPayload(text, 'the task');
   aborted?.throwIfAborted();
   const task = { key, text, from, choice, admission, timeoutMs: limitMs, trace: activeTrace() };
-  return runJob((job) => send({ op: 'delegate', wait: true, task, ...job }, aborted));
+  try {
+    return await runJob((job) => send({ op: 'delegate', wait: true, task, ...job }, aborted));
+  } catch (error) {
+    if (aborted?.aborted !== true) throw error;
+    const cancel = { op: 'mesh', do: 'cancel', id: TASK_PREFIX + key } as const;
+    if ((await send(cancel, AbortSignal.timeout(CANCEL_MS)).catch(() => false)) === true) throw error;
+    const message = `the task could not be cancelled, and may still be running: repeat it with the idempotency key ${key}`;
+    throw new SkeinError('unreachable', message, { cause: error });
+  }
 }
 
 export async function broadcast(
@@ -132,7 +142,8 @@ export async function broadcast(
   const parts = [
     {
       members: gathered.filter(isUp),
-      run: () => transport.gather(Broadcast, payload, limits, { id, from, choice }).then(fromGather),
+      run: () =>
+        transport.gather(Broadcast, payload, limits, { id, from, choice }).then((result) => fromGather(result, gathered)),
     },
     {
       members: acting.filter(isUp),
@@ -150,14 +161,16 @@ export async function broadcast(
 
   const sum = (field: 'invited' | 'received' | 'acknowledged'): number =>
     deliveries.reduce((total, one) => total + one[field], 0);
-  const [invited, received] = [sum('invited'), sum('received')];
+  const [invited, received, inInbox] = [sum('invited'), sum('received'), deliveries.flatMap((one) => one.inInbox)];
+  const delivered = received + inInbox.length;
   const invitedKeys = new Set(deliveries.flatMap(({ keys }) => keys));
   const wasInvited = ({ name, node }: MeshMember): boolean => invitedKeys.has(memberKey(name, node)) || invitedKeys.has(name);
   return {
     id,
-    reached: received > 0 && received >= amountToCount(quorum, invited),
+    reached: delivered > 0 && delivered >= amountToCount(quorum, invited),
     invited,
     received,
+    inInbox,
     acknowledged: sum('acknowledged'),
     failures: deliveries.flatMap(({ failures }) => failures),
     unanswered: deliveries.flatMap(({ unanswered }) => unanswered),
@@ -209,10 +222,13 @@ function actionSelectors(chosen: readonly MeshMember[], all: readonly MeshMember
   return [...new Set(names)];
 }
 
-function fromGather({ invited, answers, failures, unanswered }: GatherResult): Delivery {
+function fromGather({ invited, answers, failures, unanswered }: GatherResult, takers: readonly MeshMember[]): Delivery {
+  const people = new Set(takers.flatMap(({ name, kind }) => (kind === 'person' ? [name] : [])));
+  const inInbox = answers.flatMap(({ member }) => (people.has(member) ? [member] : [])).toSorted();
   return {
     invited,
-    received: answers.length,
+    received: answers.length - inInbox.length,
+    inInbox,
     acknowledged: answers.filter(({ value }) => value === true).length,
     failures: failures.map(toFailure),
     unanswered,
@@ -230,6 +246,7 @@ function fromAction({ counts, members: outcomes, reason, unreachable }: ActResul
   return {
     invited: outcomes.length + silent.length,
     received: counts.committed,
+    inInbox: [],
     acknowledged: counts.committed,
     failures: missing
       .filter(({ outcome }) => outcome !== 'unknown')
@@ -242,7 +259,7 @@ function fromAction({ counts, members: outcomes, reason, unreachable }: ActResul
 function refused(group: readonly MeshMember[], cause: unknown): Delivery {
   const failures = group.map(({ name, node }) => ({ member: name, node, error: errorMessage(cause) }));
   const keys = group.map(({ name, node }) => memberKey(name, node));
-  return { invited: group.length, received: 0, acknowledged: 0, failures, unanswered: [], keys };
+  return { invited: group.length, received: 0, inInbox: [], acknowledged: 0, failures, unanswered: [], keys };
 }
 
 function toFailure({ member, node, error }: GatherFailure): MemberFailure {

@@ -4,6 +4,7 @@
  * In this file, `fleet` is the handle to all runs of the repository, and `view` has the records of one run. `places` says
  * where a run's changes went: into pull requests, or onto the user's checked-out branch.
  */
+import { taskDetailText } from '../../../core/structures/plain-names.ts';
 import { estimateFlag } from '../../../core/kernel/cost-estimate.ts';
 import type { Static } from 'typebox';
 import type { work } from '../../../core/contracts/index.ts';
@@ -24,6 +25,7 @@ import {
   landedStatusText,
   type Task as TaskSummary,
   taskEvidenceLines,
+  concernsUser,
 } from '../../shared/summary-text.ts';
 import { Page, PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
@@ -273,7 +275,14 @@ function filterTasks(
 
 function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
-  const row = { id, title, state: displayedTaskState(task), detail: task.detail, needs, attempts: task.attempts.length };
+  const row = {
+    id,
+    title,
+    state: displayedTaskState(task),
+    detail: taskDetailText(task.detail),
+    needs,
+    attempts: task.attempts.length,
+  };
   return { ...row, ...taskLabel(task), place: places.placeOf(id) };
 }
 
@@ -317,7 +326,7 @@ function toRunResponse({ view, runId }: RunSnapshot, summary: RunSummary, places
     alerts: [
       ...halts.map(formatHalt),
       ...activeUsageLimits(view.run, Date.now()).map(usageLimitText),
-      ...summary.alerts.filter(({ state }) => state === 'firing').map(({ rule, detail }) => `${rule}: ${detail}`),
+      ...summary.alerts.filter((alert) => alert.state === 'firing' && concernsUser(alert)).map(({ detail }) => detail),
     ],
     next,
     startedBy: view.run.spec.startedBy ?? null,
