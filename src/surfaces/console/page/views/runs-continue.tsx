@@ -17,6 +17,7 @@ import {
   type View,
 } from '../ui.ts';
 import { formatCost, stateTone, taskHref } from './runs-labels.tsx';
+import { runStatusText } from './runs-places.tsx';
 
 type Run = Schema<'Run'>;
 
@@ -33,7 +34,7 @@ const SETTLED = new Set(['landed', 'held', 'needs-input', 'failed', 'cancelled']
  * button. Nothing is shown while the run works and holds no change.
  */
 export function NextStep(data: Run): View | null {
-  const { run, phase, status, endedAt, states, next, resume } = data;
+  const { run, phase, endedAt, states, next, resume } = data;
   const held = states['held'] ?? 0;
   const hasEnded = endedAt !== null || phase === 'interrupted';
   if (!hasEnded && held === 0) return null;
@@ -51,7 +52,7 @@ export function NextStep(data: Run): View | null {
     .map(step)
     .filter((one) => one !== null);
   // `status` is the sentence that the CLI prints, which names the same commands.
-  const sentence = status.replaceAll(/: skein (?:review|reply) [^;]*/g, '');
+  const sentence = runStatusText(data).replaceAll(/: skein (?:review|reply) [^;]*/g, '');
   const withoutResume = sentence.replace(/[;,] (?:continue with|(?:then )?run) skein resume \d.*$/s, '');
   return (
     <Notice tone={held > 0 ? 'review' : stateTone(phase)}>

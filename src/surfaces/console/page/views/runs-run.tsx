@@ -27,10 +27,13 @@ import {
   escapeInvisible,
   formatInteger,
 } from '../ui.ts';
-import { AddTask, Land } from './runs-actions.tsx';
+import { AddTask } from './runs-actions.tsx';
 import { Board } from './runs-board.tsx';
 import { NextStep } from './runs-continue.tsx';
-import { badge, Checks, formatCost, stateLabel, landingBadge, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import { labelBadge } from './runs-evidence.tsx';
+import { badge, Checks, formatCost, stateLabel, pullRequestLink, taskLink, stateTone } from './runs-labels.tsx';
+import { Land } from './runs-land.tsx';
+import { placeBadges, stateBadge } from './runs-places.tsx';
 
 type Run = Schema<'Run'>;
 type Row = Schema<'TaskRow'>;
@@ -106,7 +109,7 @@ export function RunView({ params: { run }, query }: ViewProps<'run'>): View {
       <PageHeader
         title={`Run ${run}`}
         trail={[['Runs', link('/runs')]]}
-        status={data && [badge(data.phase), landingBadge(data)]}
+        status={data && [badge(data.phase), placeBadges(data)]}
         lede={lede}
       >
         {data && (
@@ -133,7 +136,7 @@ function runStats({ run, tasks, landed, columns, cost, tokens }: Run): Stat[] {
   const limitProgress = (used: number, limit: number | null, format: (value: number) => string): Partial<Stat> =>
     limit === null ? { note: 'no limit' } : { note: `of ${format(limit)}`, share: used / Math.max(1, limit) };
   return [
-    { ...counter('Landed', 'done'), ...limitProgress(landed, tasks, formatInteger) },
+    { ...counter('Done', 'done'), ...limitProgress(landed, tasks, formatInteger) },
     counter('In progress', 'working'),
     counter('Needs you', 'needs-you', 'review'),
     counter('Not done', 'not-done', 'bad'),
@@ -187,7 +190,15 @@ function TaskList({ run, filter }: TasksProps): View {
     `${row.needs.slice(0, 3).join(', ')}${row.needs.length > 3 ? ` and ${row.needs.length - 3} more` : ''}`;
   const columns: Column<Row>[] = [
     { title: 'Task', cell: ({ id }: Row) => id },
-    { title: 'State', cell: ({ state }: Row) => badge(state) },
+    {
+      title: 'State',
+      cell: (row: Row) => (
+        <div class="row">
+          {stateBadge(row)}
+          {labelBadge(row)}
+        </div>
+      ),
+    },
     {
       title: 'Title',
       kind: 'wide',
