@@ -55,6 +55,13 @@ const ask = (capability: string, until: number, agent?: number, everybody = fals
   });
 
 describe('jobs', () => {
+  test('an answer that is too long says how much of it was not kept', () => {
+    onCall('ann', 9, 17);
+    ask('judgment', NOON + 4 * HOUR);
+    say(mesh.AnswerIntent, { job: 1, answer: 'a'.repeat(4050), by: 'ann' });
+    expect(job(1).answer).toBe(`${'a'.repeat(4000)}\n[50 more characters were not kept]`);
+  });
+
   test('a question goes to who is on call, then to the next one too, and the first answer counts', () => {
     onCall('ann', 9, 17);
     onCall('bob', 13, 20);
