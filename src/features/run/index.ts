@@ -81,6 +81,9 @@ export type { keepSpending, noteFork, readRunSpending } from './history/spending
 export { configuredModel, runCost, runningUsage } from './projection.ts';
 export { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, spentBy } from './plan/daily-budget.ts';
 export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
+export { requestLiveDiff } from './live-diff.ts';
+export { planId } from './plan/plan-id.ts';
+export { listTaskFiles } from './tasks/task-file-candidates.ts';
 export { runGauges } from './gauges.ts';
 export { workFor } from './agents/remote/worker.ts';
 export { estimateParallelism } from './plan/swarm.ts';
@@ -113,8 +116,10 @@ export { publishTasks, tasksToPublish } from './delivery/publish-tasks.ts';
 export { type Resolver, createConflictResolver } from './delivery/resolve-conflicts.ts';
 export {
   completionEvidence,
+  differenceLines,
   escapeMarkdown,
   type EvidenceDetail,
+  evidenceLabel,
   evidenceLines,
   evidenceMarkdown,
   fenced,
@@ -122,6 +127,7 @@ export {
   oneLine,
   shortened,
   shortfallReasons,
+  uncheckedLines,
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';
