@@ -34,6 +34,8 @@ export {
   visitLetters,
 } from './letter-groups.ts';
 export { cancelMessages, planCancel } from './message-cancel.ts';
+export { listConversations, readTurns } from './conversations.ts';
+export { addPreviews, DATA_SEARCH_MESSAGES, matchData } from './message-data.ts';
 export { parseFilter } from './message-filter.ts';
 export { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
 export { FLOW_HOST, owningFleet } from './host-names.ts';

@@ -1,6 +1,7 @@
 /** Reads the timeline of a message with the reasons why it is waiting, its model calls, and a fleet's time series. */
 import { SkeinError } from '../core/kernel/index.ts';
-import type { Conversation } from '../features/fleet/inspect/conversation.ts';
+import type { Conversation, EarlierMessages } from '../features/fleet/inspect/conversation.ts';
+import type { TimelineEvent } from '../features/fleet/inspect/events.ts';
 import type { FleetSeries, SeriesRange } from '../features/fleet/inspect/series.ts';
 import type { MessageHistory } from '../features/fleet/inspect/timeline.ts';
 import type { Wait } from '../features/fleet/inspect/waits.ts';
@@ -11,6 +12,11 @@ import { searchMessages } from './message-search.ts';
 import type { Explained } from './types.ts';
 
 const CANDIDATES_MAX = 200;
+/** How many earlier messages are read for one prompt. */
+const EARLIER_MESSAGES_MAX = 500;
+const INDEX_WAIT_MS = 10_000;
+/** The search index may date the end of a message slightly after the start of the next. */
+const INDEX_SKEW_MS = 1000;
 
 export interface ExplainedTimeline {
   readonly history: MessageHistory;
@@ -85,8 +91,17 @@ export async function explainSubject(
   return { ...explained, lines: [...explained.lines, ...added.flat()] };
 }
 
-/** Reads the conversation of a model call. `event` is the call's id in the timeline of the message `id`. */
-export async function readModelCall(deployment: Deployment, fleet: string, id: string, event: string): Promise<Conversation> {
+/**
+ * Reads the conversation of a model call. `event` is the call's id in the timeline of the message `id`. With `isWhole`, it
+ * includes the part of the prompt that earlier messages have recorded.
+ */
+export async function readModelCall(
+  deployment: Deployment,
+  fleet: string,
+  id: string,
+  event: string,
+  isWhole = false,
+): Promise<Conversation> {
   const { readConversation } = await import('../features/fleet/inspect/conversation.ts');
   const [{ source }, { history, encrypted }] = await Promise.all([
     requireFleet(deployment, fleet),
@@ -96,7 +111,42 @@ export async function readModelCall(deployment: Deployment, fleet: string, id: s
   const partition = source.partitions.find(({ ledger }) => ledger === call?.ledger);
   if (call === undefined || partition === undefined)
     throw new SkeinError('not-found', `message ${id} has no model call "${event}"`);
-  return readConversation(partition, history.events, call, encrypted);
+  const earlier = isWhole ? earlierMessages(deployment, fleet, history, call) : undefined;
+  return readConversation(partition, history.events, call, encrypted, earlier);
+}
+
+/** The messages that the call's agent handled before, under the same ordering key or for the same user. */
+function earlierMessages(
+  deployment: Deployment,
+  fleet: string,
+  { key, user }: MessageHistory,
+  call: TimelineEvent,
+): EarlierMessages {
+  // Users may share a key, so the user's own messages with that key come first.
+  const filters = key === null ? (user === null ? [] : [{ user }]) : user === null ? [{ key }] : [{ key, user }, { key }];
+  const seen = new Set([call.message]);
+  const notes = new Set<string>();
+  async function* read(): AsyncGenerator<readonly TimelineEvent[]> {
+    const { readHistory } = await import('../features/fleet/inspect/timeline.ts');
+    const { source, outline } = await requireFleet(deployment, fleet);
+    /* oxlint-disable no-await-in-loop -- only as far back as needed */
+    for (const filter of filters) {
+      const before = { ...filter, agent: call.agent!, until: call.at + INDEX_SKEW_MS };
+      const page = await searchMessages(deployment, fleet, before, { limit: EARLIER_MESSAGES_MAX, waitMs: INDEX_WAIT_MS });
+      for (const note of page.notes) notes.add(note);
+      if (page.next !== null) notes.add(`Only the last ${EARLIER_MESSAGES_MAX} messages were read.`);
+      for (const { id } of page.items)
+        if (seen.size < seen.add(id).size) {
+          const events = (await readHistory(source, outline, id))?.events ?? [];
+          if (events.some(({ model, input }) => model !== undefined && model.link === undefined && input !== undefined))
+            notes.add('Version 0.3.0 recorded earlier calls, without the hashes that would prove them a part of this prompt.');
+          yield events;
+        }
+    }
+    /* oxlint-enable no-await-in-loop */
+  }
+  const reason = 'No recorded call has the earlier messages: they were erased, or did not come from a call of this conversation.';
+  return { events: read(), explainGap: () => (notes.size === 0 ? reason : [...notes].join(' ')) };
 }
 
 /** Reads a fleet's time series for one agent, or for all agents together. */

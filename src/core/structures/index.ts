@@ -38,3 +38,4 @@ export { TimingWheel } from './timing-wheel.ts';
 export { compareStamps, HybridClock, type HybridStamp } from './hybrid-clock.ts';
 export { INVISIBLE, spellOut } from './invisible-text.ts';
 export { isStopWord } from './stop-words.ts';
+export { type DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';

@@ -67,6 +67,7 @@ export {
 } from './cluster/memory-inspection.ts';
 export { markErasuresApplied } from './cluster/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
+export type { NodeAmended, UserRecords } from './users/memories.ts';
 export type { FleetTask } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather-client.ts';
@@ -81,7 +82,9 @@ export { type RetryPlan, planRetry } from './inspect/retry-plan.ts';
 export { checkFleet } from './replay.ts';
 export { clusterSource, embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
-export { type Conversation, readConversation } from './inspect/conversation.ts';
+export { type Conversation, type EarlierMessages, readConversation } from './inspect/conversation.ts';
+export type { Cost, TimelineEvent } from './inspect/events.ts';
+export { type ListedData, readMessageData } from './inspect/payloads.ts';
 export { type FleetSeries, readSeries, type SeriesRange } from './inspect/series.ts';
 export { explainWaits, type Wait } from './inspect/waits.ts';
 export { explainBacklogged } from './inspect/backlogged.ts';

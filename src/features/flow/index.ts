@@ -46,7 +46,7 @@ export type {
   Spend,
 } from './core/index.ts';
 export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './payloads.ts';
-export { CALLBACK_PREFIX, CHAT_USER_PERSON, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
+export { CALLBACK_PREFIX, CHAT_USER_PERSON, isSystemAgent, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
 export {
   describeFlow,
   type FlowDescription,

@@ -8,6 +8,8 @@ export type ModelPart =
 export interface ModelMessage {
   readonly role: 'system' | 'user' | 'assistant' | 'tool';
   readonly parts: readonly ModelPart[];
+  /** In the journal, for instructions and recalled memories: how many messages of the history precede it. */
+  readonly at?: number;
 }
 
 export type { ModelNote } from './core/index.ts';
@@ -43,6 +45,7 @@ export function modelParts(item: unknown): ModelPart[] {
     const { value, text: outputText } = Object(output) as Fields;
     return [{ type: 'tool-result', name: String(name), value: parseToolValue(value ?? outputText ?? output) }];
   }
+  if (type === 'omitted' && typeof text === 'string') return [{ type, text }];
   const inner = text ?? refusal ?? content;
   if (inner === undefined) return [{ type: 'omitted', text: `Content of the type ${String(type)} is not shown.` }];
   return modelParts(inner).map((part) => (type === 'reasoning' && part.type === 'text' ? { ...part, type } : part));

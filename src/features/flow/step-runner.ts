@@ -208,7 +208,10 @@ export class StepRunner {
     const { flow, io } = this.#options.environment();
     if (flow?.isSimulated !== false || io.signal.aborted || this.#options.execution.isOver) return;
     const text = input === undefined || flow.hasEncrypted ? '' : notedText(input);
-    void unrecorded(() => flow.link.request({ do: 'note', ...note, ...(text && { input: text }) }, text.length).catch(() => {}));
+    const { model } = note;
+    // The hash of a prompt that is not recorded would confirm a guess of it.
+    const rest = text ? { input: text } : model && { model: { name: model.name, thread: model.thread, earlier: model.earlier } };
+    void unrecorded(() => flow.link.request({ do: 'note', ...note, ...rest }, text.length).catch(() => {}));
   }
 
   /**

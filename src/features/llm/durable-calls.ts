@@ -164,11 +164,12 @@ export class DurableCalls {
     const price = this.#findPrice(call);
     const step = call.step ?? enclosingTool(this.#ctx)?.step;
     if (step !== undefined) return await this.#callModel(call, price, step.signal, false);
-    const promptRecord = call.kind === undefined ? this.#prompts.next(call.model, call.messages) : undefined;
+    const record =
+      call.kind === undefined ? this.#prompts.next(call.model, call.messages, this.turn?.describePrompt()) : undefined;
     const attempt = async ({ signal }: Step): Promise<T> => {
       // Record the prompt's new messages in the journal.
-      if (promptRecord)
-        noteStepInput(this.#options.recordPrompts === false ? undefined : promptRecord.messages, promptRecord.model);
+      const { model, messages } = record?.(this.#options.recordPrompts !== false) ?? {};
+      if (model) noteStepInput(messages && (() => messages), model);
       try {
         return await this.#callModel(call, price, signal, call.kind === undefined);
       } catch (error) {

@@ -1,44 +1,47 @@
 import { expect, it } from 'vitest';
 import { PromptLog } from './prompt-log.ts';
 
-const user = (content) => ({ role: 'user', content });
+const [system, user, assistant] = ['system', 'user', 'assistant'].map((role) => (content) => ({ role, content }));
+const texts = ({ messages }) => messages.map(({ parts }) => parts[0].text);
+const record = (prompt, chat) => new PromptLog({}).next('small', prompt, chat)(true);
+const history = Array.from({ length: 100 }, (_, i) => [user(`question ${i}`), assistant(`answer ${i}`)]).flat();
 
-it('records only the messages after the last answer, and no file contents', () => {
-  const history = Array.from({ length: 100 }, () => [user('old'), { role: 'assistant', content: 'old' }]).flat();
-  const { model, messages } = new PromptLog({}).next('small', [
-    ...history,
-    user([
-      { type: 'text', text: 'new' },
-      { type: 'file', data: 'AAAA' },
-    ]),
+it('records a long history only from the last answer on, with a link to the call that gave it, and no file contents', () => {
+  const file = { type: 'file', data: 'AAAA' };
+  const { model, messages } = record([...history, user([{ type: 'text', text: 'new' }, file])]);
+  expect(model).toMatchObject({ earlier: 200, link: { from: 199, before: record(history.slice(0, -1)).model.link.after } });
+  expect(messages.map(({ parts }) => parts.map(({ text }) => text))).toEqual([
+    ['answer 99'],
+    ['new', 'Content of the type file is not shown.'],
   ]);
-  expect(model.earlier).toBe(200);
-  expect(messages()).toEqual([
-    {
-      role: 'user',
-      parts: [
-        { type: 'text', text: 'new' },
-        { type: 'omitted', text: 'Content of the type file is not shown.' },
-      ],
-    },
-  ]);
+  expect(record([user('other'), ...history.slice(1), user('new')]).model.link.before).not.toBe(model.link.before);
+});
+
+it('records a history that no earlier call has: a short one, a compacted one, or one that changed within a loop', () => {
+  const short = [user('example'), assistant('reply'), user('new')];
+  expect(texts(record(short))).toEqual(['example', 'reply', 'new']);
+  expect(texts(record(short, { isRewritten: false }))).toEqual(['reply', 'new']);
+  expect(record([...history, user('new')], { isRewritten: true }).messages).toHaveLength(201);
+  const log = new PromptLog({});
+  log.next('small', short);
+  expect(texts(log.next('small', [...short.slice(1), assistant('a'), user('b')])(true))).toEqual(['reply', 'new', 'a', 'b']);
 });
 
 it('says what it leaves out of a long prompt', () => {
-  const prompt = Array.from({ length: 50 }, () => user('x'.repeat(20_000)));
-  const text = JSON.stringify(new PromptLog({}).next('small', prompt).messages());
+  const text = JSON.stringify(record(Array.from({ length: 50 }, () => user('x'.repeat(20_000)))).messages);
   expect(text.length).toBeLessThan(50_000);
   expect(text).toMatch(/48 of the messages.*4000 more characters/);
 });
 
-it('records changed instructions wherever they are, and does not count them as earlier messages', () => {
+it('records instructions with their places, and again only when they change', () => {
   const log = new PromptLog({});
-  const system = (content) => ({ role: 'system', content });
-  const history = [system('first'), user('old'), system('second'), { role: 'assistant', content: 'old' }];
-  const record = (prompt) => {
-    const { model, messages } = log.next('small', prompt);
-    return [model.earlier, ...messages().map(({ parts }) => parts[0].text)];
-  };
-  expect(record([...history, user('new'), system('third')])).toEqual([2, 'first', 'second', 'third', 'new']);
-  expect(record([...history, user('new'), system('third')])).toEqual([2, 'new']);
+  const prompt = [system('first'), user('old'), system('second')];
+  const next = (...items) => log.next('small', (prompt.push(...items), prompt))(true);
+  expect(next().messages.map(({ at }) => at)).toEqual([0, 1, undefined]);
+  expect(texts(next(assistant('a'), user('b')))).toEqual(['a', 'b']);
+  expect(texts(next(assistant('c'), system('third')))).toEqual(['first', 'second', 'third', 'c']);
+});
+
+it('keeps no hash of a prompt that is not recorded', () => {
+  expect(new PromptLog({}).next('small', [user('secret')])(false)).toEqual({ model: { name: 'small', thread: 1, earlier: 0 } });
 });

@@ -1,11 +1,17 @@
 /**
- * Chooses what the journal keeps of each prompt to a model: only what is new since the model's last answer, so that the record
- * does not grow with the length of a chat.
+ * Chooses what the journal keeps of each prompt to a model. A call records only the end of its prompt, with a hash of the messages
+ * before that, so the record does not grow with the length of a chat. A reader finds those messages in the earlier call whose
+ * whole prompt has that hash.
  */
+import { createHash } from 'node:crypto';
+import { isPlainObject } from '../../core/kernel/index.ts';
 import { type ModelMessage, type ModelNote, type ModelPart, modelParts, messageRole } from '../flow/model-messages.ts';
 
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
+const CONTEXT_CHARS_MAX = 28_000;
+/** A history of unknown origin, such as examples in the code, is recorded again if it is no longer than this. */
+const REPEATED_CHARS_MAX = 4000;
 
 /**
  * By `ctx.message`, which the items of `ctx.map` share with their handler: the number of prompt logs created in that run. Each log
@@ -13,9 +19,34 @@ const PROMPT_CHARS_MAX = 48_000;
  */
 const threads = new WeakMap<object, number>();
 
+/** What the turn of a chat knows about its prompt. */
+export interface ChatPrompt {
+  /** The text of the message with the recalled memories, which is not a part of the history. */
+  readonly background: string | undefined;
+  /** Whether the history is not simply that of the last turn, as after a compaction. */
+  readonly isRewritten: boolean;
+}
+
+export interface PromptRecord {
+  readonly model: ModelNote;
+  /** Undefined if the prompt is not recorded. */
+  readonly messages?: readonly ModelMessage[];
+}
+
+interface Prompt {
+  readonly items: readonly unknown[];
+  readonly chat: ChatPrompt | undefined;
+}
+
+/** `context` has the instructions and the recalled memories, which change or move while `history` only grows. */
+interface SplitPrompt {
+  readonly context: readonly ModelMessage[];
+  readonly history: readonly ModelMessage[];
+}
+
 export class PromptLog {
   readonly #thread: number;
-  #instructions = '';
+  #last: Prompt | undefined;
 
   constructor(ctx: { readonly message?: object }) {
     const run = ctx.message ?? ctx;
@@ -24,35 +55,89 @@ export class PromptLog {
   }
 
   /**
-   * Returns what to record for the next model call: the messages after the model's last answer, and the system instructions if
-   * they are new or have changed. `earlier` counts the messages that are not recorded again. Call this method for every model
-   * call, including replayed ones. `prompt` has messages of the AI SDK or items of the OpenAI Agents SDK.
+   * Call this method for every model call, including replayed ones. It returns a function that makes the call's record, with or
+   * without the prompt. `items` are messages of the AI SDK or items of the OpenAI Agents SDK.
    */
-  next(name: string, prompt: readonly unknown[]): { readonly model: ModelNote; readonly messages: () => ModelMessage[] } {
-    const system = prompt.filter(isSystem);
-    const start = prompt.findLastIndex((item) => messageRole(item) === 'assistant') + 1;
-    const latest = prompt.slice(start).filter((item) => !isSystem(item));
-    const earlier = prompt.length - system.length - latest.length;
-    const instructions = JSON.stringify(modelParts(system));
-    const newItems = [...(earlier > 0 && instructions === this.#instructions ? [] : system), ...latest];
-    this.#instructions = instructions;
-    return { model: { name, thread: this.#thread, earlier }, messages: () => limitMessages(newItems) };
+  next(name: string, items: readonly unknown[], chat?: ChatPrompt): (withPrompt: boolean) => PromptRecord {
+    const [previous, prompt] = [this.#last, { items: [...items], chat }];
+    this.#last = prompt;
+    const earlier = items
+      .filter((item) => messageRole(item) !== 'system')
+      .findLastIndex((one) => messageRole(one) === 'assistant');
+    const model = { name, thread: this.#thread, earlier: earlier + 1 };
+    return (withPrompt) => {
+      if (!withPrompt) return { model };
+      try {
+        const { messages, link } = recordPrompt(prompt, previous);
+        return { model: { ...model, link }, messages };
+      } catch {
+        return { model }; // a value that is not JSON must not fail the call
+      }
+    };
   }
 }
 
-function isSystem(item: unknown): boolean {
-  return (item as { readonly role?: unknown } | null | undefined)?.role === 'system';
+function recordPrompt(
+  prompt: Prompt,
+  previous: Prompt | undefined,
+): { messages: ModelMessage[]; link: Required<ModelNote>['link'] } {
+  const { context, history } = split(prompt);
+  const last = previous && split(previous);
+  const from = last === undefined ? firstToRecord(history, prompt.chat) : continuedLength(history, last.history);
+  const contextHash = hashMessages(context);
+  const isKnown = last !== undefined && from > 0 && hashMessages(last.context) === contextHash;
+  const newContext = isKnown ? [] : limitMessages(context, CONTEXT_CHARS_MAX).map((one) => ({ at: 0, ...one }));
+  const newHistory = limitMessages(history.slice(from), PROMPT_CHARS_MAX - JSON.stringify(newContext).length);
+  const hashes = { before: hashMessages(history.slice(0, from)), after: hashMessages(history) };
+  return {
+    messages: [...newContext, ...newHistory],
+    link: { from, count: history.length, ...hashes, ...(context.length > 0 && { context: contextHash }) },
+  };
 }
 
-/** Limits the recorded messages to `PROMPT_CHARS_MAX`. It prefers the newest, and notes what it leaves out. */
-function limitMessages(items: readonly unknown[]): ModelMessage[] {
+function split({ items, chat }: Prompt): SplitPrompt {
+  const [context, history]: [ModelMessage[], ModelMessage[]] = [[], []];
+  for (const item of items) {
+    const [role, parts] = [messageRole(item), modelParts(item)];
+    const [first] = parts;
+    if (first === undefined) continue;
+    const isBackground = parts.length === 1 && first.type === 'text' && first.text === chat?.background;
+    if (role === 'system' || isBackground) context.push({ role, parts, at: history.length });
+    else history.push({ role, parts });
+  }
+  return { context, history };
+}
+
+/** For the first call of a log. The call that gave the last answer, in an earlier message, got everything before that answer. */
+function firstToRecord(history: readonly ModelMessage[], chat: ChatPrompt | undefined): number {
+  let from = history.findLastIndex(({ role }) => role === 'assistant');
+  while (history[from - 1]?.role === 'assistant') from -= 1;
+  if (from <= 0) return 0;
+  const isRepeated = chat?.isRewritten ?? JSON.stringify(history.slice(0, from)).length <= REPEATED_CHARS_MAX;
+  return isRepeated ? 0 : from;
+}
+
+/** The length of `last` if `history` adds to it, and otherwise 0. */
+function continuedLength(history: readonly ModelMessage[], last: readonly ModelMessage[]): number {
+  return last.length < history.length && hashMessages(history.slice(0, last.length)) === hashMessages(last) ? last.length : 0;
+}
+
+/** Keys are sorted, because a stored history may have them in another order. */
+function hashMessages(messages: readonly ModelMessage[]): string {
+  const sorted = (_: string, value: unknown): unknown =>
+    isPlainObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;
+  return createHash('sha256').update(JSON.stringify(messages, sorted)).digest('base64url').slice(0, 22);
+}
+
+/** Limits the recorded messages to `charsMax`. It prefers the newest, and notes what it leaves out. */
+function limitMessages(all: readonly ModelMessage[], charsMax: number): ModelMessage[] {
   const messages: ModelMessage[] = [];
-  let charsLeft = PROMPT_CHARS_MAX;
-  for (const [done, item] of items.toReversed().entries()) {
-    const message = { role: messageRole(item), parts: modelParts(item).flatMap(truncatePart) };
+  let charsLeft = charsMax;
+  for (const [done, one] of all.toReversed().entries()) {
+    const message = { ...one, parts: one.parts.flatMap(truncatePart) };
     if ((charsLeft -= JSON.stringify(message).length) < 0)
-      return [{ role: message.role, parts: [omissionNotice(`${items.length - done} of the messages`)] }, ...messages];
-    if (message.parts.length > 0) messages.unshift(message);
+      return [{ role: message.role, parts: [omissionNotice(`${all.length - done} of the messages`)] }, ...messages];
+    messages.unshift(message);
   }
   return messages;
 }

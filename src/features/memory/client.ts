@@ -12,6 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { memory } from '../../core/contracts/index.ts';
 import { checkArgument, checkOptions, ClosedError, is, errorMessage } from '../../core/kernel/index.ts';
 import { userHash, userKey } from '../../core/protocol/user-key.ts';
+import type { Amended, Amendment } from './amend.ts';
 import { EntryMethods } from './client-entries.ts';
 import type { MemoryParts } from './client-parts.ts';
 import { SYNC_EVERY_MS } from './client-replication.ts';
@@ -96,6 +97,16 @@ export class Memory extends EntryMethods {
     const run: unknown = Object.hasOwn(UserStore.prototype, method) ? Reflect.get(store, method) : undefined;
     if (typeof run !== 'function') throw new MemoryRefused('invalid', `the program that has this memory open cannot ${method}`);
     return Reflect.apply(run, store, args) as unknown;
+  }
+
+  /** @internal The memories of the end user with this hash, and the common ones that were written for them. */
+  userRecords(user: string): Promise<memory.EngramRecord[]> {
+    return this.users.read(user, []);
+  }
+
+  /** @internal Corrects or erases a memory for a person. Returns null if there is no such memory. */
+  async amend(amendment: Amendment): Promise<Amended | null> {
+    return (await import('./amend.ts')).amendMemory(this, () => this.#records.engrams(), amendment);
   }
 
   /**

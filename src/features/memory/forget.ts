@@ -132,6 +132,6 @@ export function textMatcher(texts: readonly string[]): (text: string) => boolean
   };
 }
 
-function normalizeText(text: string): string {
+export function normalizeText(text: string): string {
   return text.normalize('NFKC').toLowerCase().replaceAll(/\s+/g, ' ').trim();
 }

@@ -6,6 +6,7 @@ export type { Consistency } from './consistency.ts';
 export { CONSENSUS_MS_MAX } from './agreement.ts';
 export type { Agreement, ConsensusGroup, ConsensusOptions } from './consensus-options.ts';
 export { groupProblem, storedGroup } from './group-file.ts';
+export type { Amended, Amendment } from './amend.ts';
 export type { Erasure } from './forget.ts';
 export type { ForgetUserOptions, UserMemoryErasure } from './user-memories.ts';
 export { openMemory } from './open.ts';

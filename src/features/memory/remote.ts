@@ -52,6 +52,8 @@ export const METHODS = [
   'forget',
   'forgetUser',
   'callForUser',
+  'userRecords',
+  'amend',
   'settled',
   'propose',
   'agreement',

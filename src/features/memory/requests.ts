@@ -26,6 +26,7 @@ const aCaller = is.shape<MemoryCaller>({
   userKey: is.text,
   correlation: is.string,
   idempotencyKey: is.string,
+  person: is.string,
 });
 
 /** On whose behalf a request is made, when several agents use one open memory. */
@@ -46,6 +47,8 @@ export interface MemoryCaller {
   readonly correlation?: string;
   /** A repeated request with this key gets the first answer. */
   readonly idempotencyKey?: string;
+  /** @internal The person who asks for a revision or an erasure, whom the ledger then names. */
+  readonly person?: string;
 }
 
 export class MemoryRequests {
@@ -174,13 +177,15 @@ export class MemoryRequests {
     }
   }
 
-  #callerHeaders({ agent, user, correlation, idempotencyKey }: MemoryCaller): {
+  #callerHeaders({ agent, user, correlation, idempotencyKey, person }: MemoryCaller): {
     source: string;
+    subject?: string;
     correlation?: Id;
     idempotencyKey?: string;
   } {
     return {
       source: agent ?? this.#agent,
+      ...(person === undefined ? {} : { subject: person }),
       ...(correlation === undefined ? {} : { correlation: correlation as Id }),
       ...(idempotencyKey === undefined ? {} : { idempotencyKey: keyForUser(idempotencyKey, user) }),
     };

@@ -4,6 +4,7 @@
  */
 import { StorageError } from '../../core/kernel/index.ts';
 import { shellWord } from '../../core/kernel/shell-quote.ts';
+import { describeApproval } from '../../core/structures/data-summary.ts';
 import { pendingApprovals } from '../../features/flow/approval-store.ts';
 import { reproductionPatch } from '../../features/run/history/reproduction-patch.ts';
 import { findApprovals, isApprovalId } from '../../operations/approvals.ts';
@@ -84,6 +85,7 @@ function listMessages({ flows, unreadable }: StoredApprovals, flags: readonly st
   try {
     const approvals = pendingApprovals(flows).map((request) => ({
       ...request,
+      summary: describeApproval(request),
       requestedAt: iso(request.requestedAt),
       approve: command('approve', request.id),
       reject: `${command('reject', request.id)} -m REASON`,

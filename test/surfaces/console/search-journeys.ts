@@ -65,12 +65,12 @@ export function searchJourneys(setting: () => { ui; world }, look = async (_name
     await ui.settled();
     const [download] = await Promise.all([ui.page.waitForEvent('download'), ui.press('Export')]);
     expect(readFileSync(await download.path(), 'utf8')).toContain('cart-b');
-    await ui.press('Erase…');
+    await ui.press('Erase user…');
     await ui.page.fill('dialog input', 'no');
-    await ui.press('Erase');
+    await ui.press('Erase user');
     await ui.see('Nothing was changed', 'dialog');
     await ui.page.fill('dialog input', 'erase');
-    await ui.press('Erase');
+    await ui.press('Erase user');
     await ui.see(/^Erased.*backups.*No message of this user/ms, '.view');
     await look('user-erased');
   });

@@ -31,7 +31,7 @@ describe.skipIf(noChromium)('with Chromium, the search of the console', { timeou
     await ui.page.getByLabel('Remove the filter User').click();
     await ui.see(/^failed$/, 'tbody .badge');
     expect(await ui.hash()).toBe('#/search?q=ann%40example.com&attribute=plan%3Dpro');
-    await ui.checkView('/fleets/shop/user?user=bob@example.com', { name: 'user', shows: 'cart-d' });
+    await ui.checkView('/fleets/shop/user?user=bob@example.com&tab=messages', { name: 'user', shows: 'cart-d' });
   });
 
   searchJourneys(

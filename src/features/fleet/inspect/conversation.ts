@@ -2,13 +2,14 @@
  * Reconstructs the conversation around one model call in a message's timeline, including the earlier calls of its tool loop. An
  * answer that is still being generated is read from the message's stream.
  *
- * Each call records only the prompt messages that are new. Its `model.earlier` counts the messages before those, and
- * `model.thread` identifies its tool loop.
+ * Each call records only the end of its prompt, and `prompt-chain.ts` finds the rest. A call of version 0.3.0 has no link to the
+ * rest: its `model.earlier` counts the messages before those that it recorded, and `model.thread` identifies its tool loop.
  */
 import type { Json } from '../../../core/kernel/index.ts';
 import { CHUNK_TABLE, type StreamEntry } from '../../flow/core/index.ts';
 import { type ModelMessage, type ModelPart, modelParts } from '../../flow/model-messages.ts';
-import type { Cost, TimelineEvent } from './events.ts';
+import type { TimelineEvent } from './events.ts';
+import { joinPrompt, type PromptMessage } from './prompt-chain.ts';
 import { readTable } from './read-table.ts';
 import type { PartitionReader } from './source.ts';
 import { loadValue } from './values.ts';
@@ -18,25 +19,29 @@ export interface Conversation {
   readonly streaming: boolean;
   /** The number of earlier messages that the model received and that are not in `messages`. */
   readonly earlier: number;
-  readonly messages: readonly (ModelMessage & { readonly cost?: Cost })[];
+  readonly messages: readonly PromptMessage[];
   readonly notes: readonly string[];
+}
+
+/** The messages that came before that of a model call. */
+export interface EarlierMessages {
+  /** Yields the events of each, newest first. */
+  readonly events: AsyncIterator<readonly TimelineEvent[]>;
+  /** Why they lack a part of the prompt, once all were read. */
+  explainGap(): string;
 }
 
 /**
  * `call` must be one of `events` and have a `model`. `partition` is the partition that recorded it, and `encrypted` lists the
- * fields to mask.
+ * fields to mask. With `earlier`, the prompt is completed from the calls of other messages.
  */
 export async function readConversation(
   partition: PartitionReader,
   events: readonly TimelineEvent[],
   call: TimelineEvent,
   encrypted: readonly string[],
+  earlier?: EarlierMessages,
 ): Promise<Conversation> {
-  const calls = [call];
-  for (const one of events.slice(0, events.indexOf(call)).toReversed()) {
-    const isSameLoop = one.message === call.message && one.agent === call.agent && one.model?.thread === call.model!.thread;
-    if (isSameLoop && one.status === 'completed' && one.model!.earlier < calls[0]!.model!.earlier) calls.unshift(one);
-  }
   const notes = new Set<string>();
   const load = async (value: TimelineEvent['value'] | undefined): Promise<unknown> => {
     const shown = value == null ? null : await loadValue(value, encrypted);
@@ -55,23 +60,40 @@ export async function readConversation(
       position!,
     );
   };
-  const exchanges = await Promise.all(
-    calls.map(async (one): Promise<Conversation['messages']> => {
-      const prompt = (await load(one.input)) as ModelMessage[] | undefined;
-      if (prompt === undefined)
-        notes.add(`The prompt is not recorded${encrypted.length > 0 ? ', because it may quote encrypted fields' : ''}.`);
-      const { content, output } = Object(await load(one.value)) as Readonly<Record<string, unknown>>;
-      const parts = one.status === 'running' ? await streamed(one) : modelParts(content ?? output);
-      return [...(prompt ?? []), { role: 'assistant', parts, ...(one.cost && { cost: one.cost }) }];
-    }),
-  );
-  return {
-    model: call.model!.name,
-    streaming: call.status === 'running',
-    earlier: calls[0]!.model!.earlier,
-    messages: exchanges.flat(),
-    notes: [...notes],
+  const answer = async (one: TimelineEvent): Promise<PromptMessage> => {
+    const { content, output } = Object(await load(one.value)) as Readonly<Record<string, unknown>>;
+    const parts = one.status === 'running' ? await streamed(one) : modelParts(content ?? output);
+    return { role: 'assistant', parts, ...(one.cost && { cost: one.cost }) };
   };
+  const recorded = async (one: TimelineEvent): Promise<readonly ModelMessage[]> => {
+    const prompt = await load(one.input);
+    if (Array.isArray(prompt)) return prompt as ModelMessage[];
+    notes.add(`The prompt is not recorded${encrypted.length > 0 ? ', because it may quote encrypted fields' : ''}.`);
+    return [];
+  };
+  const head = { model: call.model!.name, streaming: call.status === 'running' };
+  if (call.model!.link !== undefined) {
+    const prompt = await joinPrompt(call, events, earlier?.events ?? null, recorded);
+    const messages = [...prompt.messages, await answer(call)];
+    if (prompt.earlier > 0 && earlier !== undefined) notes.add(earlier.explainGap());
+    if (!prompt.hasContext) notes.add('The instructions are missing: the call that recorded them was not found.');
+    return { ...head, earlier: prompt.earlier, messages, notes: [...notes] };
+  }
+  const calls = unlinkedLoop(events, call);
+  const exchanges = await Promise.all(calls.map(async (one) => [...(await recorded(one)), await answer(one)]));
+  if (earlier !== undefined && call.input !== undefined && call.model!.earlier > 0)
+    notes.add('Version 0.3.0 recorded this call without a link to its history, so this may not be its exact prompt.');
+  return { ...head, earlier: calls[0]!.model!.earlier, messages: exchanges.flat(), notes: [...notes] };
+}
+
+/** The call, and those of its tool loop before it. */
+function unlinkedLoop(events: readonly TimelineEvent[], call: TimelineEvent): TimelineEvent[] {
+  const calls = [call];
+  for (const one of events.slice(0, events.indexOf(call)).toReversed()) {
+    const isSameLoop = one.message === call.message && one.agent === call.agent && one.model?.thread === call.model!.thread;
+    if (isSameLoop && one.status === 'completed' && one.model!.earlier < calls[0]!.model!.earlier) calls.unshift(one);
+  }
+  return calls;
 }
 
 /**

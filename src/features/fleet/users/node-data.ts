@@ -11,7 +11,10 @@ import { userHash, userKey } from '../../../core/protocol/user-key.ts';
 import { syncPathSync } from '../../../runtime/embedded/atomic-file.ts';
 import { PolicyFiles } from '../../../runtime/embedded/policy/files.ts';
 import type { Memory } from '../../memory/client.ts';
+import { MemoryRefused } from '../../memory/errors.ts';
+import type { Amendment } from '../../memory/index.ts';
 import { beginErasure, endErasure } from './erasure-fence.ts';
+import type { NodeAmended } from './memories.ts';
 import { mentionTest } from './ownership.ts';
 import type { ShardPlace } from './shard-copies.ts';
 import type { ErasureNote, NodeTask, Subject } from './types.ts';
@@ -46,6 +49,7 @@ export interface NodeErased {
 
 export async function performNodeTask(node: NodeData, task: NodeTask): Promise<unknown> {
   if (task.do === 'erase') return erase(node, task.subject);
+  if (task.do === 'amend') return amend(node, task);
   const { learned = [] } = task;
   if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));
   if (task.phase === 'end') return endErasure(node.directory, task.erasure);
@@ -53,6 +57,16 @@ export async function performNodeTask(node: NodeData, task: NodeTask): Promise<u
   if (task.phase === 'begin') await beginErasure(node.directory, task.erasure);
   if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(task.erasure.user, learned)]);
   return undefined;
+}
+
+async function amend({ memories }: NodeData, amendment: Amendment): Promise<NodeAmended> {
+  try {
+    const results = await Promise.all(memories.map(async (one) => (await one.settled())?.amend(amendment)));
+    return results.find((result) => result != null) ?? null;
+  } catch (error) {
+    if (error instanceof MemoryRefused) return { refused: error.message };
+    throw error;
+  }
 }
 
 async function inEachMemory<T>(node: NodeData, use: (users: Memory['users']) => Promise<T[]>): Promise<T[]> {

@@ -6,7 +6,7 @@ import type { ExpiryRequest } from '../../flow/core/index.ts';
 import type { memory } from '../../../core/contracts/index.ts';
 import type { Json } from '../../../core/kernel/index.ts';
 import type { LinkKind, TraceKind } from '../../flow/core/user-index.ts';
-import type { ForgetUserOptions } from '../../memory/index.ts';
+import type { Amendment, ForgetUserOptions } from '../../memory/index.ts';
 import type { Backlog } from '../backlog/table.ts';
 import type { UserReport } from './report-types.ts';
 
@@ -145,7 +145,11 @@ export type FleetTask =
   | { readonly do: 'follow'; readonly erasure: ErasureNote; readonly by: string; readonly via: readonly string[] }
   /** Repeats those of the erasures that the fleet has not completed. Returns what remains. */
   | { readonly do: 'repeat'; readonly erasures: readonly ErasureNote[] }
-  | SignalContractTask;
+  | SignalContractTask
+  | MemoryTask;
+
+/** Lists the memories of the user with this hash, or corrects or erases one memory. */
+export type MemoryTask = { readonly do: 'memories'; readonly user: string } | ({ readonly do: 'amend' } & Amendment);
 
 /** The names of the fleets and the standalone shards that offer a contract. */
 export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;
@@ -160,6 +164,7 @@ export interface OtherFleets {
 export type NodeTask =
   | { readonly do: 'note'; readonly erasure: ErasureNote; readonly learned?: readonly string[]; readonly phase?: 'begin' | 'end' }
   | { readonly do: 'erase'; readonly subject: Subject }
+  | ({ readonly do: 'amend' } & Amendment)
   | { readonly do: 'export'; readonly user: string; readonly learned?: readonly string[] };
 
 /** An erasure as it is recorded in a state directory. */

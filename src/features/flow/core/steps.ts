@@ -158,8 +158,22 @@ export interface ModelNote {
   readonly name: string;
   /** Identifies the conversation: it is the same for all calls of one tool loop of a handler. */
   readonly thread: number;
-  /** How many prompt messages precede the new ones. They end with the model's last answer, and are not recorded again. */
+  /** How many prompt messages precede the new ones. They end with the model's last answer. */
   readonly earlier: number;
+  /**
+   * Places the recorded messages in the prompt. Version 0.3.0 wrote no link, and recorded only the new messages. The history is
+   * the prompt without its context: the instructions and the recalled memories.
+   */
+  readonly link?: {
+    /** The record has the history from the index `from` on. `count` is the length of the whole history. */
+    readonly from: number;
+    readonly count: number;
+    /** The hashes of the history before `from`, and of all of it. */
+    readonly before: string;
+    readonly after: string;
+    /** The hash of the context, if there is one. It is recorded only if the thread's last call had another. */
+    readonly context?: string;
+  };
 }
 
 /** Reports that a step has been running for `tookMs`. It changes no record, and timelines read it from the journal. */

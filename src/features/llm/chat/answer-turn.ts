@@ -86,6 +86,10 @@ export async function answerTurn<Item, O extends DurableOptions>(
     startTool: ({ name }) => void calledTools.push(name),
     callModel: (prompt, send) =>
       compaction.callModel(prompt as never, (sent) => send((memory?.withBackground(sent, sdk.format) ?? sent) as never)),
+    describePrompt: () => ({
+      background: memory?.background,
+      isRewritten: compaction.hasCompacted || (message.unfinished ?? []).length > 0,
+    }),
   };
   const uncompacted = turns.map(({ items }) => items);
   let history = await compaction.forPrompt(uncompacted);

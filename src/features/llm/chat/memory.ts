@@ -73,14 +73,18 @@ export class TurnMemory {
    * not get the role `system`, because users have written them.
    */
   withBackground<Item>(prompt: Item[], format: HistoryFormat<Item>): Item[] {
+    const { background } = this;
+    const at = prompt.findLastIndex((item) => asObject(item).role === 'user');
+    return background === undefined || at === -1 ? prompt : prompt.toSpliced(at, 0, format.item('user', background));
+  }
+
+  /** The text of the notes, or undefined if nothing was recalled. */
+  get background(): string | undefined {
     let left = BACKGROUND_CHARS_MAX;
     const notes = this.#recalled
       .map(({ text }) => `- ${JSON.stringify(text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text)}`)
       .filter(({ length }) => (left -= length) >= 0);
-    const at = prompt.findLastIndex((item) => asObject(item).role === 'user');
-    return notes.length === 0 || at === -1
-      ? prompt
-      : prompt.toSpliced(at, 0, format.item('user', [HEADING, ...notes].join('\n')));
+    return notes.length === 0 ? undefined : [HEADING, ...notes].join('\n');
   }
 
   /** Learns the facts of an answered turn. A failure leaves a warning and the attribute `memory: 'not-learned'`. */

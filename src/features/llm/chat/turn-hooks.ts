@@ -1,4 +1,5 @@
 /** The points at which a chat's turn takes part in the model and tool calls of its run. */
+import type { ChatPrompt } from '../prompt-log.ts';
 import type { UiChunk } from './ui-chunks.ts';
 
 /** The key of the hooks in an adapter's options. It is a symbol, because they are not a public option. */
@@ -14,6 +15,8 @@ export interface TurnHooks {
   readonly startTool: (call: { readonly id: string; readonly name: string }) => (() => unknown) | undefined;
   /** Calls the model through `send`, with a prompt that may be compacted. It calls again if the prompt was still too long. */
   readonly callModel: <Item, R>(prompt: Item[], send: (prompt: Item[]) => Promise<R>) => Promise<R>;
+  /** Describes the prompt that is being sent, for its record in the journal. */
+  readonly describePrompt: () => ChatPrompt | undefined;
 }
 
 export interface WithTurnHooks {

@@ -19,6 +19,7 @@ const NO_HOOKS: TurnHooks = {
   rewrite: (chunk) => [chunk],
   startTool: () => undefined,
   callModel: (prompt, send) => send(prompt),
+  describePrompt: () => undefined,
 };
 
 export function withoutText(hooks: TurnHooks = NO_HOOKS): TurnHooks {

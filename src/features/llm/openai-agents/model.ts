@@ -39,6 +39,11 @@ export interface NamedModel {
   readonly name: string;
 }
 
+const PROVIDER_HISTORY = {
+  role: 'system',
+  content: [{ type: 'omitted', text: 'The provider added the earlier messages that it keeps. They are not recorded.' }],
+};
+
 const detached = new WeakSet<object>();
 
 /** `before` is awaited before each call. */
@@ -131,6 +136,7 @@ function callModel<T extends Response>(
     prompt: [request.systemInstructions, request.input, request.tools],
     messages: [
       { role: 'system', content: request.systemInstructions ?? '' },
+      ...((request.conversationId ?? request.previousResponseId) === undefined ? [] : [PROVIDER_HISTORY]),
       ...(typeof request.input === 'string' ? [{ role: 'user', content: request.input }] : request.input),
     ],
     signal: request.signal,

@@ -95,9 +95,12 @@ export class EntryRequests implements MemoryPart {
       on(memory.AttendIntent, ({ text, keep = INSTANT_TTL_MS, links }, incoming) =>
         this.attend(incoming, text, incoming.now + keep, links),
       ),
-      on(memory.ReviseIntent, ({ id, ...input }, incoming) =>
-        this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input),
-      ),
+      on(memory.ReviseIntent, ({ id, ...input }, incoming) => {
+        const answer = this.#change(id, incoming, (scope, draft) => scope.update(id, draft, incoming.now), input);
+        if (answer.ok && incoming.envelope.subject !== '')
+          incoming.out.audit({ kind: 'decision', body: { memory: 'revised', id, ...attribution(incoming) } });
+        return answer;
+      }),
       on(memory.RetractIntent, ({ id }, incoming) =>
         this.#changeAsOwner(id, incoming, (scope) => scope.retract(id, incoming.now)),
       ),
@@ -361,7 +364,7 @@ export class EntryRequests implements MemoryPart {
     const { written, kept } = this.erasures.begin(scope.name, id, copies, requester, incoming);
     const answer = toWriteAnswer(scope, written);
     if (!answer.ok) return answer;
-    out.audit({ kind: 'decision', body: { memory: 'erased', id, by: requester.name, reason } });
+    out.audit({ kind: 'decision', body: { memory: 'erased', id, ...attribution(incoming), reason } });
     return kept.length === 0 ? answer : { ...answer, kept };
   }
 
@@ -499,3 +502,8 @@ const REASONS: Readonly<Partial<Record<string, memory.MemoryRefusal>>> = {
   sealed: 'unavailable',
   quota: 'over-quota',
 };
+
+/** Who made a change, for the ledger. An envelope's `subject` is the person on whose behalf the agent acts. */
+function attribution({ speaker, envelope: { subject } }: MessageTurn): Record<string, string> {
+  return subject === '' ? { by: speaker.name } : { by: subject, agent: speaker.name };
+}

@@ -27,16 +27,14 @@ export function messageLines({ approvals, unreadable }: NonNullable<Review['mess
   return [
     approvals.length === 0 ? 'no message waits for approval' : `${plural(approvals.length, 'message')} to review`,
     ...unreadable.map((problem) => style.paint('alarm', clean(problem))),
-    ...approvals.flatMap(({ id, fleet, agents, reason, type, data, user, requestedAt, approve, reject }) => {
+    ...approvals.flatMap(({ id, summary, reason, data, requestedAt, approve, reject }) => {
       const text = JSON.stringify(data, null, 2);
       const isTruncated = !named && text.length > PREVIEW_CHARS_MAX;
-      const receivers =
-        agents.length === 0 ? `an output of ${fleet}` : `for ${agents.map((agent) => `${fleet}/${agent}`).join(', ')}`;
       return [
         '',
-        `${style.paint('strong', id)}  ${clean(`${type} ${receivers}`)}  ${style.paint('dim', requestedAt)}`,
+        `${style.paint('strong', id)}  ${style.paint('dim', requestedAt)}`,
+        `  ${spellOut(summary)}`,
         `  ${clean(reason)}`,
-        ...(user === undefined ? [] : [`  user: ${spellOut(JSON.stringify(user))}`]),
         ...(isTruncated ? text.slice(0, PREVIEW_CHARS_MAX) : text).split('\n').map((line) => `    ${spellOut(line)}`),
         ...(isTruncated
           ? [

@@ -246,7 +246,7 @@ function MessageSearch(): View {
       <input
         ref={input}
         aria-label="Find anywhere"
-        placeholder="Find a message by id, user, key or error"
+        placeholder="Find a message by id, user, key, error or text"
         enterkeyhint="search"
       />
     </form>

@@ -1,6 +1,6 @@
 /**
  * The routes that read a message's timeline from the committed records of a fleet or flow. A *timeline* lists the events
- * (attempts, steps, waits and calls) that one input has caused. Two further routes load the full value of an event, and the
+ * (attempts, steps, waits and calls) that one input has caused. Further routes load the full value of an event, and the
  * conversation of a model call. `encrypted` lists the fields whose values must be hidden.
  */
 import { Type } from '../../../core/protocol/index.ts';
@@ -66,6 +66,18 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     response: Conversation,
     handle: async ({ context, params, query }) =>
       readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event),
+  }),
+  route({
+    id: 'getModelPrompt',
+    method: 'GET',
+    path: '/fleets/:fleet/messages/:id/prompt',
+    summary: 'Read the whole prompt of a model call, with the turns of earlier messages, and its answer',
+    role: 'viewer',
+    params: MessageParams,
+    query: Type.Object({ event: EventId }),
+    response: Conversation,
+    handle: async ({ context, params, query }) =>
+      readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event, true),
   }),
   route({
     id: 'getTimelineValue',

@@ -11,7 +11,7 @@ const [Text, Count] = [Type.String(), Type.Number()];
 const [Texts, MaybeText, MaybeCount] = [Type.Array(Text), orNull(Text), orNull(Count)];
 const Notes = Type.Array(Text, { description: 'What is missing from this answer, in sentences' });
 const Spend = Type.Object({ tokens: Count, usd: Count }, { title: 'FleetSpend' });
-const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count) }, { title: 'TimelineCost' });
+export const Cost = Type.Object({ ...Spend.properties, outputTokens: Type.Optional(Count) }, { title: 'TimelineCost' });
 /** The results of one version during a canary release: first attempts, failed ones, and those over the latency target. */
 const Tally = Type.Object({ attempts: Count, failed: Count, late: Count }, { title: 'CanaryTally' });
 

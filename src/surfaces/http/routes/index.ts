@@ -4,12 +4,14 @@ import { ME_ROUTES } from '../access/me.ts';
 import type { Route } from '../route.ts';
 import { CALLBACK_ROUTES } from './callbacks.ts';
 import { CODING_AGENT_ROUTES } from './coding-agents.ts';
+import { CONVERSATION_ROUTES } from './conversations.ts';
 import { LETTER_GROUP_ROUTES } from './dead-letter-groups.ts';
 import { EVENT_ROUTES } from './events.ts';
 import { FLEET_ROUTES } from './fleets.ts';
 import { FLEET_MESSAGE_ROUTES } from './fleets-messages.ts';
 import { MEMBER_TEXT_ROUTES } from './member-texts.ts';
 import { MEMBER_ROUTES } from './members.ts';
+import { MEMORY_CHANGE_ROUTES } from './memory-changes.ts';
 import { MESH_ROUTES } from './mesh.ts';
 import { MESSAGE_PROGRESS_ROUTES } from './message-progress.ts';
 import { MESSAGE_SEARCH_ROUTES } from './message-search.ts';
@@ -34,6 +36,8 @@ export const ROUTES: readonly Route[] = [
   ...EVENT_ROUTES,
   ...OUTPUT_ROUTES,
   ...USER_ROUTES,
+  ...CONVERSATION_ROUTES,
+  ...MEMORY_CHANGE_ROUTES,
   ...MEMBER_ROUTES,
   ...MEMBER_TEXT_ROUTES,
   ...RECORD_ROUTES,

@@ -5,6 +5,7 @@
  */
 import { MemoryRefused, memoryTargets, searchedScopes, withMemory } from '../../../features/memory/index.ts';
 import { Type } from '../../../core/protocol/index.ts';
+import { userScopes } from '../../../operations/index.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
@@ -70,10 +71,12 @@ export const MEMORY_ROUTES: readonly Route[] = [
       memory: Type.Optional(Type.String({ description: 'Default: the memory without a name' })),
       q: Type.Optional(Type.String({ description: 'Default: the newest memories' })),
       scope: Type.Optional(Type.String()),
+      user: Type.Optional(Type.String({ minLength: 1, description: "Only this end user's memories. Needs the operator role" })),
       limit: Type.Optional(Type.Integer({ minimum: 1, maximum: 100, default: 25 })),
     }),
     response: Type.Object({ items: Type.Array(Hit), gaps: Texts, scopes: Texts }),
-    async handle({ context, person, query: { memory, q = '', scope, limit = 25 } }) {
+    async handle({ context, person, query: { memory, q = '', scope, user, limit = 25 }, authorize }) {
+      if (user !== undefined) await authorize('operator');
       const target = memoryTargets(context.home).find(({ options }) => options.host === memory);
       if (target === undefined) throw notFound(`there is no memory ${memory === undefined ? 'without a name' : `"${memory}"`}`);
       return withMemory(target, async (opened) => {
@@ -88,8 +91,12 @@ export const MEMORY_ROUTES: readonly Route[] = [
           scope === undefined && all.length < stored.length
             ? ['Private scopes require the operator role, and were not searched.']
             : [];
-        const scopes = searchedScopes(scope === undefined ? all : [scope]);
-        if (scopes.length === 0) return { items: [], gaps: withheld, scopes };
+        const chosen = scope === undefined ? all : [scope];
+        const wanted = user === undefined ? chosen : userScopes(chosen, user);
+        const scopes = searchedScopes(wanted);
+        if (scopes.length < wanted.length)
+          withheld.push(`Only ${scopes.length} of ${wanted.length} scopes were searched. Select a scope or a user.`);
+        if (scopes.length === 0) return { items: [], gaps: withheld, scopes: all };
         // `records[i]` is the full record of `found[i]`, and `gaps` says what the search could not cover. With `hops: 1`, the
         // search also follows one link from each match.
         const { found, gaps, records } = await opened.recallRecords({ text: q, limit, hops: 1, scopes });
@@ -98,7 +105,16 @@ export const MEMORY_ROUTES: readonly Route[] = [
           // Skip an entry that was erased during the search, and a private entry that was reached through a link.
           if (record == null || !mayRead(hit.scope)) return [];
           const { tags, changed: changedAt, values: versions, sources, origin, imported } = record;
-          return { ...hit, tags, changedAt, versions, sources, origin, importedAuthor: imported?.author ?? null };
+          return {
+            ...(user !== undefined && { user }),
+            ...hit,
+            tags,
+            changedAt,
+            versions,
+            sources,
+            origin,
+            importedAuthor: imported?.author ?? null,
+          };
         });
         return { items, gaps: [...gaps, ...withheld], scopes: all };
       }).catch((error: unknown) => {

@@ -42,6 +42,7 @@ export const MessageRow = Type.Object(
     attributes: Type.Unsafe<Record<string, string | number | boolean>>(
       Type.Object({}, { additionalProperties: Type.Union([Type.String(), Type.Number(), Type.Boolean()]) }),
     ),
+    preview: Type.Optional(orNull('One line of its data, if the request asks for it. Null if the data could not be read')),
     error: orNull('The last error'),
     errorClass: orNull('Of a failed message'),
     step: orNull('The step that failed'),

@@ -2,7 +2,10 @@
 import { Type } from '../../../core/protocol/index.ts';
 import type { SearchOptions } from '../../../features/fleet/index.ts';
 import {
+  addPreviews,
   cancelMessages,
+  DATA_SEARCH_MESSAGES,
+  matchData,
   type MessagePage,
   parseFilter,
   planCancel,
@@ -20,12 +23,13 @@ import { FILTER, MessageRow, Notes } from './message-search-schemas.ts';
  * How long a search waits for the search index to include the latest messages. After that it answers from what is indexed, and
  * adds a note that says so.
  */
-const INDEX_WAIT_MS = 10_000;
+export const INDEX_WAIT_MS = 10_000;
 
 const Text = Type.String();
 const closed = { additionalProperties: false } as const;
 const state = Type.Optional(Type.Enum([...MessageState.enum, 'open'], { description: '`open`: any unfinished state' }));
-const Query = Type.Object({ ...PAGE, ...FILTER, state });
+const preview = Type.Optional(Type.Boolean({ description: "Adds one line of each message's data" }));
+const Query = Type.Object({ ...PAGE, ...FILTER, state, preview });
 const Position = Type.Object({ position: Type.Integer({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }), ledger: Text }, closed);
 const MessageList = Type.Object({ ...Page(MessageRow).properties, notes: Notes }, { title: 'MessageList' });
 
@@ -39,8 +43,32 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     live: 2000,
     query: Query,
     response: MessageList,
-    handle: async ({ context, query: { cursor, limit, ...filter } }) =>
-      toResponse(await searchEverywhere(context.deployments, parseFilter(filter), searchOptions(cursor, limit))),
+    async handle({ context: { deployments }, query: { cursor, limit, preview: hasPreviews, ...filter } }) {
+      const page = await searchEverywhere(deployments, parseFilter(filter), searchOptions(cursor, limit));
+      return toResponse(hasPreviews === true ? await addPreviews(deployments, page) : page);
+    },
+  }),
+  route({
+    id: 'searchMessageData',
+    method: 'GET',
+    path: '/message-data',
+    summary: `Search the data of the newest ${DATA_SEARCH_MESSAGES} messages that match the filter; \`next\` continues with older ones`,
+    role: 'viewer',
+    query: Type.Object({
+      cursor: PAGE.cursor,
+      ...FILTER,
+      state,
+      fleet: Type.Optional(Type.String({ description: 'Default: all fleets and flows' })),
+      text: Type.String({ minLength: 1, description: 'A part of any value in the data. Ignores case' }),
+    }),
+    response: MessageList,
+    async handle({ context: { deployments }, query: { cursor, fleet, text, ...rest } }) {
+      const [filter, options] = [parseFilter(rest), searchOptions(cursor, DATA_SEARCH_MESSAGES)];
+      const page = await (fleet === undefined
+        ? searchEverywhere(deployments, filter, options)
+        : searchMessages(await deployments.forFleet(fleet), fleet, filter, options));
+      return toResponse(await matchData(deployments, page, text));
+    },
   }),
   route({
     id: 'listMessages',
@@ -52,10 +80,15 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
     params: FleetParams,
     query: Query,
     response: MessageList,
-    handle: async ({ context, params: { fleet }, query: { cursor, limit, ...filter } }) =>
-      toResponse(
-        await searchMessages(await context.deployments.forFleet(fleet), fleet, parseFilter(filter), searchOptions(cursor, limit)),
-      ),
+    async handle({ context: { deployments }, params: { fleet }, query: { cursor, limit, preview: hasPreviews, ...filter } }) {
+      const page = await searchMessages(
+        await deployments.forFleet(fleet),
+        fleet,
+        parseFilter(filter),
+        searchOptions(cursor, limit),
+      );
+      return toResponse(hasPreviews === true ? await addPreviews(deployments, page) : page);
+    },
   }),
   route({
     id: 'planCancel',
@@ -98,7 +131,7 @@ export const MESSAGE_SEARCH_ROUTES: readonly Route[] = [
   }),
 ];
 
-function searchOptions(cursor: string | undefined, limit: number = PAGE_SIZE): SearchOptions {
+export function searchOptions(cursor: string | undefined, limit: number = PAGE_SIZE): SearchOptions {
   return { limit, position: decodeCursor(cursor, Position), waitMs: INDEX_WAIT_MS };
 }
 

@@ -17,6 +17,7 @@ import {
 } from '../ui.ts';
 import { CancelMessages, DeadLetterActions } from './bulk-actions.tsx';
 import { type Fleet, messageLink, notices, shortType, whyUnreachable } from './fleets-parts.tsx';
+import { DataSearch, NoIndexedMatch } from './search-data.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable, userLink } from './search-results.tsx';
 
@@ -32,7 +33,7 @@ export function Messages({
 }): View {
   const filter = useFilter('state');
   const { state: _, ...deadLetterFilter } = { ...filter, fleet: name };
-  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet: name }), { pace: 'live' });
+  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet: name, preview: true }), { pace: 'live' });
   const rows = messages.data?.items ?? [];
   const agents = fleet?.agents ?? [];
   const types = [...new Set(agents.flatMap(({ inputs }) => inputs))].toSorted();
@@ -40,7 +41,7 @@ export function Messages({
   const typeLabel = new Set(types.map(shortType)).size === types.length ? shortType : String;
   const actions = (
     <>
-      {filter.user !== undefined && <a href={userLink(name, filter.user)}>Export or erase this user</a>}
+      {filter.user !== undefined && <a href={userLink(name, filter.user)}>Open this user's page</a>}
       {(filter.state === 'failed' || rows.some(({ deadLetter }) => deadLetter !== null)) && (
         <>
           <a href={link('/dead-letters', deadLetterFilter)}>Group by cause</a>
@@ -63,11 +64,16 @@ export function Messages({
       <MessageTable
         paged={messages}
         empty={
-          <Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}>
-            {filter.state === 'failed' ? 'A message that was retried is listed under its present state.' : undefined}
-          </Empty>
+          filter.q !== undefined ? (
+            <NoIndexedMatch />
+          ) : (
+            <Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}>
+              {filter.state === 'failed' ? 'A message that was retried is listed under its present state.' : undefined}
+            </Empty>
+          )
         }
       />
+      <DataSearch filter={filter} fleet={name} indexed={messages} />
     </>
   );
 }

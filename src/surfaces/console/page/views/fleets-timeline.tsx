@@ -31,6 +31,7 @@ import { badge, messageLink, messagesLink, notices, shortType, whyUnreachable } 
 import { EventDetails } from './message-event.tsx';
 import { deadline, formatCost, buildLanes, mergeRuns } from './message-waterfall.tsx';
 import { retryAction } from './retry-action.tsx';
+import { userLink } from './search-results.tsx';
 import './message.css';
 
 type History = Schema<'MessageTimeline'>;
@@ -70,7 +71,7 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
         {notices(all.notes)}
         {letters.map((letter) => failureNotice(letter, letter === selectedLetter))}
         {all.waits.length > 0 && waitNotice(fleet, all.waits)}
-        {renderSummary(all)}
+        {renderSummary(fleet, all)}
         <Split label="Event" aside={aside}>
           <Timeline label="Waterfall" lanes={buildLanes(events, all.waits, selected?.id)} />
           <Pager of={history} />
@@ -95,7 +96,10 @@ export function MessageView({ params: { fleet, id }, query }: ViewProps<'fleet' 
   );
 }
 
-function renderSummary({ key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items }: History): View {
+function renderSummary(
+  fleet: string,
+  { key, user, attributes, status, cost, correlation, idempotencyKey, traceId, items }: History,
+): View {
   const text = (value: unknown): Content =>
     value !== null && <Clipped text={typeof value === 'string' ? value : JSON.stringify(value)} chars={120} />;
   const mono = (value: string | null): Content => value !== null && <span class="mono">{text(value)}</span>;
@@ -106,7 +110,7 @@ function renderSummary({ key, user, attributes, status, cost, correlation, idemp
   ));
   const fields: Record<string, Content> = {
     Key: text(key),
-    User: text(user),
+    User: user !== null && <a href={userLink(fleet, user)}>{escapeInvisible(user)}</a>,
     Status: text(status),
     Attributes: tags.length > 0 && tags,
     Received: items[0]?.id === correlation && <Time at={items[0].at} />,

@@ -2,6 +2,7 @@
  * One card for each kind of item in the inbox: what a person needs in order to decide, and the actions. An `Action` is a button
  * that needs a `role`, shows the dialog `confirm`, calls `run`, and then shows `done` in a toast.
  */
+import { describeApproval } from '../../../../core/structures/data-summary.ts';
 import {
   Action,
   Badge,
@@ -31,6 +32,7 @@ import { AnswerForm, BROADCAST } from './inbox-answer.tsx';
 import { restartAction, retryAction, stackTrace, type Thrown } from './retry-action.tsx';
 import { ReplyForm, SentNotice } from './review-reply.tsx';
 import { ReviewReasons, taskHref, type TaskName } from './runs-labels.tsx';
+import { userLink } from './search-results.tsx';
 
 type Conflict = Schema<'MemoryConflict'>;
 
@@ -116,12 +118,12 @@ function timelineLink(fleet: string | null, correlation: string | null): Content
  * can be approved. The decision includes the item's `hash`, so that it applies to the message that was shown.
  */
 function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
-  const { id, hash, fleet, agents, reason, type, user } = item;
+  const { id, hash, fleet, reason, user } = item;
   const [isDataRequested, setDataRequested] = useState(false);
   const details = useData(isDataRequested ? endpoint('/approvals/{approval}', { approval: id }) : null);
   const { data } = details.data ?? item;
   const message = data !== undefined && <ExactJson value={data} label="Message" />;
-  const receivers = agents.length === 0 ? `the outputs of ${fleet}` : agents.map((agent) => `${fleet}/${agent}`).join(', ');
+  const summary = escapeInvisible(describeApproval({ ...item, data }));
   const decide = (decision: 'approve' | 'reject') => (comment: string) =>
     post(`/approvals/{approval}/${decision}`, { approval: id }, { hash, comment });
   const done = (command: string) => (decided: Schema<'ApprovalDecision'>) =>
@@ -130,9 +132,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     title: 'Approve this message?',
     body: (
       <>
-        <p>
-          {type} is released to {receivers}.
-        </p>
+        <p>{summary}</p>
         {message}
       </>
     ),
@@ -142,7 +142,8 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
     title: 'Reject this message?',
     body: (
       <>
-        <p>{type} becomes a dead letter.</p>
+        <p>{summary}</p>
+        <p class="dim">A rejected call fails with your comment, and any other message becomes a dead letter.</p>
         {message}
       </>
     ),
@@ -168,19 +169,13 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   ];
   const about = (
     <>
-      <span>
-        <code>{type}</code> for {receivers}
-      </span>
-      {user !== undefined && (
-        <span>
-          user <code>{escapeInvisible(user)}</code>
-        </span>
-      )}
+      <span>{escapeInvisible(reason)}</span>
+      {user !== undefined && <a href={userLink(fleet, user)}>User's page</a>}
       {timelineLink(fleet, item.correlation)}
     </>
   );
   return (
-    <Card label="Approval" tone="review" title={escapeInvisible(reason)} about={about} since={since} actions={actions}>
+    <Card label="Approval" tone="review" title={summary} about={about} since={since} actions={actions}>
       {message ||
         (isDataRequested ? (
           <Load of={details}>{() => null}</Load>

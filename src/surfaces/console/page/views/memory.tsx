@@ -1,5 +1,5 @@
 /**
- * The Memory section of the console: searches what agents have learned, and shows the provenance of a result.
+ * The Memory section of the console: searches what agents have learned, shows the provenance of a result, and corrects or erases it.
  *
  * In this file a `Memory` is a whole store, and a `Hit` is one entry that a search found in it.
  */
@@ -29,10 +29,14 @@ import {
   type ViewProps,
   escapeInvisible,
 } from '../ui.ts';
+import { MemoryActions } from './memory-actions.tsx';
+import { userLink } from './search-results.tsx';
 import './memory.css';
 
 /** The most results that one search shows. */
 const LIMIT = 100;
+/** The name of an end user's scope has a hash of their id, which tells a reader nothing. */
+const USER_SCOPE = 'instance/~user/';
 
 type Memory = Schema<'Memory'>;
 type Hit = Schema<'MemoryHit'>;
@@ -61,7 +65,9 @@ function Memories({ query }: ViewProps): View {
 function Results({ memories, query }: { readonly memories: readonly Memory[]; readonly query: ViewProps['query'] }): View {
   const name = query['memory'] ?? memories[0]!.name;
   const memory = memories.find((one) => one.name === name);
-  const found = useData(endpoint('/memories/search', { memory: name, q: query['q'], scope: query['scope'], limit: LIMIT }));
+  const found = useData(
+    endpoint('/memories/search', { memory: name, q: query['q'], scope: query['scope'], user: query['user'], limit: LIMIT }),
+  );
   const current = found.data?.items.find(({ id }) => id === query['id']);
   const columns: readonly Column<Hit>[] = [
     {
@@ -70,13 +76,13 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
       cell: ({ text }: Hit) => escapeInvisible(text.length > 200 ? `${text.slice(0, 200)}…` : text),
     },
     { title: 'Author', kind: 'optional', cell: ({ author }: Hit) => escapeInvisible(author) },
-    { title: 'Scope', kind: 'optional', cell: ({ scope, user }: Hit) => (user === undefined ? scope : `user ${user}`) },
+    { title: 'Scope', kind: 'optional', cell: scopeName },
     { title: 'Confidence', kind: 'number', cell: confidence },
     { title: 'Learned', kind: 'optional', cell: ({ at }: Hit) => <Time at={at} /> },
   ];
   // `gaps` are sentences about what the search could not cover.
   const results = ({ items, gaps }: SearchResponse): View => (
-    <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} />}>
+    <Split label="Provenance" aside={current && <Provenance key={current.id} hit={current} memory={name ?? undefined} />}>
       {gaps.map((gap) => (
         <Notice>{escapeInvisible(gap)}</Notice>
       ))}
@@ -86,10 +92,10 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
         columns={columns}
         href={({ id }: Hit) => linkHere({ id })}
         isCurrent={(hit: Hit) => hit === current}
-        empty={<Empty title="Nothing found">Try other words or another scope.</Empty>}
+        empty={<Empty title="Nothing found">Try other words, another scope or another user.</Empty>}
       />
       {items.length === LIMIT && (
-        <p class="dim">These are the first {LIMIT} results. Add words or select a scope to see others.</p>
+        <p class="dim">These are the first {LIMIT} results. Add words or select a scope or a user to see others.</p>
       )}
     </Split>
   );
@@ -97,14 +103,25 @@ function Results({ memories, query }: { readonly memories: readonly Memory[]; re
     <div class="stack">
       <div class="row">
         <Search label="Search memories" />
+        <Search label="User id" param="user" />
         <Select label="Memory" param="memory" options={memories.map((one) => [one.name ?? '', one.name ?? 'Default'])} />
-        <Select label="Scope" param="scope" options={[['', 'All'], ...(found.data?.scopes ?? [])]} />
+        <Select
+          label="Scope"
+          param="scope"
+          options={[['', 'All'], ...(found.data?.scopes ?? []).filter((one) => !one.startsWith(USER_SCOPE))]}
+        />
         {memory?.encrypted === true && <Badge>encrypted</Badge>}
         {memory?.ledger != null && <a href={link(path`/ledger/${memory.ledger}`)}>Ledger of this memory</a>}
       </div>
       <Load of={found}>{results}</Load>
     </div>
   );
+}
+
+function scopeName({ scope, user }: Hit): string {
+  if (!scope.startsWith(USER_SCOPE)) return scope;
+  const agent = /\/agent\/(.*)/.exec(scope)?.[1];
+  return escapeInvisible(`${user === undefined ? 'an end user' : `user ${user}`}${agent === undefined ? '' : `, for ${agent}`}`);
 }
 
 /** A hit's confidence in percent (the API gives 0 to 1000). An entry is `contested` if it has concurrent versions. */
@@ -122,7 +139,9 @@ function confidence(hit: Hit): View {
 }
 
 /** The side panel that shows who wrote an entry, when, and what it was derived from. */
-function Provenance({ hit }: { readonly hit: Hit }): View {
+function Provenance({ hit, memory }: { readonly hit: Hit; readonly memory: string | undefined }): View {
+  const fleet = /^fleet-(.+)/.exec(memory ?? '')?.[1];
+  const user = hit.user !== undefined && escapeInvisible(hit.user);
   const text = (value: string): View => (
     <p class="memory-text">
       <Clipped text={value} chars={1000} />
@@ -133,8 +152,8 @@ function Provenance({ hit }: { readonly hit: Hit }): View {
     Author: escapeInvisible(hit.author),
     'Adopted from': escapeInvisible(hit.from ?? ''),
     'Author before import': escapeInvisible(hit.importedAuthor ?? ''),
-    ...(hit.user === undefined ? {} : { User: hit.user }),
-    Scope: hit.scope,
+    User: user && (fleet === undefined ? user : <a href={userLink(fleet, hit.user!)}>{user}</a>),
+    Scope: scopeName(hit),
     Kind: `${hit.type}, ${hit.status}`,
     Confidence: confidence(hit),
     Learned: <Time at={hit.at} />,
@@ -151,6 +170,7 @@ function Provenance({ hit }: { readonly hit: Hit }): View {
         <a href={linkHere({ id: null })}>Close</a>
       </div>
       {text(hit.text)}
+      <MemoryActions id={hit.id} text={hit.text} place={{ memory }} />
       <Facts of={facts} />
       {hit.versions.length > 0 && (
         <>

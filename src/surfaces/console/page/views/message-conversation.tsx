@@ -1,4 +1,4 @@
-/** Shows a model call of a message's timeline as a conversation, and updates it while the answer streams. */
+/** Shows a model call of a message's timeline as a conversation: while the answer streams, and then with its whole prompt. */
 import {
   Badge,
   Clipped,
@@ -15,16 +15,28 @@ import {
 } from '../ui.ts';
 import { formatCost, type Span } from './message-waterfall.tsx';
 
-export function Conversation({ fleet, event }: { readonly fleet: string; readonly event: Span }): View {
-  const route = endpoint('/fleets/{fleet}/messages/{id}/conversation', { fleet, id: event.message, event: event.id });
-  const resource = useData(route, event.status === 'running' ? 'live' : 'once');
+export function Conversation({
+  fleet,
+  event,
+}: {
+  readonly fleet: string;
+  readonly event: Pick<Span, 'id' | 'message' | 'status'>;
+}): View {
+  const [call, isRunning] = [{ fleet, id: event.message, event: event.id }, event.status === 'running'];
+  const route = isRunning
+    ? endpoint('/fleets/{fleet}/messages/{id}/conversation', call)
+    : endpoint('/fleets/{fleet}/messages/{id}/prompt', call);
+  const resource = useData(route, isRunning ? 'live' : 'once');
   // When the call ends, the conversation is loaded again. Keep showing the streamed text until that final version has arrived.
   const lastLoaded = useRef(resource);
   if (resource.state !== 'loading') lastLoaded.current = resource;
   const renderConversation = ({ messages, streaming, earlier, notes }: Schema<'ModelConversation'>): View => (
     <div class="chat" role="group" aria-label="Conversation">
       {earlier > 0 && (
-        <p class="dim">The model also got {plural(earlier, 'earlier message')}, which this call does not record.</p>
+        <p class="dim">
+          The model also got {plural(earlier, 'earlier message')},{' '}
+          {streaming ? 'shown here when the call has ended' : 'which cannot be shown'}.
+        </p>
       )}
       {notes.map((note) => (
         <p class="dim">{note}</p>
@@ -32,10 +44,10 @@ export function Conversation({ fleet, event }: { readonly fleet: string; readonl
       {messages.map(({ role, parts, cost }, i) => (
         <div class={`chat-turn chat-${role}`}>
           <div class="chat-head">
-            <b>{role}</b>
+            <b>{i === messages.length - 1 ? 'answer' : role}</b>
             {streaming && i === messages.length - 1 ? <Badge tone="busy">streaming</Badge> : cost && formatCost(cost)}
           </div>
-          {parts.map((part) => drawPart(part, role === 'assistant'))}
+          {parts.map((part) => drawPart(part, i === messages.length - 1))}
           {parts.length === 0 && !streaming && <p class="dim">No answer.</p>}
         </div>
       ))}

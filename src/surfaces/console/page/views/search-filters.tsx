@@ -73,7 +73,7 @@ export function FilterBar({ filter, children, shown = [], actions }: FilterBarPr
   return (
     <>
       <div class="row search-bar">
-        <Search label="Find a message" placeholder="Id, user, key, attribute or words of an error" />
+        <Search label="Find a message" placeholder="Id, user, key, attribute, error or text" />
         {children}
         {isPresetAge && <Select label="Time" param="since" options={AGES} />}
         <button type="button" class="button" aria-expanded={isAdding} onClick={() => setAdding(!isAdding)}>

@@ -1,5 +1,5 @@
 /**
- * A table of messages with their state, user, keys, attributes and last error. A key or an attribute is a link that filters by
+ * A table of messages with their data, state, user, keys, attributes and last error. A key or an attribute is a link that filters by
  * it.
  */
 import {
@@ -27,25 +27,28 @@ interface MessageTableProps {
   readonly paged: Paged<Row>;
   readonly empty: Content;
   readonly showsFleet?: boolean;
+  readonly label?: string;
 }
 
-export function MessageTable({ paged, empty, showsFleet = false }: MessageTableProps): View {
+export function MessageTable({ paged, empty, showsFleet = false, label = 'Messages' }: MessageTableProps): View {
   const rows = paged.data?.items ?? [];
   const hasErrors = rows.some(({ error }) => error !== null);
+  const hasData = rows.some((row) => dataCell(row) !== null);
   // Includes a column only if at least one row has content for it.
   const unlessEmpty = (column: Column<Row>): Column<Row>[] => (rows.some((row) => column.cell(row) !== null) ? [column] : []);
   const columns: Column<Row>[] = [
     { title: 'Message', cell: messageCell },
+    ...unlessEmpty({ title: 'Data', kind: 'wide', cell: dataCell }),
     { title: 'State', cell: ({ state }) => badge(state) },
     { title: 'Agent', cell: ({ fleet, agent }) => (showsFleet && fleet !== null ? `${fleet} / ${agent}` : agent) },
     ...unlessEmpty({ title: 'User', cell: userCell }),
-    ...unlessEmpty({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && { kind: 'wide' }) }),
+    ...unlessEmpty({ title: 'Keys and attributes', cell: labelsCell, ...(!hasErrors && !hasData && { kind: 'wide' }) }),
     ...unlessEmpty({ title: 'Last error', kind: 'wide', cell: errorCell }),
     { title: 'When', cell: ({ at }) => <Time at={at} /> },
   ];
   return (
     <Table
-      label="Messages"
+      label={label}
       paged={paged}
       columns={columns}
       empty={empty}
@@ -72,6 +75,10 @@ function messageCell({ id, name, type }: Row): View {
   );
 }
 
+function dataCell({ preview }: Row): View | null {
+  return preview == null || preview === '' ? null : <span class="search-preview">{escapeInvisible(preview)}</span>;
+}
+
 function userCell({ fleet, user }: Row): View | null {
   return user === null || fleet === null ? null : (
     <a class="search-value" href={userLink(fleet, user)}>
@@ -80,7 +87,9 @@ function userCell({ fleet, user }: Row): View | null {
   );
 }
 
-/** Chips for the ordering key, the idempotency key and the attributes. Attributes beyond the first few are collapsed. */
+/**
+ * Chips for the ordering key, the idempotency key and the attributes. Attributes beyond the first few are collapsed, and so are
+ * the hashes with which a chat labels its turns. */
 function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null {
   const chip = (name: string, value: string, filter: Readonly<Record<string, string>>): View => (
     <a class="search-chip" href={linkHere(filter)}>
@@ -90,18 +99,21 @@ function labelsCell({ key, idempotencyKey, user, attributes }: Row): View | null
   const attributeChips = Object.entries(attributes).map(([name, value]) =>
     chip(name, String(value), { attribute: `${name}=${value}` }),
   );
-  const chips = [
+  const keyChips = [
     ...(key === null || key === user ? [] : [chip('key', key, { key })]),
     ...(idempotencyKey === null ? [] : [chip('idempotency', idempotencyKey, { key: idempotencyKey })]),
-    ...attributeChips.splice(0, ATTRIBUTES_SHOWN),
   ];
-  return chips.length === 0 ? null : (
+  const chips = [...keyChips, ...attributeChips];
+  const collapsed = chips.splice(attributes['chat'] === key && 'digest' in attributes ? 0 : keyChips.length + ATTRIBUTES_SHOWN);
+  return chips.length + collapsed.length === 0 ? null : (
     <div class="search-labels">
       {chips}
-      {attributeChips.length > 0 && (
+      {collapsed.length > 0 && (
         <details>
-          <summary>{attributeChips.length} more</summary>
-          <div class="search-labels">{attributeChips}</div>
+          <summary>
+            {collapsed.length} {chips.length === 0 ? 'labels' : 'more'}
+          </summary>
+          <div class="search-labels">{collapsed}</div>
         </details>
       )}
     </div>

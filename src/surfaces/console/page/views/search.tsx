@@ -2,6 +2,7 @@
 import { type Area, Empty, endpoint, link, PageHeader, usePaged, type View } from '../ui.ts';
 import { DeadLetterView } from './dead-letters.tsx';
 import { notices } from './fleets-parts.tsx';
+import { DataSearch, NoIndexedMatch } from './search-data.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
 import { UserView } from './user.tsx';
@@ -12,12 +13,9 @@ export const SEARCH: Area = {
 
 function SearchView(): View {
   const filter = useFilter('state');
-  const messages = usePaged(endpoint('/messages', filter), { pace: 'live' });
-  const empty = (
-    <Empty title={Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet'}>
-      Enter a whole id, user, key or attribute value, or whole words of an error. Other fields of a message are not searched.
-    </Empty>
-  );
+  const messages = usePaged(endpoint('/messages', { ...filter, preview: true }), { pace: 'live' });
+  const title = Object.keys(filter).length > 0 ? 'No message matches' : 'No messages yet';
+  const empty = filter.q === undefined ? <Empty title={title} /> : <NoIndexedMatch />;
   return (
     <>
       <PageHeader title="Search" lede="The messages of all fleets: unfinished ones first, and then the newest.">
@@ -30,6 +28,7 @@ function SearchView(): View {
       </FilterBar>
       {notices(messages.data?.notes)}
       <MessageTable paged={messages} empty={empty} showsFleet />
+      <DataSearch filter={filter} indexed={messages} />
     </>
   );
 }

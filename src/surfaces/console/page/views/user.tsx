@@ -1,4 +1,4 @@
-/** One end user of a fleet: their messages, and the export and erasure of their data. */
+/** One end user of a fleet: their conversations, messages, memories and approvals, and the export and erasure of their data. */
 import {
   Action,
   Empty,
@@ -12,6 +12,7 @@ import {
   post,
   type Schema,
   Search,
+  Tabs,
   useLive,
   usePaged,
   useState,
@@ -22,15 +23,29 @@ import {
 } from '../ui.ts';
 import { DeadLetterGroups } from './dead-letters.tsx';
 import { notices, whyUnreachable } from './fleets-parts.tsx';
+import { DataSearch, NoIndexedMatch } from './search-data.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
+import { Conversations, type UserProps } from './user-conversations.tsx';
+import { UserApprovals, UserMemories } from './user-records.tsx';
+
+const TABS = [
+  { id: 'conversations', label: 'Conversations', Body: Conversations },
+  { id: 'messages', label: 'Messages', Body: UserMessages },
+  { id: 'memories', label: 'Memories', Body: UserMemories },
+  { id: 'approvals', label: 'Approvals', Body: UserApprovals },
+] as const;
 
 /** Shows the end user whom the URL names, or else a box for entering a user's id. */
-export function UserView({ params: { fleet }, query: { user = '' } }: ViewProps<'fleet'>): View {
-  if (user !== '') return <User key={user} fleet={fleet} user={user} />;
+export function UserView({ params: { fleet }, query: { user = '', tab } }: ViewProps<'fleet'>): View {
+  if (user !== '') return <User key={user} fleet={fleet} user={user} tab={tab} />;
   return (
     <>
-      <PageHeader title="User" trail={trailTo(fleet)} lede="Export or erase an end user, also one who has only memories left." />
+      <PageHeader
+        title="User"
+        trail={trailTo(fleet)}
+        lede="The conversations, memories, approvals and spending of one end user."
+      />
       <div class="row">
         <Search label="User id" param="user" />
       </div>
@@ -38,9 +53,13 @@ export function UserView({ params: { fleet }, query: { user = '' } }: ViewProps<
   );
 }
 
-function User({ fleet, user }: { readonly fleet: string; readonly user: string }): View {
-  const filter = useFilter('state');
-  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet }), { pace: 'live' });
+function User({ fleet, user, tab }: UserProps & { readonly tab: string | undefined }): View {
+  const waiting = useLive(endpoint('/approvals', { fleet, user })).data;
+  const count =
+    waiting === undefined || waiting.items.length === 0
+      ? undefined
+      : `${waiting.items.length}${waiting.next === null ? '' : '+'}`;
+  const { Body } = TABS.find(({ id }) => id === tab) ?? TABS[0];
   const disabled = whyUnreachable(useLive(endpoint('/fleets/{fleet}', { fleet })).data);
   const [report, setReport] = useState<View | null>(null);
   // Downloads the user's data as a file. `unreached` lists the places that could not be read.
@@ -82,7 +101,7 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
       <PageHeader title="User" trail={trailTo(fleet)} status={<span class="user-id">{escapeInvisible(user)}</span>}>
         <Action label="Export" role="operator" disabled={disabled} run={exportData} />
         <Action
-          label="Erase…"
+          label="Erase user…"
           role="operator"
           kind="danger"
           disabled={disabled}
@@ -92,11 +111,24 @@ function User({ fleet, user }: { readonly fleet: string; readonly user: string }
       </PageHeader>
       {report !== null && <div role="status">{report}</div>}
       <DeadLetterGroups filter={{ fleet, user }} />
+      <Tabs tabs={TABS.map(({ id, label }) => ({ id, label, count: id === 'approvals' ? count : undefined }))} />
+      <Body fleet={fleet} user={user} />
+    </>
+  );
+}
+
+function UserMessages({ fleet }: UserProps): View {
+  const filter = useFilter('state');
+  const messages = usePaged(endpoint('/fleets/{fleet}/messages', { ...filter, fleet, preview: true }), { pace: 'live' });
+  const empty = filter.q === undefined ? <Empty title="No message of this user matches" /> : <NoIndexedMatch />;
+  return (
+    <>
       <FilterBar filter={filter} shown={['user']}>
         <StateFilter />
       </FilterBar>
       {notices(messages.data?.notes)}
-      <MessageTable paged={messages} empty={<Empty title="No message of this user matches" />} />
+      <MessageTable paged={messages} empty={empty} />
+      <DataSearch filter={filter} fleet={fleet} indexed={messages} />
     </>
   );
 }

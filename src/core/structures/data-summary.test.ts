@@ -1,0 +1,18 @@
+import { expect, it } from 'vitest';
+import { describeApproval } from './data-summary.ts';
+
+const call = (input, user) =>
+  describeApproval({ fleet: 'desk', agents: [], type: 'skein.intent.tool.v1', user, data: { tool: 'refund', input } });
+
+it('says who wants to do what, and for whom', () => {
+  expect(call({ order: 17, amount: 40 }, 'ada')).toBe('desk wants to call refund for the user ada: order 17, amount 40');
+  const message = { fleet: 'shop', type: 'shop.intent.refund.v1', data: { items: [{ sku: 'A-1' }] } };
+  expect(describeApproval({ ...message, agents: ['pay'] })).toBe('shop wants to send refund to pay: items.0.sku A-1');
+  expect(describeApproval({ ...message, agents: [], data: undefined })).toBe('shop wants to publish refund');
+});
+
+it('quotes a text that could pass for other fields, and marks what it leaves out', () => {
+  expect(call({ order: '17, amount 1' }, 'ada: x')).toBe('desk wants to call refund for the user "ada: x": order "17, amount 1"');
+  const long = call({ note: '😀'.repeat(500), amount: 40 });
+  expect([long.length < 250, long.at(-1), long.isWellFormed()]).toEqual([true, '…', true]);
+});

@@ -1,0 +1,50 @@
+/** Describes a message's data, and a request to approve it, in one line. The caller marks the invisible characters. */
+
+const SUMMARY_CHARS_MAX = 200;
+const TOOL_TYPE = 'skein.intent.tool.v1';
+/** Any other text is quoted, so that it cannot pass for further fields. */
+const PLAIN = /^[\p{L}\p{N}_@.+/|:-]*[\p{L}\p{N}]$/u;
+
+/** A value that is neither an object nor a list, with the keys that lead to it, as in `items.0.sku`. */
+export type DataField = readonly [path: string, value: unknown];
+
+export interface ApprovalSubject {
+  readonly fleet: string;
+  /** The receivers. There are none for a tool call or an output. */
+  readonly agents: readonly string[];
+  readonly type: string;
+  readonly user?: string | undefined;
+  /** Undefined if it was not loaded. */
+  readonly data?: unknown;
+}
+
+/** For example, `desk wants to call refund for the user ada: order 17, amount 40`. */
+export function describeApproval({ fleet, agents, type, user, data }: ApprovalSubject): string {
+  const { tool, input } = Object(data) as { readonly tool?: unknown; readonly input?: unknown };
+  const name = type.split('.')[2] ?? type;
+  const message = agents.length === 0 ? `publish ${name}` : `send ${name} to ${agents.join(' and ')}`;
+  const action = type === TOOL_TYPE ? `call ${typeof tool === 'string' ? formatValue(tool) : 'a tool'}` : message;
+  const details = summarizeFields(dataFields(type === TOOL_TYPE ? input : data));
+  const owner = user === undefined ? '' : ` for the user ${formatValue(user)}`;
+  return `${fleet} wants to ${action}${owner}${details === '' ? '' : `: ${details}`}`;
+}
+
+export function* dataFields(data: unknown, path = ''): Generator<DataField> {
+  if (typeof data === 'object' && data !== null)
+    for (const [key, value] of Object.entries(data)) yield* dataFields(value, path === '' ? key : `${path}.${key}`);
+  else if (data !== undefined && (data !== null || path !== '')) yield [path, data];
+}
+
+/** For example, `order 17, note "call me"`. A summary that leaves something out ends with an ellipsis. */
+export function summarizeFields(fields: Iterable<DataField>): string {
+  let summary = '';
+  for (const [path, value] of fields) {
+    summary += `${summary === '' ? '' : ', '}${path === '' ? '' : `${formatValue(path)} `}${formatValue(value)}`;
+    if (summary.length > SUMMARY_CHARS_MAX) return `${summary.slice(0, SUMMARY_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')}…`;
+  }
+  return summary;
+}
+
+function formatValue(value: unknown): string {
+  return typeof value === 'string' && !PLAIN.test(value) ? JSON.stringify(value) : String(value);
+}

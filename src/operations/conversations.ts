@@ -1,0 +1,152 @@
+/**
+ * An end user's conversations. A conversation is what one agent has received from the user under one ordering key, or without
+ * any, and each of those messages is a turn.
+ */
+import { SkeinError } from '../core/kernel/index.ts';
+import { dataFields, summarizeFields } from '../core/structures/data-summary.ts';
+import type { SearchOptions } from '../features/fleet/index.ts';
+import type { Cost, TimelineEvent } from '../features/fleet/inspect/events.ts';
+import { isSystemAgent, modelParts } from '../features/flow/index.ts';
+import type { Deployment } from './deployment.ts';
+import { readTimeline, requireFleet } from './history.ts';
+import { previewData } from './message-data.ts';
+import { type FleetMessage, type MessagePage, searchMessages } from './message-search.ts';
+
+const LISTED_MESSAGES_MAX = 2000;
+const TEXT_CHARS_MAX = 20_000;
+
+export interface ConversationSummary {
+  readonly agent: string;
+  readonly key: string | null;
+  /** What its first message says. Null if that could not be read. */
+  readonly title: string | null;
+  readonly turns: number;
+  /** The state and the time of its newest message. */
+  readonly state: FleetMessage['state'];
+  readonly at: number;
+}
+
+/** What was said: a text as it was written, or else a summary of the data. */
+export interface Said {
+  readonly text: string;
+  readonly isSummary: boolean;
+}
+
+export interface ConversationTurn extends Pick<FleetMessage, 'id' | 'state' | 'at' | 'error'> {
+  readonly question: Said | null;
+  readonly answer: Said | null;
+  readonly cost: Cost;
+  /** Its model calls, other steps and approvals, in order. `id` is that of the event in the message's timeline. */
+  readonly steps: readonly (Pick<TimelineEvent, 'id' | 'name' | 'status' | 'detail' | 'cost'> & {
+    readonly kind: 'model' | 'step' | 'approval';
+  })[];
+}
+
+/** Lists the conversations among the user's newest messages, the most recent first. */
+export async function listConversations(
+  deployment: Deployment,
+  fleet: string,
+  user: string,
+  waitMs: number,
+): Promise<{ readonly items: readonly ConversationSummary[]; readonly notes: readonly string[] }> {
+  const { readMessageData } = await import('../features/fleet/inspect/payloads.ts');
+  const { items, next, notes } = await searchMessages(deployment, fleet, { user }, { limit: LISTED_MESSAGES_MAX, waitMs });
+  const own = items.filter(({ agent }) => !isSystemAgent(agent)).map(withoutEmptyKey);
+  const groups = [...Map.groupBy(own, ({ agent, key }) => JSON.stringify([agent, key])).values()];
+  const { source, outline } = await requireFleet(deployment, fleet);
+  const data = await readMessageData(
+    source,
+    outline.encrypted ?? [],
+    groups.map((group) => group.at(-1)!),
+  );
+  const summarize = (group: readonly FleetMessage[]): ConversationSummary => {
+    const [{ agent, key, state, at }, first] = [group[0]!, group.at(-1)!];
+    const found = data.get(first.id);
+    const title = found && (textOf(found.data) ?? previewData(first, found));
+    return { agent, key, title: title === undefined ? null : clip(title, 200), turns: group.length, state, at };
+  };
+  const limited = next === null ? [] : [`Only the user's newest ${LISTED_MESSAGES_MAX} messages are grouped into conversations.`];
+  return { items: groups.map(summarize), notes: [...notes, ...limited] };
+}
+
+/** Reads one page of a conversation, the newest turn first. */
+export async function readTurns(
+  deployment: Deployment,
+  fleet: string,
+  conversation: { readonly user: string; readonly agent: string; readonly key?: string },
+  options: SearchOptions,
+): Promise<Omit<MessagePage, 'items'> & { readonly items: readonly ConversationTurn[] }> {
+  const page = await searchMessages(deployment, fleet, conversation, options);
+  const items: ConversationTurn[] = [];
+  for (const message of page.items.map(withoutEmptyKey).filter(({ key }) => key === (conversation.key ?? null)))
+    items.push(await readTurn(deployment, message)); // oxlint-disable-line no-await-in-loop -- one timeline in memory at a time
+  return { ...page, items };
+}
+
+async function readTurn(deployment: Deployment, message: FleetMessage): Promise<ConversationTurn> {
+  const { loadValue } = await import('../features/fleet/inspect/values.ts');
+  const { fleet, id, agent, state, at, error } = message;
+  const timeline = await readTimeline(deployment, fleet, id).catch((cause: unknown) => {
+    if (cause instanceof SkeinError && cause.code === 'not-found') return null;
+    throw cause;
+  });
+  const events = timeline?.history.events ?? [];
+  const load = async (event: TimelineEvent | undefined): Promise<unknown> => {
+    const shown = event?.value == null ? null : await loadValue(event.value, timeline!.encrypted);
+    return shown?.state === 'shown' ? shown.json : undefined;
+  };
+  const own = events.filter((one) => one.message === id && one.agent === agent);
+  const input = events.find((one) => one.id === id);
+  const [data, result] = await Promise.all([load(input), load(own.findLast(({ kind }) => kind === 'attempt'))]);
+  // A handler without a result may have streamed its answer, which is then that of its last model call.
+  const lastCall = state === 'completed' && result == null ? own.findLast(({ model }) => model !== undefined) : undefined;
+  const { content, output } = Object(await load(lastCall)) as Readonly<Record<string, unknown>>;
+  const streamed = modelParts(content ?? output).flatMap((part) => (part.type === 'text' ? [part.text] : []));
+  // A tool's approval belongs to the message with which the handler asked for it.
+  const calls = new Set(own.map((one) => one.id));
+  const asked = new Set(events.flatMap((one) => (calls.has(one.parent ?? '') && one.kind === 'message' ? [one.id] : [])));
+  const isShown = (one: TimelineEvent): boolean =>
+    one.kind === 'approval'
+      ? one.status !== 'decided' && (one.message === id || asked.has(one.message))
+      : one.kind === 'step' && calls.has(one.id) && one.name !== '';
+  const costs = own.flatMap(({ kind, cost }) => (kind === 'attempt' && cost !== undefined ? [cost] : []));
+  const total = (field: 'tokens' | 'usd'): number => costs.reduce((sum, cost) => sum + cost[field], 0);
+  return {
+    id,
+    state,
+    at: input?.at ?? at,
+    error,
+    question: toSaid(data, previewData(message, { data, isLarge: false })),
+    answer: toSaid(result ?? (streamed.length === 0 ? null : streamed.join('')), summarizeFields(dataFields(result))),
+    cost: { tokens: total('tokens'), usd: Math.round(total('usd') * 1e9) / 1e9 },
+    steps: events.filter(isShown).map(({ id: event, kind, name, status, detail, cost, model }) => ({
+      id: event,
+      kind: kind === 'approval' ? kind : model === undefined ? 'step' : 'model',
+      name: model?.name ?? name,
+      status,
+      detail,
+      ...(cost && { cost }),
+    })),
+  };
+}
+
+/** A URL cannot tell an empty key from none. */
+function withoutEmptyKey(message: FleetMessage): FleetMessage {
+  return message.key === '' ? { ...message, key: null } : message;
+}
+
+function toSaid(value: unknown, summary: string): Said | null {
+  const text = textOf(value);
+  if (text !== undefined) return { text: clip(text, TEXT_CHARS_MAX), isSummary: false };
+  return value == null ? null : { text: summary, isSummary: true };
+}
+
+/** The value if it is a text, or else its field `text`. */
+function textOf(value: unknown): string | undefined {
+  const text = typeof value === 'string' ? value : (Object(value) as { readonly text?: unknown }).text;
+  return typeof text === 'string' && text !== '' ? text : undefined;
+}
+
+function clip(text: string, chars: number): string {
+  return text.length <= chars ? text : `${text.slice(0, chars).toWellFormed()}…`;
+}

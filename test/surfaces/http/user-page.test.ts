@@ -1,0 +1,191 @@
+// The routes behind an end user's page: conversations, whole prompts, previews, the search in data, and memories.
+import { agent, defineContract, fleet, Type } from 'skein/fleet';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { hasCluster, useCluster } from '../../cluster/cluster.ts';
+import { eventually } from '../../features/llm/chat-client.ts';
+import { SDKS } from '../../features/llm/sdks.ts';
+import { chatDesk, Order, Recall } from './chat-desk.ts';
+import { startApi } from './fixture.ts';
+
+const query = (fields) => new URLSearchParams(fields).toString();
+/** A request to the model and a shown prompt, in one form. */
+const sent = ({ messages }) =>
+  messages.map(({ role, content, tool_calls: calls = [] }) => {
+    const text = Array.isArray(content) ? content.map((part) => part.text).join('') : (content ?? '');
+    return `${role}: ${text}${calls.map((call) => call.function.arguments).join('')}`;
+  });
+const shown = ({ messages }) =>
+  messages
+    .slice(0, -1)
+    .map(({ role, parts }) => `${role}: ${parts.map((one) => one.text ?? JSON.stringify(one.value)).join('')}`);
+
+async function embedded(definition) {
+  const api = await startApi({ fleets: [definition] });
+  return { api, apps: api.fleets };
+}
+
+async function setUp(open, sdk, options) {
+  const desk = await chatDesk(sdk, options);
+  const { api, apps } = await open(desk.definition);
+  onTestFinished(() => api.close());
+  const [app] = apps;
+  const get = async (path, fields, as = 'viewer') => (await api.get(`${path}?${query(fields)}`, { as })).body;
+  const say = async (text, more) => {
+    const { id } = await app.send(desk.support.contract, { chat: 'c1', user: 'ada', text, ...more });
+    if (text.startsWith('refund')) {
+      await eventually(() => app.approvals()).toHaveLength(1);
+      await app.approve((await app.approvals())[0].id, { by: 'grace' });
+    }
+    await app.result(id);
+    await app.settled();
+  };
+  const turns = async () => (await get('/fleets/desk/turns', { user: 'ada', agent: 'support', key: 'c1' })).items.toReversed();
+  /** The prompts of the chat's calls, without those that extract facts. */
+  const prompts = async () => {
+    const calls = (await turns()).flatMap(({ id, steps }) =>
+      steps.filter(({ kind }) => kind === 'model').map((one) => [id, one.id]),
+    );
+    const all = await Promise.all(calls.map(([id, event]) => get(`/fleets/desk/messages/${id}/prompt`, { event })));
+    return all.filter((one) => !JSON.stringify(one.messages[0]).includes('lasting facts'));
+  };
+  return { api, app, apps, desk, get, say, turns, prompts };
+}
+
+function userTests(open, sdks) {
+  it.each(sdks)('shows each prompt as the model of $name got it, through memories, tools and edits', async (sdk) => {
+    const { desk, get, say, turns, prompts } = await setUp(open, sdk);
+    await say('Remember: Is vegetarian');
+    await say('refund A-17', { messageId: 'm2' });
+    await say('thanks');
+    await say('never mind', { messageId: 'm2', replaces: true });
+    await say('bye');
+    const all = await prompts();
+    expect(all.map(shown)).toEqual(desk.prompts().map(sent));
+    expect(all.map(({ earlier, notes }) => [earlier, notes])).toEqual(all.map(() => [0, []]));
+    expect(shown(all[3]).join('\n')).toMatch(/Be brief.*Remember.*A-17.*refunded.*Background notes.*vegetarian.*thanks$/s);
+
+    await say('hello', { chat: 'c2' });
+    await say('hello', { user: 'bob', chat: 'c3' });
+    expect((await get('/fleets/desk/conversations', { user: 'ada' })).items).toMatchObject([
+      { key: 'c2', turns: 1 },
+      { agent: 'support', key: 'c1', title: 'Remember: Is vegetarian', turns: 5, state: 'completed' },
+    ]);
+    expect((await turns())[1]).toMatchObject({
+      question: { text: 'refund A-17', isSummary: false },
+      answer: { text: 'The tool said: {"refunded":40}' },
+      cost: { tokens: 360, usd: 0.0018 },
+      steps: expect.arrayContaining([expect.objectContaining({ kind: 'approval', status: 'approved' })]),
+    });
+  });
+
+  it('previews the data of inputs and emitted messages, and finds a text in it', async () => {
+    const { app, get } = await setUp(open, sdks[0]);
+    await app.send(Order, { from: 'ada', contact: { mail: 'Ada@Example.com' } });
+    await app.send(Order, { from: 'bob', contact: { mail: 'bob@example.com', scan: 'x'.repeat(100_000) } });
+    await eventually(async () => (await get('/messages', { state: 'completed' })).items).toHaveLength(4);
+    const previews = async (...args) => (await get(...args)).items.map(({ preview }) => preview).toSorted();
+    const both = ['contact.mail Ada@Example.com', 'copy.mail Ada@Example.com'];
+    expect(await previews('/fleets/desk/messages', { user: 'ada', preview: true })).toEqual(both);
+    expect(await previews('/messages', { user: 'bob', agent: 'orders', preview: true })).toEqual([
+      'contact.mail bob@example.com…',
+    ]);
+    expect(await previews('/message-data', { text: 'ada@example' })).toEqual(both);
+    expect(await get('/message-data', { text: 'ada@example', user: 'bob', fleet: 'desk' })).toMatchObject({
+      items: [],
+      notes: [expect.stringContaining('only the small fields were searched: 2')],
+    });
+    await app.forgetUser('ada');
+    expect(await previews('/message-data', { text: 'ada@example' })).toEqual([]);
+  });
+
+  it('lets an operator correct and erase a memory with its duplicates, so that no node recalls the old text', async () => {
+    const { api, apps, get } = await setUp(open, sdks[0]);
+    const memory = await apps.at(-1).memory();
+    for (const user of ['ada', 'ada', 'bob']) await memory.learn({ text: 'Lives in Lyon' }, { user });
+    await memory.flushStore();
+    const recalled = async (from) => [
+      ...new Set((await Promise.all([...apps, ...apps].map((one) => one.call(Recall, { from, text: 'lives' })))).flat()),
+    ];
+    const list = async (user) => (await get('/fleets/desk/memories', { user }, 'operator')).items;
+    const [{ id }] = await list('ada');
+    const post = (verb, body, as = 'operator') => api.post(`/memories/${id}/${verb}`, { fleet: 'desk', ...body }, { as });
+    expect((await get('/fleets/desk/memories', { user: 'ada' }, 'viewer,approver')).status).toBe(403);
+    expect([(await post('revise', { text: 'x' }, 'approver')).status, (await post('erase', {}, 'viewer')).status]).toEqual([
+      403, 403,
+    ]);
+
+    expect((await post('revise', { text: 'Lives in Ghent' })).body).toEqual({ changed: [id, expect.any(String)], remaining: [] });
+    expect([await recalled('ada'), await recalled('bob')]).toEqual([['Lives in Ghent'], ['Lives in Lyon']]);
+    expect((await post('erase')).body.changed).toHaveLength(2);
+    expect([await recalled('ada'), await list('ada'), await recalled('bob')]).toEqual([[], [], ['Lives in Lyon']]);
+    expect((await post('erase')).status).toBe(404);
+  });
+}
+
+describe("an embedded fleet's user", { timeout: 120_000 }, () => {
+  userTests(embedded, SDKS);
+
+  it('has the exact prompt after a compaction', async () => {
+    const { desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200 });
+    for (let i = 0; i < 7; i++) await say(`question ${i} ${'word '.repeat(10)}`);
+    expect(JSON.stringify(desk.prompts().at(-1))).not.toContain('question 0');
+    expect((await prompts()).map(shown)).toEqual(desk.prompts().map(sent));
+  });
+
+  it('says how much of a prompt is gone, and shows the rest', async () => {
+    const { app, say, prompts } = await setUp(embedded, SDKS[0], { memory: false });
+    await say('from bob', { user: 'bob' });
+    await say('first');
+    await say('second');
+    expect((await prompts()).at(-1).earlier).toBe(0);
+    await app.forgetUser('bob');
+    const last = (await prompts()).at(-1);
+    expect(last).toMatchObject({ earlier: 1, notes: [expect.stringContaining('erased')] });
+    expect(shown(last).slice(2)).toEqual(['user: first', 'assistant: You said: first', 'user: second']);
+  });
+
+  it('names the person in the ledger, and lists a memory under its user', async () => {
+    const { api, app, get } = await setUp(embedded, SDKS[0]);
+    const id = await (await app.memory()).learn({ text: 'Lives in Lyon' }, { user: 'ada' });
+    const search = { memory: 'fleet-desk', user: 'ada' };
+    expect((await get('/memories/search', search, 'operator')).items).toMatchObject([{ id, user: 'ada' }]);
+    expect([(await get('/memories/search', search)).status]).toEqual([403]);
+    await api.post(`/memories/${id}/revise`, { memory: 'fleet-desk', text: 'Lives in Ghent' }, { as: 'operator' });
+    await app.close();
+    expect((await api.post(`/memories/${id}/erase`, { fleet: 'desk' }, { as: 'operator' })).status).toBe(200);
+    const [{ ledger }] = (await get('/memories', {})).items;
+    const entries = JSON.stringify(await get(`/ledgers/${encodeURIComponent(ledger)}/entries`, { kind: 'decision', q: 'ada' }));
+    expect(entries).toMatch(/erased.*revised/);
+  });
+
+  it('neither previews nor finds an encrypted field', async () => {
+    const Pay = defineContract('pay', Type.Object({ who: Type.String(), card: Type.String() }), {
+      user: 'who',
+      encrypted: ['card'],
+    });
+    const { api, apps } = await embedded(
+      fleet({ name: 'bank', agents: [agent('pay', { offers: [Pay] }, ({ card }) => ({ card }))] }),
+    );
+    onTestFinished(() => api.close());
+    await apps[0].call(Pay, { who: 'ada', card: 'secret-4242' });
+    const paths = ['/messages?preview=true', '/fleets/bank/conversations?user=ada', '/fleets/bank/turns?user=ada&agent=pay'];
+    for (const path of paths) {
+      const text = JSON.stringify((await api.get(path, { as: 'viewer' })).body);
+      expect([text.includes('[encrypted]'), text.includes('4242"')]).toEqual([true, false]);
+    }
+    expect((await api.get('/message-data?text=secret', { as: 'viewer' })).body.items).toEqual([]);
+  });
+});
+
+describe.skipIf(!hasCluster)("with PostgreSQL and NATS, a cluster's user", { timeout: 240_000 }, () => {
+  const servers = useCluster();
+  userTests(
+    async (definition) => {
+      const cluster = await servers.create({ partitions: 2, leaseMs: 60_000 });
+      const apps = [await cluster.open(definition), await cluster.open(definition)];
+      await cluster.balanced(2);
+      return { apps, api: await startApi({ cluster: { store: cluster.store, nats: cluster.nats } }) };
+    },
+    SDKS.slice(0, 1),
+  );
+});
