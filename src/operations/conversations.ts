@@ -3,9 +3,10 @@
  * any, and each of those messages is a turn.
  */
 import { SkeinError } from '../core/kernel/index.ts';
-import { dataFields, summarizeFields } from '../core/structures/data-summary.ts';
+import { referencedBlob } from '../core/protocol/index.ts';
 import type { SearchOptions } from '../features/fleet/index.ts';
 import type { Cost, TimelineEvent } from '../features/fleet/inspect/events.ts';
+import type { ListedData } from '../features/fleet/inspect/payloads.ts';
 import { isSystemAgent, modelParts } from '../features/flow/index.ts';
 import type { Deployment } from './deployment.ts';
 import { readTimeline, requireFleet } from './history.ts';
@@ -14,6 +15,8 @@ import { type FleetMessage, type MessagePage, searchMessages } from './message-s
 
 const LISTED_MESSAGES_MAX = 2000;
 const TEXT_CHARS_MAX = 20_000;
+/** Of a larger value, such as a message with a file, only the small fields are read. */
+const LOADED_BYTES_MAX = 2 ** 20;
 
 export interface ConversationSummary {
   readonly agent: string;
@@ -33,6 +36,8 @@ export interface Said {
 }
 
 export interface ConversationTurn extends Pick<FleetMessage, 'id' | 'state' | 'at' | 'error'> {
+  /** The agent that sent the message for the user, or null for an input. */
+  readonly sender: string | null;
   readonly question: Said | null;
   readonly answer: Said | null;
   readonly cost: Cost;
@@ -85,22 +90,26 @@ export async function readTurns(
 
 async function readTurn(deployment: Deployment, message: FleetMessage): Promise<ConversationTurn> {
   const { loadValue } = await import('../features/fleet/inspect/values.ts');
+  const { inlineData } = await import('../features/fleet/inspect/payloads.ts');
   const { fleet, id, agent, state, at, error } = message;
   const timeline = await readTimeline(deployment, fleet, id).catch((cause: unknown) => {
     if (cause instanceof SkeinError && cause.code === 'not-found') return null;
     throw cause;
   });
   const events = timeline?.history.events ?? [];
-  const load = async (event: TimelineEvent | undefined): Promise<unknown> => {
-    const shown = event?.value == null ? null : await loadValue(event.value, timeline!.encrypted);
-    return shown?.state === 'shown' ? shown.json : undefined;
+  const load = async (event: TimelineEvent | undefined): Promise<ListedData> => {
+    if (event?.value == null) return { data: undefined, isLarge: false };
+    const { stored } = event.value;
+    if ((referencedBlob(stored)?.bytes ?? 0) > LOADED_BYTES_MAX) return inlineData(stored, timeline!.encrypted);
+    const shown = await loadValue(event.value, timeline!.encrypted);
+    return { data: shown.state === 'shown' ? shown.json : undefined, isLarge: false };
   };
   const own = events.filter((one) => one.message === id && one.agent === agent);
   const input = events.find((one) => one.id === id);
   const [data, result] = await Promise.all([load(input), load(own.findLast(({ kind }) => kind === 'attempt'))]);
   // A handler without a result may have streamed its answer, which is then that of its last model call.
-  const lastCall = state === 'completed' && result == null ? own.findLast(({ model }) => model !== undefined) : undefined;
-  const { content, output } = Object(await load(lastCall)) as Readonly<Record<string, unknown>>;
+  const lastCall = state === 'completed' && result.data == null ? own.findLast(({ model }) => model !== undefined) : undefined;
+  const { content, output } = Object((await load(lastCall)).data) as Readonly<Record<string, unknown>>;
   const streamed = modelParts(content ?? output).flatMap((part) => (part.type === 'text' ? [part.text] : []));
   // A tool's approval belongs to the message with which the handler asked for it.
   const calls = new Set(own.map((one) => one.id));
@@ -116,8 +125,9 @@ async function readTurn(deployment: Deployment, message: FleetMessage): Promise<
     state,
     at: input?.at ?? at,
     error,
-    question: toSaid(data, previewData(message, { data, isLarge: false })),
-    answer: toSaid(result ?? (streamed.length === 0 ? null : streamed.join('')), summarizeFields(dataFields(result))),
+    sender: input?.agent ?? null,
+    question: toSaid(message, data),
+    answer: toSaid(message, streamed.length === 0 ? result : { data: streamed.join(''), isLarge: false }),
     cost: { tokens: total('tokens'), usd: Math.round(total('usd') * 1e9) / 1e9 },
     steps: events.filter(isShown).map(({ id: event, kind, name, status, detail, cost, model }) => ({
       id: event,
@@ -135,10 +145,10 @@ function withoutEmptyKey(message: FleetMessage): FleetMessage {
   return message.key === '' ? { ...message, key: null } : message;
 }
 
-function toSaid(value: unknown, summary: string): Said | null {
-  const text = textOf(value);
+function toSaid(message: FleetMessage, found: ListedData): Said | null {
+  const text = textOf(found.data);
   if (text !== undefined) return { text: clip(text, TEXT_CHARS_MAX), isSummary: false };
-  return value == null ? null : { text: summary, isSummary: true };
+  return found.data == null ? null : { text: previewData(message, found), isSummary: true };
 }
 
 /** The value if it is a text, or else its field `text`. */

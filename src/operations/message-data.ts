@@ -2,6 +2,8 @@
  * Previews the data of listed messages, and searches that data. The search index has no message data, so both read the journal,
  * and a search reads a fixed number of messages at a time. Encrypted fields are masked first, so no search can confirm a guess.
  */
+import { SkeinError } from '../core/kernel/index.ts';
+import { StoreError } from '../core/ports/store.ts';
 import { type DataField, dataFields, summarizeFields } from '../core/structures/data-summary.ts';
 import type { ListedData } from '../features/fleet/inspect/payloads.ts';
 import type { Deployments } from './deployments.ts';
@@ -68,8 +70,14 @@ async function readData(
   const reads = Array.from(
     Map.groupBy(messages, ({ fleet }) => fleet),
     async ([fleet, own]) => {
-      const { source, outline } = await requireFleet(await deployments.forFleet(fleet), fleet);
-      return [fleet, await readMessageData(source, outline.encrypted ?? [], own)] as const;
+      try {
+        const { source, outline } = await requireFleet(await deployments.forFleet(fleet), fleet);
+        return [fleet, await readMessageData(source, outline.encrypted ?? [], own)] as const;
+      } catch (error) {
+        // A damaged journal must not hide the messages, whose data then counts as unread.
+        if (!(error instanceof SkeinError || error instanceof StoreError)) throw error;
+        return [fleet, new Map<string, ListedData>()] as const;
+      }
     },
   );
   const byFleet = new Map(await Promise.all(reads));

@@ -84,7 +84,7 @@ export { clusterSource, embeddedSource, type FleetSource, readOutline, type Stor
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { type Conversation, type EarlierMessages, readConversation } from './inspect/conversation.ts';
 export type { Cost, TimelineEvent } from './inspect/events.ts';
-export { type ListedData, readMessageData } from './inspect/payloads.ts';
+export { inlineData, type ListedData, readMessageData } from './inspect/payloads.ts';
 export { type FleetSeries, readSeries, type SeriesRange } from './inspect/series.ts';
 export { explainWaits, type Wait } from './inspect/waits.ts';
 export { explainBacklogged } from './inspect/backlogged.ts';

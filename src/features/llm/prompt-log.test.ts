@@ -28,6 +28,7 @@ it('records a history that no earlier call has: a short one, a compacted one, or
 });
 
 it('says what it leaves out of a long prompt', () => {
+  expect(texts(record([system('x'.repeat(40_000))]))[0]).toHaveLength(40_000);
   const text = JSON.stringify(record(Array.from({ length: 50 }, () => user('x'.repeat(20_000)))).messages);
   expect(text.length).toBeLessThan(50_000);
   expect(text).toMatch(/48 of the messages.*4000 more characters/);

@@ -86,11 +86,9 @@ function recordPrompt(
   const from = last === undefined ? firstToRecord(history, prompt.chat) : continuedLength(history, last.history);
   const contextHash = hashMessages(context);
   const isKnown = last !== undefined && from > 0 && hashMessages(last.context) === contextHash;
-  const newContext = isKnown ? [] : limitMessages(context, CONTEXT_CHARS_MAX).map((one) => ({ at: 0, ...one }));
-  const newHistory = limitMessages(history.slice(from), PROMPT_CHARS_MAX - JSON.stringify(newContext).length);
   const hashes = { before: hashMessages(history.slice(0, from)), after: hashMessages(history) };
   return {
-    messages: [...newContext, ...newHistory],
+    messages: limitPrompt(isKnown ? [] : context, history.slice(from)),
     link: { from, count: history.length, ...hashes, ...(context.length > 0 && { context: contextHash }) },
   };
 }
@@ -127,6 +125,14 @@ function hashMessages(messages: readonly ModelMessage[]): string {
   const sorted = (_: string, value: unknown): unknown =>
     isPlainObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;
   return createHash('sha256').update(JSON.stringify(messages, sorted)).digest('base64url').slice(0, 22);
+}
+
+/** Texts are cut only if the messages exceed `PROMPT_CHARS_MAX` together. */
+function limitPrompt(context: readonly ModelMessage[], history: readonly ModelMessage[]): ModelMessage[] {
+  const all = [...context, ...history];
+  if (JSON.stringify(all).length <= PROMPT_CHARS_MAX) return all;
+  const kept = limitMessages(context, CONTEXT_CHARS_MAX).map((one) => ({ at: 0, ...one }));
+  return [...kept, ...limitMessages(history, PROMPT_CHARS_MAX - JSON.stringify(kept).length)];
 }
 
 /** Limits the recorded messages to `charsMax`. It prefers the newest, and notes what it leaves out. */

@@ -61,7 +61,9 @@ export async function amendMemory(
   await client.settled();
   await client.flushStore(); // so that no other node of a cluster recalls the old text afterwards
   const left = others.filter((one) => !duplicates.includes(one) && client.get(one.id) !== null);
-  return { changed, remaining: [...remaining, ...left.map((one) => `The separate memory ${one.id} has the old text too.`)] };
+  const notes = left.map((one) => `The separate memory ${one.id} has the old text too.`);
+  if (text !== null && old.events.length > 0) notes.push('The events of this episode are unchanged: erase it to remove them.');
+  return { changed, remaining: [...remaining, ...notes] };
 }
 
 async function erase(client: Client, targets: readonly memory.EngramRecord[], person: string): Promise<Amended> {

@@ -48,6 +48,10 @@ it.skipIf(noChromium)(
     await ui.see('wants to call refund', '.inbox-card');
     await ui.checkScreen('user-approvals');
 
+    await click('Spending');
+    await ui.see('$0.003', '.stats');
+    await ui.checkScreen('user-spending');
+
     await click('Memories');
     await ui.press('Correct…');
     expect(await ui.page.inputValue('dialog textarea')).toBe('Is vegetarian');

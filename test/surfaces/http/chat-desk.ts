@@ -11,7 +11,7 @@ const isExtraction = (body) => JSON.stringify(body.messages[0]).includes('lastin
 /** The model learns the text after "Remember: ". `prompts` returns the requests of the chat itself. */
 export async function chatDesk(sdk, options = {}) {
   const extract = (body) => {
-    const text = /user: Remember: (.*?)\\n/.exec(JSON.stringify(body.messages))?.[1];
+    const text = /user: Remember: ([\w ]+)/.exec(JSON.stringify(body.messages))?.[1];
     return { text: JSON.stringify({ facts: text === undefined ? [] : [{ text, subject: null, value: null, since: null }] }) };
   };
   const { url, requests } = await modelServer((body) => (isExtraction(body) ? extract(body) : shop(body)));

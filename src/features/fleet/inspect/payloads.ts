@@ -32,8 +32,7 @@ export async function readMessageData(
       for (const { room, table, key, value } of missing.size === 0 ? [] : commitWrites(input)) {
         if (room !== FLOW_ACTOR || table !== PAYLOAD_TABLE || value === null || !missing.delete(key.slice(-32))) continue;
         const { data } = decodeMessageRecord(JSON.parse(partition.decrypt(value)) as Json);
-        const isLarge = referencedBlob(data) !== null;
-        found.set(key.slice(-32), { data: withoutEncrypted(isLarge ? withoutBlob(data) : data, encrypted), isLarge });
+        found.set(key.slice(-32), inlineData(data, encrypted));
       }
   };
   const read = async (partition: PartitionReader, cursor: string | null, pagesLeft: number): Promise<void> => {
@@ -44,6 +43,12 @@ export async function readMessageData(
   };
   await Promise.all(partitions.map((partition) => read(partition, null, PAGES_MAX)));
   return found;
+}
+
+/** What a stored payload has without its blob. */
+export function inlineData(stored: Json, encrypted: readonly string[]): ListedData {
+  const isLarge = referencedBlob(stored) !== null;
+  return { data: withoutEncrypted(isLarge ? withoutBlob(stored) : stored, encrypted), isLarge };
 }
 
 function withoutBlob(data: Json): Json {

@@ -35,6 +35,7 @@ const Turn = Type.Object(
     state: MessageState,
     at: Type.Number(),
     error: MaybeText,
+    sender: Type.Union([Text, Type.Null()], { description: 'The agent that sent it for the user. Null for an input' }),
     question: Said,
     answer: Said,
     cost: Cost,

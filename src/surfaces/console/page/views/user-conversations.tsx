@@ -113,11 +113,11 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
       </a>
     );
   };
-  const drawTurn = ({ id, state, at, error, question, answer, cost, steps }: Turn): View => (
+  const drawTurn = ({ id, state, at, error, sender, question, answer, cost, steps }: Turn): View => (
     <div class="chat" key={id}>
       <div class="chat-turn chat-user">
         <div class="chat-head">
-          <b>User</b>
+          <b>{sender ?? 'User'}</b>
           <Time at={at} />
         </div>
         <p class={question === null ? 'dim' : 'chat-text'}>
@@ -140,7 +140,7 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
         )}
         <div class="user-steps">
           {(state !== 'completed' || answer === null) && badge(state)}
-          {steps.map(drawStep)}
+          {steps.filter((step, i) => !repeats(step, steps[i - 1])).map(drawStep)}
         </div>
       </div>
     </div>
@@ -158,6 +158,11 @@ function Turns({ fleet, user, agent, thread }: UserProps & { readonly agent: str
       {move('Later turns', turns.previous)}
     </Split>
   );
+}
+
+/** Consecutive steps that would look the same are shown once. */
+function repeats({ kind, name, status, cost }: Step, previous: Step | undefined): boolean {
+  return kind === 'step' && cost === undefined && name === previous?.name && status === previous.status;
 }
 
 function ModelCall({ fleet, turn, step }: { readonly fleet: string; readonly turn: Turn; readonly step: Step }): View {

@@ -1,4 +1,4 @@
-/** One end user of a fleet: their conversations, messages, memories and approvals, and the export and erasure of their data. */
+/** One end user of a fleet: their conversations, messages, memories, approvals and spending, and the export and erasure of their data. */
 import {
   Action,
   Empty,
@@ -26,6 +26,7 @@ import { notices, whyUnreachable } from './fleets-parts.tsx';
 import { DataSearch, NoIndexedMatch } from './search-data.tsx';
 import { FilterBar, StateFilter, useFilter } from './search-filters.tsx';
 import { MessageTable } from './search-results.tsx';
+import { SpendingSummary } from './spending-summary.tsx';
 import { Conversations, type UserProps } from './user-conversations.tsx';
 import { UserApprovals, UserMemories } from './user-records.tsx';
 
@@ -34,6 +35,7 @@ const TABS = [
   { id: 'messages', label: 'Messages', Body: UserMessages },
   { id: 'memories', label: 'Memories', Body: UserMemories },
   { id: 'approvals', label: 'Approvals', Body: UserApprovals },
+  { id: 'spending', label: 'Spending', Body: ({ fleet, user }: UserProps): View => <SpendingSummary filter={{ fleet, user }} /> },
 ] as const;
 
 /** Shows the end user whom the URL names, or else a box for entering a user's id. */
