@@ -85,6 +85,8 @@ export { type MessageHistory, readHistory } from './inspect/timeline.ts';
 export { type Conversation, type EarlierMessages, readConversation } from './inspect/conversation.ts';
 export type { Cost, TimelineEvent } from './inspect/events.ts';
 export { inlineData, type ListedData, readMessageData } from './inspect/payloads.ts';
+export type { countableMessages } from './search/counts.ts';
+export type { readFleetSpending } from './inspect/spending.ts';
 export { type FleetSeries, readSeries, type SeriesRange } from './inspect/series.ts';
 export { explainWaits, type Wait } from './inspect/waits.ts';
 export { explainBacklogged } from './inspect/backlogged.ts';

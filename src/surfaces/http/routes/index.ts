@@ -20,6 +20,7 @@ import { OUTPUT_ROUTES } from './outputs.ts';
 import { RECORD_ROUTES } from './records.ts';
 import { RUN_ROUTES } from './runs.ts';
 import { SERVER_ROUTES } from './server.ts';
+import { SPENDING_ROUTES } from './spending.ts';
 import { USER_ROUTES } from './users.ts';
 
 export const ROUTES: readonly Route[] = [
@@ -38,6 +39,7 @@ export const ROUTES: readonly Route[] = [
   ...USER_ROUTES,
   ...CONVERSATION_ROUTES,
   ...MEMORY_CHANGE_ROUTES,
+  ...SPENDING_ROUTES,
   ...MEMBER_ROUTES,
   ...MEMBER_TEXT_ROUTES,
   ...RECORD_ROUTES,
