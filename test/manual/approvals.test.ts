@@ -29,6 +29,7 @@ it('asks once across a kill, and takes a decision while the fleet is down', asyn
       { id, fleet: 'shop', agents: ['pay'], data: { order: 'b', amount: 120.5 }, reason: 'refunds above 50.00 need a person' },
     ],
   });
+  expect((await skein('review')).approvals[0].summary).toMatch(/^shop wants to send refund to pay: .*amount 120\.5/);
   expect(await skein('approve')).toMatchObject({ code: 2, what: '1 message to review: name the ids, or add --all' });
   expect(await skein(`reject ${id}`)).toMatchObject({ code: 2, what: expect.stringContaining('needs a reason') });
   expect(await skein(`approve ${id}`)).toMatchObject({ code: 0, approvals: [{ id, applied: 'on-next-start' }] });

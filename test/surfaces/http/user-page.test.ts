@@ -1,6 +1,7 @@
 // The routes behind an end user's page: conversations, whole prompts, previews, the search in data, and memories.
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { readConversation } from '../../../src/features/fleet/index.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { eventually } from '../../features/llm/chat-client.ts';
 import { SDKS } from '../../features/llm/sdks.ts';
@@ -106,10 +107,10 @@ function userTests(open, sdks) {
     const recalled = async (from) => [
       ...new Set((await Promise.all([...apps, ...apps].map((one) => one.call(Recall, { from, text: 'lives' })))).flat()),
     ];
-    const list = async (user) => (await get('/fleets/desk/memories', { user }, 'operator')).items;
+    const list = async (user) => (await get('/fleets/desk/users/memories', { user }, 'operator')).items;
     const [{ id }] = await list('ada');
     const post = (verb, body, as = 'operator') => api.post(`/memories/${id}/${verb}`, { fleet: 'desk', ...body }, { as });
-    expect((await get('/fleets/desk/memories', { user: 'ada' }, 'viewer,approver')).status).toBe(403);
+    expect((await get('/fleets/desk/users/memories', { user: 'ada' }, 'viewer,approver')).status).toBe(403);
     expect([(await post('revise', { text: 'x' }, 'approver')).status, (await post('erase', {}, 'viewer')).status]).toEqual([
       403, 403,
     ]);
@@ -142,6 +143,17 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     const last = (await prompts()).at(-1);
     expect(last).toMatchObject({ earlier: 1, notes: [expect.stringContaining('erased')] });
     expect(shown(last).slice(2)).toEqual(['user: first', 'assistant: You said: first', 'user: second']);
+  });
+
+  it('shows what version 0.3.0 recorded of a prompt, and does not call it exact', async () => {
+    const recorded = [{ role: 'user', parts: [{ type: 'text', text: 'second' }] }];
+    const input = { stored: JSON.stringify(recorded), isText: true };
+    const call = { status: 'completed', model: { name: 'small', thread: 1, earlier: 2 }, input, value: null };
+    expect(await readConversation(null, [call], call, [], {})).toMatchObject({
+      earlier: 2,
+      messages: [...recorded, { role: 'assistant' }],
+      notes: [expect.stringContaining('Version 0.3.0')],
+    });
   });
 
   it('names the person in the ledger, and lists a memory under its user', async () => {

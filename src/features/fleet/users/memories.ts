@@ -2,7 +2,7 @@
 import type { memory } from '../../../core/contracts/index.ts';
 import { errorMessage, SkeinError } from '../../../core/kernel/index.ts';
 import type { Amended } from '../../memory/index.ts';
-import type { Holders, MemoryTask } from './types.ts';
+import type { Holders, MemoryTask, NodeTask } from './types.ts';
 
 export interface UserRecords {
   readonly records: readonly memory.EngramRecord[];
@@ -15,7 +15,7 @@ export type NodeAmended = Amended | { readonly refused: string } | null;
 
 export async function performMemoryTask({ nodes }: Holders, task: MemoryTask): Promise<UserRecords | NodeAmended> {
   const notes: string[] = [];
-  const ask = (node: Holders['nodes'][number], asked: Parameters<typeof node.ask>[0]): Promise<unknown> =>
+  const ask = (node: Holders['nodes'][number], asked: NodeTask): Promise<unknown> =>
     node.ask(asked).catch((error: unknown) => (notes.push(`No answer from ${node.name}: ${errorMessage(error)}`), null));
   if (task.do === 'memories') {
     const answers = await Promise.all(nodes.map((node) => ask(node, { do: 'export', user: task.user })));

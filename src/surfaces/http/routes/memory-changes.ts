@@ -44,7 +44,7 @@ export const MEMORY_CHANGE_ROUTES: readonly Route[] = [
   route({
     id: 'listUserMemories',
     method: 'GET',
-    path: '/fleets/:fleet/memories',
+    path: '/fleets/:fleet/users/memories',
     summary: "List an end user's memories, newest first",
     role: 'operator',
     params: FleetParams,

@@ -27,7 +27,7 @@ type Memory = Schema<'UserMemory'>;
 export function UserMemories({ fleet, user }: UserProps): View {
   const refusal = useMissingRoleReason('operator');
   const q = useQuery()['about'];
-  const memories = usePaged(refusal === '' ? endpoint('/fleets/{fleet}/memories', { fleet, user, q }) : null);
+  const memories = usePaged(refusal === '' ? endpoint('/fleets/{fleet}/users/memories', { fleet, user, q }) : null);
   if (refusal !== '') return <Empty title="A user's memories are private">{refusal}</Empty>;
   const describe = ({ text, common, current }: Memory): View => (
     <span class="chat-text">
@@ -37,7 +37,7 @@ export function UserMemories({ fleet, user }: UserProps): View {
   );
   const columns: readonly Column<Memory>[] = [
     { title: 'Memory', kind: 'wide', cell: describe },
-    { title: 'Learned by', kind: 'optional', cell: ({ author }) => escapeInvisible(author.slice(author.indexOf('/') + 1)) },
+    { title: 'Author', kind: 'optional', cell: ({ author }) => escapeInvisible(author.slice(author.indexOf('/') + 1)) },
     { title: 'Changed', kind: 'optional', cell: ({ changedAt }) => <Time at={changedAt} /> },
     { title: '', cell: ({ id, text }) => <MemoryActions id={id} text={text} place={{ fleet }} /> },
   ];
