@@ -52,7 +52,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
       'missing',
       `run ${run} has no ledger entry ${entry}: its ledger has ${entries.length} entries`,
       [],
-      `skein explain TASK --run ${run}`,
+      `skein explain TASK --run ${run} --trace`,
     );
   const { incarnation, commit } = header;
   const incarnationLog = lives.find((one) => one.incarnation === incarnation);
@@ -81,7 +81,7 @@ export function stateAt(places: Places, repository: string, run: string, entry: 
     const rebuilt = view === null ? [] : rebuildRunRecords(view, { entries: entries.slice(0, end), lives });
     if (rebuilt !== null) return { ok: true, value: rebuilt };
     const what = `run ${run} is a fork that an earlier version of Skein recorded: it can be forked only where it had stopped or finished`;
-    return refuse('refused', what, [], `skein explain TASK --run ${run}`);
+    return refuse('refused', what, [], `skein explain TASK --run ${run} --trace`);
   }
   return mismatch === null ? { ok: true, value: state } : refuseLedgerMismatch(run, 'forked', [mismatch], 'replay');
 }
@@ -153,6 +153,8 @@ export async function writeFork(
   const sourceBlobs = await stat(places.blobs(from)).catch(() => null);
   if (sourceBlobs !== null) await cp(places.blobs(from), places.blobs(run), { recursive: true });
   await copyChangeRefs(repository, from, run);
+  const { noteFork } = await import('../../features/run/history/spending.ts');
+  await noteFork(places, from, viewFromRecords(records)!);
   const renameRun = runRenamer(places, repository, from, run);
   const writes = records.map((record) => {
     const value = renameRun(JSON.parse(record.value) as Json);
