@@ -39,4 +39,4 @@ export { compareStamps, HybridClock, type HybridStamp } from './hybrid-clock.ts'
 export { INVISIBLE, spellOut } from './invisible-text.ts';
 export { contractName, failureKind, failureName, operationName, ruleName, taskDetailText, violationText } from './plain-names.ts';
 export { isStopWord } from './stop-words.ts';
-export { type DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';
+export type { DataField, dataFields, describeApproval, summarizeFields } from './data-summary.ts';
