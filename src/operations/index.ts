@@ -36,7 +36,6 @@ export {
 export { cancelMessages, planCancel } from './message-cancel.ts';
 export { listConversations, readTurns } from './conversations.ts';
 export { addPreviews, DATA_SEARCH_MESSAGES, matchData } from './message-data.ts';
-export { countMessages } from './message-counts.ts';
 export type { countMessages } from './message-counts.ts';
 export { parseFilter } from './message-filter.ts';
 export { type FleetMessage, type MessagePage, searchEverywhere, searchMessages } from './message-search.ts';
