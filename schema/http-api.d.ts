@@ -533,6 +533,23 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/message-data": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Search the data of the newest 1000 messages that match the filter; `next` continues with older ones */
+        readonly get: operations["searchMessageData"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/messages": {
         readonly parameters: {
             readonly query?: never;
@@ -620,6 +637,23 @@ export interface paths {
          * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
          */
         readonly get: operations["getModelConversation"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/messages/{id}/prompt": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** Read the whole prompt of a model call, with the turns of earlier messages, and its answer */
+        readonly get: operations["getModelPrompt"];
         readonly put?: never;
         readonly post?: never;
         readonly delete?: never;
@@ -866,6 +900,117 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/fleets/{fleet}/conversations": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * List an end user's conversations, one for each agent and ordering key, the most recent first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listConversations"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/turns": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Read 20 turns of a conversation, newest first
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["listTurns"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/fleets/{fleet}/users/memories": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List an end user's memories, newest first */
+        readonly get: operations["listUserMemories"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/memories/{id}/revise": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Correct the text of one memory */
+        readonly post: operations["reviseMemory"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/memories/{id}/erase": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Erase one memory, with its copies */
+        readonly post: operations["eraseMemory"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/spending": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Add up the spending of runs and fleets by day, agent, model and end user
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getSpending"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/fleets/{fleet}/members/tokens": {
         readonly parameters: {
             readonly query?: never;
@@ -966,7 +1111,7 @@ export interface paths {
         };
         readonly get?: never;
         readonly put?: never;
-        /** Revoke the keys of members or external agents, and disconnect those members */
+        /** Revoke member tokens or the keys of members or external agents, and disconnect those members */
         readonly post: operations["revokeKeys"];
         readonly delete?: never;
         readonly options?: never;
@@ -1262,7 +1407,8 @@ export interface paths {
          */
         readonly get: operations["listRuns"];
         readonly put?: never;
-        readonly post?: never;
+        /** Start a planned run, which outlives the server. Fails if the plan has changed */
+        readonly post: operations["startRun"];
         readonly delete?: never;
         readonly options?: never;
         readonly head?: never;
@@ -1532,6 +1678,26 @@ export interface paths {
         readonly patch?: never;
         readonly trace?: never;
     };
+    readonly "/api/v1/runs/{run}/tasks/{task}/attempts/{attempt}/live-diff": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /**
+         * Get what the agent of a running attempt has changed so far, with secrets masked
+         * @description With `Accept: text/event-stream`, the same JSON arrives as a `snapshot` event, at once and on every change.
+         */
+        readonly get: operations["getLiveDiff"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
     readonly "/api/v1/runs/{run}/tasks/{task}/approve": {
         readonly parameters: {
             readonly query?: never;
@@ -1628,6 +1794,57 @@ export interface paths {
         readonly put?: never;
         /** Check the planned commits again and move the branch. Fails if the plan has changed */
         readonly post: operations["landRun"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/run-options": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        /** List the agents, task files and cost limit that a new run can have */
+        readonly get: operations["getRunOptions"];
+        readonly put?: never;
+        readonly post?: never;
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/run-plans": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Show the tasks, commands and limits of a new run, without starting it */
+        readonly post: operations["planRun"];
+        readonly delete?: never;
+        readonly options?: never;
+        readonly head?: never;
+        readonly patch?: never;
+        readonly trace?: never;
+    };
+    readonly "/api/v1/runs/{run}/resume": {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly get?: never;
+        readonly put?: never;
+        /** Start a new session of a run that has ended, which also retries the tasks that were given up */
+        readonly post: operations["resumeRun"];
         readonly delete?: never;
         readonly options?: never;
         readonly head?: never;
@@ -1831,6 +2048,10 @@ export interface components {
             readonly ticket: components["schemas"]["TicketLink"] | null;
             readonly pullRequest: string | null;
             readonly landedOn: string | null;
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The gaps in its evidence, such as code that no test checks */
+            readonly unchecked: readonly string[];
+            readonly place: components["schemas"]["TaskPlace"] | null;
         };
         /**
          * BoardCounts
@@ -1869,6 +2090,8 @@ export interface components {
             readonly unanswered: readonly string[];
             readonly durationMs: number;
             readonly received: number;
+            /** @description The people to whose inbox it was delivered */
+            readonly inInbox: readonly string[];
             readonly acknowledged: number;
             /** @description The members that do not take broadcasts */
             readonly unsupported: readonly string[];
@@ -1922,6 +2145,8 @@ export interface components {
             readonly removed: number;
             /** @description The kinds of the reasons for review that name this file */
             readonly heldFor: readonly string[];
+            /** @description Whether its diff marks lines that no test checks */
+            readonly hasUncheckedLines: boolean;
         };
         /** ChangedFiles */
         readonly ChangedFiles: {
@@ -1931,6 +2156,13 @@ export interface components {
             readonly total: number;
             readonly added: number;
             readonly removed: number;
+        };
+        /** ChangedMemory */
+        readonly ChangedMemory: {
+            /** @description The ids of the memory and of its owner's duplicates */
+            readonly changed: readonly string[];
+            /** @description What still has the old text, in sentences */
+            readonly remaining: readonly string[];
         };
         /** CheckVerdict */
         readonly CheckVerdict: {
@@ -2000,6 +2232,51 @@ export interface components {
             /** @constant */
             readonly received: true;
         };
+        /** ConversationSummary */
+        readonly ConversationSummary: {
+            readonly agent: string;
+            /** @description The ordering key */
+            readonly key: string | null;
+            /** @description What its first message says */
+            readonly title: string | null;
+            readonly turns: number;
+            /** @enum {string} */
+            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+            /** @description The time of its newest message */
+            readonly at: number;
+        };
+        /** ConversationTurn */
+        readonly ConversationTurn: {
+            /** @description The id of the message */
+            readonly id: string;
+            /** @enum {string} */
+            readonly state: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled";
+            readonly at: number;
+            readonly error: string | null;
+            /** @description The agent that sent it for the user. Null for an input */
+            readonly sender: string | null;
+            readonly question: {
+                readonly text: string;
+                /** @description Whether the text describes data that is not a text */
+                readonly isSummary: boolean;
+            } | null;
+            readonly answer: {
+                readonly text: string;
+                /** @description Whether the text describes data that is not a text */
+                readonly isSummary: boolean;
+            } | null;
+            readonly cost: components["schemas"]["TimelineCost"];
+            readonly steps: readonly {
+                /** @description The id of the event in the message's timeline */
+                readonly id: string;
+                /** @enum {string} */
+                readonly kind: "model" | "step" | "approval";
+                readonly name: string;
+                readonly status: string;
+                readonly detail: string;
+                readonly cost?: components["schemas"]["TimelineCost"];
+            }[];
+        };
         readonly CreateMemberTokenRequest: {
             /** @description Names, or prefixes such as sensor-* */
             readonly members: readonly string[];
@@ -2013,6 +2290,8 @@ export interface components {
             readonly leaseMs?: number;
         };
         readonly CreateMemberTokenResponse: {
+            /** @description Names the token for a revocation */
+            readonly id: string;
             readonly token: string;
             /** @description In milliseconds since the epoch */
             readonly expiresAt: number;
@@ -2197,6 +2476,12 @@ export interface components {
             readonly run: string;
             readonly task: components["schemas"]["TaskState"];
         };
+        readonly EraseMemoryRequest: {
+            /** @description Selects this fleet's memory, also in a cluster */
+            readonly fleet?: string;
+            /** @description Selects a memory of the state directory. Default: the one without a name */
+            readonly memory?: string;
+        };
         readonly ExportUserRequest: {
             readonly user: string;
         };
@@ -2258,9 +2543,12 @@ export interface components {
             /** @description For a timer, a signal or a call */
             readonly waiting: number;
             readonly approval: number;
+            /** @description Messages that ever completed, including pruned and erased ones */
             readonly completed: number;
-            /** @description Messages that ever became dead letters */
+            /** @description The messages that the list with `state=failed` has now */
             readonly failed: number;
+            /** @description Messages that ever became dead letters, including those that were retried */
+            readonly everFailed: number;
             readonly failedAttempts: number;
             readonly p50Ms: number | null;
             readonly p95Ms: number | null;
@@ -2315,9 +2603,12 @@ export interface components {
             /** @description For a timer, a signal or a call */
             readonly waiting: number;
             readonly approval: number;
+            /** @description Messages that ever completed, including pruned and erased ones */
             readonly completed: number;
-            /** @description Messages that ever became dead letters */
+            /** @description The messages that the list with `state=failed` has now */
             readonly failed: number;
+            /** @description Messages that ever became dead letters, including those that were retried */
+            readonly everFailed: number;
             readonly budget: components["schemas"]["FleetBudget"] | null;
             readonly readAt: number;
             readonly inputs: readonly string[];
@@ -2362,9 +2653,12 @@ export interface components {
             /** @description For a timer, a signal or a call */
             readonly waiting: number;
             readonly approval: number;
+            /** @description Messages that ever completed, including pruned and erased ones */
             readonly completed: number;
-            /** @description Messages that ever became dead letters */
+            /** @description The messages that the list with `state=failed` has now */
             readonly failed: number;
+            /** @description Messages that ever became dead letters, including those that were retried */
+            readonly everFailed: number;
             readonly budget: components["schemas"]["FleetBudget"] | null;
         };
         /** FleetSeries */
@@ -2392,6 +2686,10 @@ export interface components {
             readonly completion: string;
             /** @description What was measured about the held change, or else about the landed work */
             readonly evidence: readonly string[];
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The gaps in its evidence, such as code that no test checks */
+            readonly unchecked: readonly string[];
+            readonly place: components["schemas"]["TaskPlace"] | null;
             readonly needsReview: readonly components["schemas"]["ReviewReason"][];
             readonly change: string | null;
             readonly branch: string | null;
@@ -2695,6 +2993,9 @@ export interface components {
             /** @description The commit that an approval or a rejection must name */
             readonly change: string;
             readonly reasons: readonly components["schemas"]["ReviewReason"][];
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The gaps in its evidence, such as code that no test checks */
+            readonly unchecked: readonly string[];
             readonly filesTotal: number;
             readonly since: string;
         };
@@ -2826,6 +3127,15 @@ export interface components {
             readonly notes: readonly string[];
             readonly plan: string | null;
             readonly unfinished: number;
+            /** @description The evidence for each of `tasks` */
+            readonly changes: readonly {
+                readonly task: string;
+                readonly title: string;
+                readonly label: ("confirmed" | "verified" | "unverified") | null;
+                /** @description The gaps in its evidence, such as code that no test checks */
+                readonly unchecked: readonly string[];
+                readonly place: components["schemas"]["TaskPlace"] | null;
+            }[];
         };
         /** Ledger */
         readonly Ledger: {
@@ -2877,6 +3187,12 @@ export interface components {
                 readonly resultSchema: unknown;
             }[];
             readonly next: string | null;
+        };
+        readonly ListConversationsResponse: {
+            readonly items: readonly components["schemas"]["ConversationSummary"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
         };
         readonly ListDeadLettersResponse: {
             readonly items: readonly {
@@ -2955,6 +3271,31 @@ export interface components {
             readonly items: readonly components["schemas"]["TaskRow"][];
             readonly next: string | null;
             readonly total: number;
+        };
+        readonly ListTurnsResponse: {
+            readonly items: readonly components["schemas"]["ConversationTurn"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        readonly ListUserMemoriesResponse: {
+            readonly items: readonly components["schemas"]["UserMemory"][];
+            readonly next: string | null;
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** LiveDiff */
+        readonly LiveDiff: {
+            readonly files: readonly {
+                readonly path: string;
+                /** @description added, modified or deleted */
+                readonly status: string;
+                readonly hunks: readonly components["schemas"]["DiffHunk"][];
+                readonly omitted: string | null;
+            }[];
+            /** @description The number of further changed files */
+            readonly more: number;
+            readonly note: string | null;
         };
         /** Member */
         readonly Member: {
@@ -3100,6 +3441,8 @@ export interface components {
             readonly attributes: {
                 readonly [key: string]: string | number | boolean;
             };
+            /** @description One line of its data, if the request asks for it. Null if the data could not be read */
+            readonly preview?: string | null;
             /** @description The last error */
             readonly error: string | null;
             /** @description Of a failed message */
@@ -3373,6 +3716,17 @@ export interface components {
             /** @description The ids of other halts that cover the scope */
             readonly still: readonly string[];
         };
+        readonly ResumeRunRequest: {
+            /** @description From `resume` of the run. Fails if the run has been continued since */
+            readonly session: number;
+            /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
+            readonly costMax?: number;
+        };
+        /** ResumedRun */
+        readonly ResumedRun: {
+            readonly run: string;
+            readonly session: number;
+        };
         readonly RetryDeadLetterResponse: {
             /** @description A ledger name such as `host/flow/support`, or the number of a run */
             readonly host: string;
@@ -3391,8 +3745,15 @@ export interface components {
             readonly kind: string;
             readonly detail: string;
         };
+        readonly ReviseMemoryRequest: {
+            /** @description Selects this fleet's memory, also in a cluster */
+            readonly fleet?: string;
+            /** @description Selects a memory of the state directory. Default: the one without a name */
+            readonly memory?: string;
+            readonly text: string;
+        };
         readonly RevokeKeysRequest: {
-            /** @description Names or public keys */
+            /** @description Names, public keys, member tokens or their ids */
             readonly targets: readonly string[];
         };
         readonly RevokeKeysResponse: {
@@ -3436,6 +3797,8 @@ export interface components {
                 readonly limit: number | null;
             };
             readonly landedOn: components["schemas"]["RunLanding"] | null;
+            /** @description The number of landed tasks that are on the run's branch, and have not reached the one that is checked out */
+            readonly onlyOnRunBranch: number;
             readonly columns: components["schemas"]["BoardCounts"];
             /** @description The URLs of those that `skein pr` has opened */
             readonly pullRequests: readonly string[];
@@ -3443,6 +3806,23 @@ export interface components {
             readonly alerts: readonly string[];
             /** @description The commands that continue the run, in order */
             readonly next: readonly string[];
+            readonly startedBy: string | null;
+            readonly resume: {
+                readonly session: number;
+                /** @description Whether it continues only with a higher cost limit */
+                readonly needsCostMax: boolean;
+            } | null;
+        };
+        /** RunChoice */
+        readonly RunChoice: {
+            /** @description Plain text, whose first line is the title */
+            readonly task?: string;
+            /** @description Instead of `task`: a task file, relative to the top of the repository */
+            readonly file?: string;
+            /** @description Names from `skein.yaml` */
+            readonly agents: readonly string[];
+            /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
+            readonly costMax?: number;
         };
         /**
          * RunLanding
@@ -3451,6 +3831,46 @@ export interface components {
         readonly RunLanding: {
             readonly branch: string;
             readonly tasks: number;
+        };
+        /** RunOptions */
+        readonly RunOptions: {
+            readonly agents: readonly {
+                readonly name: string;
+                readonly description: string;
+            }[];
+            /** @description The first 200, the likeliest first */
+            readonly files: readonly string[];
+            readonly filesTotal: number;
+            /** @description In millionths of a USD */
+            readonly costMax: number;
+            readonly costDayMax: number | null;
+        };
+        /** RunPlan */
+        readonly RunPlan: {
+            /** @description Pass it to start the run */
+            readonly plan: string;
+            /** @description The commit that the run starts from */
+            readonly commit: string;
+            readonly tasks: readonly {
+                readonly id: string;
+                readonly title: string;
+                readonly needs: readonly string[];
+                readonly allow: readonly string[];
+            }[];
+            /** @description All that the run would execute */
+            readonly commands: readonly {
+                readonly what: string;
+                readonly name: string;
+                readonly command: string;
+            }[];
+            readonly costMax: number | null;
+            /** @description The default limit counts only the costs that agents report or declare */
+            readonly isDefaultLimit: boolean;
+            /** @description Failed attempts after which a task is given up */
+            readonly attemptsMax: number;
+            readonly agentsAtOnce: number;
+            readonly sandbox: string;
+            readonly notes: readonly string[];
         };
         /** RunRow */
         readonly RunRow: {
@@ -3465,6 +3885,8 @@ export interface components {
             readonly landed: number;
             readonly held: number;
             readonly landedOn: components["schemas"]["RunLanding"] | null;
+            /** @description The number of landed tasks that are on the run's branch, and have not reached the one that is checked out */
+            readonly onlyOnRunBranch: number;
             /** @description In millionths of a USD */
             readonly cost: number | "unknown";
             /**
@@ -3588,6 +4010,89 @@ export interface components {
             /** @description The signals that the message waits for now */
             readonly awaited: readonly string[];
         };
+        /** Spending */
+        readonly Spending: {
+            readonly from: string;
+            readonly to: string;
+            /** @constant */
+            readonly timeZone: "UTC";
+            readonly total: components["schemas"]["SpendingAmount"];
+            /** @description Oldest first */
+            readonly days?: readonly {
+                readonly day: string;
+                /** @description The known cost in US dollars, including `estimatedUsd` */
+                readonly usd: number;
+                readonly estimatedUsd: number;
+                readonly tokens: number;
+                /** @description The tokens that were reported without a cost, which `usd` lacks */
+                readonly unpricedTokens: number;
+                /** @description The attempts of coding agents that reported no cost, which `usd` lacks */
+                readonly unknownAttempts: number;
+            }[];
+            readonly agents?: components["schemas"]["SpendingTable"];
+            readonly models?: components["schemas"]["SpendingTable"];
+            readonly users?: components["schemas"]["SpendingTable"];
+            /** @description What is missing from this answer, in sentences */
+            readonly notes: readonly string[];
+        };
+        /** SpendingAmount */
+        readonly SpendingAmount: {
+            /** @description The known cost in US dollars, including `estimatedUsd` */
+            readonly usd: number;
+            readonly estimatedUsd: number;
+            readonly tokens: number;
+            /** @description The tokens that were reported without a cost, which `usd` lacks */
+            readonly unpricedTokens: number;
+            /** @description The attempts of coding agents that reported no cost, which `usd` lacks */
+            readonly unknownAttempts: number;
+        };
+        /** SpendingGroup */
+        readonly SpendingGroup: {
+            /** @description Null for an unknown model, and for spending whose user is absent, erased or past the retention */
+            readonly name: string | null;
+            /** @description The fleet of the agent or user. Null for an agent of runs, and for a model */
+            readonly fleet: string | null;
+            /** @description The known cost in US dollars, including `estimatedUsd` */
+            readonly usd: number;
+            readonly estimatedUsd: number;
+            readonly tokens: number;
+            /** @description The tokens that were reported without a cost, which `usd` lacks */
+            readonly unpricedTokens: number;
+            /** @description The attempts of coding agents that reported no cost, which `usd` lacks */
+            readonly unknownAttempts: number;
+        };
+        /** SpendingTable */
+        readonly SpendingTable: {
+            /** @description The most expensive first */
+            readonly items: readonly components["schemas"]["SpendingGroup"][];
+            /** @description Those beyond `limit` */
+            readonly others: {
+                readonly count: number;
+                /** @description The known cost in US dollars, including `estimatedUsd` */
+                readonly usd: number;
+                readonly estimatedUsd: number;
+                readonly tokens: number;
+                /** @description The tokens that were reported without a cost, which `usd` lacks */
+                readonly unpricedTokens: number;
+                /** @description The attempts of coding agents that reported no cost, which `usd` lacks */
+                readonly unknownAttempts: number;
+            } | null;
+        };
+        readonly StartRunRequest: {
+            /** @description Plain text, whose first line is the title */
+            readonly task?: string;
+            /** @description Instead of `task`: a task file, relative to the top of the repository */
+            readonly file?: string;
+            /** @description Names from `skein.yaml` */
+            readonly agents: readonly string[];
+            /** @description The budget of the whole run in millionths of a USD; at most `costMax` of `/run-options` */
+            readonly costMax?: number;
+            readonly plan: string;
+        };
+        /** StartedRun */
+        readonly StartedRun: {
+            readonly run: string;
+        };
         readonly StreamMessageEvent: {
             /** @constant */
             readonly type: "chunk";
@@ -3626,6 +4131,10 @@ export interface components {
             readonly detail: string;
             readonly needs: readonly string[];
             readonly attempts: readonly components["schemas"]["TaskAttempt"][];
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The gaps in its evidence, such as code that no test checks */
+            readonly unchecked: readonly string[];
+            readonly place: components["schemas"]["TaskPlace"] | null;
             /** @description Whether its run is live */
             readonly live: boolean;
             /** @description Whether its run has a reviewer agent */
@@ -3646,6 +4155,7 @@ export interface components {
                 /** @description If the change is held because it fails these tests, the end of their output */
                 readonly failure: string;
             } | null;
+            readonly candidates: components["schemas"]["TaskCandidates"] | null;
             readonly fleetTask: components["schemas"]["FleetTaskName"] | null;
             readonly followUp: string | null;
             readonly pullRequest: string | null;
@@ -3668,7 +4178,8 @@ export interface components {
             readonly outcome: string;
             /** @description `reproduction`, `candidate 2 of 3` or empty */
             readonly role: string;
-            /** @description The label and the measurements of its change, if it was assessed */
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The measurements of its change, if it was assessed */
             readonly evidence: readonly string[];
             readonly startedAt: string;
             readonly durationMs: number | null;
@@ -3693,10 +4204,36 @@ export interface components {
             readonly failure: string;
             readonly verdicts: readonly components["schemas"]["CheckVerdict"][];
         };
+        /** TaskCandidates */
+        readonly TaskCandidates: {
+            /** @description Best first. Only those that had passed the checks when the round ended have a rank */
+            readonly items: readonly {
+                readonly attempt: number;
+                readonly rank: number | null;
+            }[];
+            /** @description Why they rank in this order, one sentence each */
+            readonly reasons: readonly string[];
+            /** @description The tests on which they behave differently */
+            readonly differences: readonly string[];
+        };
         /** TaskContinuation */
         readonly TaskContinuation: {
             /** @description The message that continues the task */
             readonly id: string;
+        };
+        /**
+         * TaskPlace
+         * @description Where the change of a landed task is now
+         */
+        readonly TaskPlace: {
+            /**
+             * @description `reverted` refers to the checked-out branch. `missing`: neither it nor the run's branch has the change
+             * @enum {string}
+             */
+            readonly kind: "run-branch" | "user-branch" | "reverted" | "missing";
+            readonly branch: string;
+            /** @description Whether the change was rebased, edited or followed up after it got its label */
+            readonly isChanged: boolean;
         };
         /**
          * TaskReply
@@ -3717,6 +4254,10 @@ export interface components {
             readonly detail: string;
             readonly needs: readonly string[];
             readonly attempts: number;
+            readonly label: ("confirmed" | "verified" | "unverified") | null;
+            /** @description The gaps in its evidence, such as code that no test checks */
+            readonly unchecked: readonly string[];
+            readonly place: components["schemas"]["TaskPlace"] | null;
         };
         /** TaskState */
         readonly TaskState: {
@@ -3820,6 +4361,18 @@ export interface components {
             readonly tool?: string;
             readonly input?: string;
             readonly ok?: boolean;
+        };
+        /** UserMemory */
+        readonly UserMemory: {
+            readonly id: string;
+            readonly text: string;
+            readonly author: string;
+            readonly at: number;
+            readonly changedAt: number;
+            /** @description Whether it was written for the user into the memory that all users share */
+            readonly common: boolean;
+            /** @description False if it is archived or no longer valid, and so is not recalled */
+            readonly current: boolean;
         };
         /** Verification */
         readonly Verification: {
@@ -4651,6 +5204,7 @@ export interface operations {
                 readonly since?: string;
                 readonly until?: string;
                 readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled" | "open";
+                readonly preview?: boolean;
             };
             readonly header?: never;
             readonly path?: never;
@@ -4666,6 +5220,42 @@ export interface operations {
                 content: {
                     readonly "application/json": components["schemas"]["MessageList"];
                     readonly "text/event-stream": components["schemas"]["MessageList"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly searchMessageData: {
+        readonly parameters: {
+            readonly query: {
+                readonly cursor?: string;
+                readonly q?: string;
+                readonly id?: string;
+                readonly key?: string;
+                readonly user?: string;
+                readonly attribute?: readonly string[];
+                readonly error?: string;
+                readonly agent?: string;
+                readonly type?: string;
+                readonly since?: string;
+                readonly until?: string;
+                readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled" | "open";
+                readonly fleet?: string;
+                readonly text: string;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["MessageList"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -4687,6 +5277,7 @@ export interface operations {
                 readonly since?: string;
                 readonly until?: string;
                 readonly state?: "queued" | "running" | "waiting" | "approval" | "completed" | "failed" | "cancelled" | "open";
+                readonly preview?: boolean;
             };
             readonly header?: never;
             readonly path: {
@@ -4864,6 +5455,32 @@ export interface operations {
                 content: {
                     readonly "application/json": components["schemas"]["ModelConversation"];
                     readonly "text/event-stream": components["schemas"]["ModelConversation"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getModelPrompt: {
+        readonly parameters: {
+            readonly query: {
+                readonly event: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ModelConversation"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -5273,6 +5890,178 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly listConversations: {
+        readonly parameters: {
+            readonly query: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly user: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListConversationsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListConversationsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listTurns: {
+        readonly parameters: {
+            readonly query: {
+                readonly cursor?: string;
+                readonly user: string;
+                readonly agent: string;
+                readonly key?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListTurnsResponse"];
+                    readonly "text/event-stream": components["schemas"]["ListTurnsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly listUserMemories: {
+        readonly parameters: {
+            readonly query: {
+                readonly cursor?: string;
+                readonly limit?: number;
+                readonly user: string;
+                readonly q?: string;
+            };
+            readonly header?: never;
+            readonly path: {
+                readonly fleet: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ListUserMemoriesResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly reviseMemory: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ReviseMemoryRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ChangedMemory"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly eraseMemory: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly id: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["EraseMemoryRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ChangedMemory"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getSpending: {
+        readonly parameters: {
+            readonly query?: {
+                readonly from?: string;
+                readonly to?: string;
+                readonly days?: number;
+                readonly groupBy?: readonly ("day" | "agent" | "model" | "user")[];
+                readonly source?: "runs" | "fleets";
+                readonly fleet?: string;
+                readonly agent?: string;
+                readonly model?: string;
+                readonly user?: string;
+                readonly limit?: number;
+            };
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["Spending"];
+                    readonly "text/event-stream": components["schemas"]["Spending"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly createMemberToken: {
         readonly parameters: {
             readonly query?: never;
@@ -5604,6 +6393,7 @@ export interface operations {
                 readonly memory?: string;
                 readonly q?: string;
                 readonly scope?: string;
+                readonly user?: string;
                 readonly limit?: number;
             };
             readonly header?: never;
@@ -5853,6 +6643,33 @@ export interface operations {
                 content: {
                     readonly "application/json": components["schemas"]["ListRunsResponse"];
                     readonly "text/event-stream": components["schemas"]["ListRunsResponse"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly startRun: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: {
+                readonly "idempotency-key"?: string;
+            };
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["StartRunRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description Created */
+            readonly 201: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["StartedRun"];
                 };
             };
             readonly default: components["responses"]["Problem"];
@@ -6276,6 +7093,32 @@ export interface operations {
             readonly default: components["responses"]["Problem"];
         };
     };
+    readonly getLiveDiff: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+                readonly task: string;
+                readonly attempt: number;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["LiveDiff"];
+                    readonly "text/event-stream": components["schemas"]["LiveDiff"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
     readonly approveChange: {
         readonly parameters: {
             readonly query?: never;
@@ -6429,6 +7272,79 @@ export interface operations {
                 };
                 content: {
                     readonly "application/json": components["schemas"]["LandedRun"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly getRunOptions: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody?: never;
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RunOptions"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly planRun: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path?: never;
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["RunChoice"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["RunPlan"];
+                };
+            };
+            readonly default: components["responses"]["Problem"];
+        };
+    };
+    readonly resumeRun: {
+        readonly parameters: {
+            readonly query?: never;
+            readonly header?: never;
+            readonly path: {
+                readonly run: string;
+            };
+            readonly cookie?: never;
+        };
+        readonly requestBody: {
+            readonly content: {
+                readonly "application/json": components["schemas"]["ResumeRunRequest"];
+            };
+        };
+        readonly responses: {
+            /** @description OK */
+            readonly 200: {
+                headers: {
+                    readonly [name: string]: unknown;
+                };
+                content: {
+                    readonly "application/json": components["schemas"]["ResumedRun"];
                 };
             };
             readonly default: components["responses"]["Problem"];
