@@ -1,6 +1,7 @@
 /** Reads the timeline of a message with the reasons why it is waiting, its model calls, and a fleet's time series. */
 import { SkeinError } from '../core/kernel/index.ts';
-import type { Conversation } from '../features/fleet/inspect/conversation.ts';
+import type { Conversation, EarlierMessages } from '../features/fleet/inspect/conversation.ts';
+import type { TimelineEvent } from '../features/fleet/inspect/events.ts';
 import type { FleetSeries, SeriesRange } from '../features/fleet/inspect/series.ts';
 import type { MessageHistory } from '../features/fleet/inspect/timeline.ts';
 import type { Wait } from '../features/fleet/inspect/waits.ts';
@@ -11,6 +12,11 @@ import { searchMessages } from './message-search.ts';
 import type { Explained } from './types.ts';
 
 const CANDIDATES_MAX = 200;
+/** How many earlier messages are read for one prompt. */
+const EARLIER_MESSAGES_MAX = 500;
+const INDEX_WAIT_MS = 10_000;
+/** The search index may date the end of a message slightly after the start of the next. */
+const INDEX_SKEW_MS = 1000;
 
 export interface ExplainedTimeline {
   readonly history: MessageHistory;
@@ -60,7 +66,7 @@ export async function explainSubject(
     throw what == null ? error : new ProblemError({ kind: 'missing', what, details: [], next: 'skein status' });
   });
   if (explained.run !== null) return explained;
-  const line = (kind: string, who: string, what: string, plain = what) => ({
+  const line = (kind: string, who: string, what: string, plain: string | undefined) => ({
     ...explained.lines.at(-1)!,
     entry: null,
     kind,
@@ -68,25 +74,19 @@ export async function explainSubject(
     what,
     plain,
   });
+  const noteLine = (note: string) => line('incomplete', 'explain', note, note);
   // If the waits cannot be read, still show the history, with a note.
   const unreadableWaits = (error: unknown): Explained['lines'] => {
     if (!(error instanceof SkeinError || error instanceof ProblemError)) throw error;
-    return 'code' in error && error.code === 'not-found'
-      ? []
-      : [line('incomplete', 'explain', `waits cannot be read: ${error.message}`)];
+    return 'code' in error && error.code === 'not-found' ? [] : [noteLine(`waits cannot be read: ${error.message}`)];
   };
   const waitsIn = async (fleet: string): Promise<Explained['lines']> => {
     const { waits, notes } = await explainTimeline(deployment, fleet, subject);
     return [
       ...waits.map((wait) =>
-        line(
-          'waiting',
-          `agent ${wait.agent}`,
-          `${formatWait(wait)} (message ${wait.message})`,
-          `now, ${wait.agent}: ${formatWait(wait)}`,
-        ),
+        line('waiting', `agent ${wait.agent}`, `${formatWait(wait)} (message ${wait.message})`, plainWait(wait)),
       ),
-      ...notes.map((note) => line('incomplete', 'explain', note)),
+      ...notes.map(noteLine),
     ];
   };
   const added = await deployment
@@ -99,8 +99,17 @@ export async function explainSubject(
   return { ...explained, lines: [...explained.lines, ...added.flat()] };
 }
 
-/** Reads the conversation of a model call. `event` is the call's id in the timeline of the message `id`. */
-export async function readModelCall(deployment: Deployment, fleet: string, id: string, event: string): Promise<Conversation> {
+/**
+ * Reads the conversation of a model call. `event` is the call's id in the timeline of the message `id`. With `isWhole`, it
+ * includes the part of the prompt that earlier messages have recorded.
+ */
+export async function readModelCall(
+  deployment: Deployment,
+  fleet: string,
+  id: string,
+  event: string,
+  isWhole = false,
+): Promise<Conversation> {
   const { readConversation } = await import('../features/fleet/inspect/conversation.ts');
   const [{ source }, { history, encrypted }] = await Promise.all([
     requireFleet(deployment, fleet),
@@ -110,7 +119,42 @@ export async function readModelCall(deployment: Deployment, fleet: string, id: s
   const partition = source.partitions.find(({ ledger }) => ledger === call?.ledger);
   if (call === undefined || partition === undefined)
     throw new SkeinError('not-found', `message ${id} has no model call "${event}"`);
-  return readConversation(partition, history.events, call, encrypted);
+  const earlier = isWhole ? earlierMessages(deployment, fleet, history, call) : undefined;
+  return readConversation(partition, history.events, call, encrypted, earlier);
+}
+
+/** The messages that the call's agent handled before, under the same ordering key or for the same user. */
+function earlierMessages(
+  deployment: Deployment,
+  fleet: string,
+  { key, user }: MessageHistory,
+  call: TimelineEvent,
+): EarlierMessages {
+  // Users may share a key, so the user's own messages with that key come first.
+  const filters = key === null ? (user === null ? [] : [{ user }]) : user === null ? [{ key }] : [{ key, user }, { key }];
+  const seen = new Set([call.message]);
+  const notes = new Set<string>();
+  async function* read(): AsyncGenerator<readonly TimelineEvent[]> {
+    const { readHistory } = await import('../features/fleet/inspect/timeline.ts');
+    const { source, outline } = await requireFleet(deployment, fleet);
+    /* oxlint-disable no-await-in-loop -- only as far back as needed */
+    for (const filter of filters) {
+      const before = { ...filter, agent: call.agent!, until: call.at + INDEX_SKEW_MS };
+      const page = await searchMessages(deployment, fleet, before, { limit: EARLIER_MESSAGES_MAX, waitMs: INDEX_WAIT_MS });
+      for (const note of page.notes) notes.add(note);
+      if (page.next !== null) notes.add(`Only the last ${EARLIER_MESSAGES_MAX} messages were read.`);
+      for (const { id } of page.items)
+        if (seen.size < seen.add(id).size) {
+          const events = (await readHistory(source, outline, id))?.events ?? [];
+          if (events.some(({ model, input }) => model !== undefined && model.link === undefined && input !== undefined))
+            notes.add('Version 0.3.0 recorded earlier calls, without the hashes that would prove them a part of this prompt.');
+          yield events;
+        }
+    }
+    /* oxlint-enable no-await-in-loop */
+  }
+  const reason = 'No recorded call has the earlier messages: they were erased, or did not come from a call of this conversation.';
+  return { events: read(), explainGap: () => (notes.size === 0 ? reason : [...notes].join(' ')) };
 }
 
 /** Reads a fleet's time series for one agent, or for all agents together. */
@@ -152,6 +196,12 @@ async function findMessageOfUser(deployment: Deployment, subject: string, user: 
 async function findBacklogged(deployment: Deployment, fleet: string, id: string): Promise<string | null> {
   const { explainBacklogged } = await import('../features/fleet/inspect/backlogged.ts');
   return explainBacklogged(deployment.kind === 'directory' ? deployment.home : await deployment.link(), fleet, id);
+}
+
+/** The waits of Skein's own agents repeat those of the handler that called them, except for an approval. */
+function plainWait(wait: Wait): string | undefined {
+  if (!wait.agent.startsWith('skein-')) return `now, ${wait.agent}: ${formatWait(wait)}`;
+  return wait.kind === 'approval' ? `now: ${formatWait(wait)}` : undefined;
 }
 
 function formatWait({ kind, reason, until, behind }: Wait): string {

@@ -46,7 +46,7 @@ export type {
   Spend,
 } from './core/index.ts';
 export { isSharedResult, parseStepKey, SharedValuesByItem, type StepEntry } from './payloads.ts';
-export { CALLBACK_PREFIX, CHAT_USER_PERSON, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
+export { CALLBACK_PREFIX, CHAT_USER_PERSON, isSystemAgent, matchesSignal, TOOL_TYPE, USER_TOKEN_PERSON } from './core/index.ts';
 export {
   describeFlow,
   type FlowDescription,
@@ -122,7 +122,7 @@ export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
 export { type WaitingSend, WaitingSends } from './admission.ts';
 export { findOwnMessage, requireOwnMessage, userView } from './user-view.ts';
 export type { Input } from './input.ts';
-export { beforeReturn } from './before-return.ts';
+export { beforeReturn, hasMarker } from './run-hooks.ts';
 export { type FlowHalt, readFlowHalt } from './halt-state.ts';
 export { keepAwaited } from './promise-graph.ts';
 export { type AddressedContract, aName } from './operations.ts';
@@ -176,7 +176,6 @@ export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspect.ts';
 export type { withBasis } from './usage.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
-export { hasMarker } from './markers.ts';
 export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
 export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';

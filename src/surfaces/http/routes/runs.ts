@@ -276,8 +276,14 @@ function filterTasks(
 
 function taskRow(task: work.TaskRecord, places: RunPlaces): Static<typeof TaskRow> {
   const { id, title, needs } = task.spec;
-  const detail = taskDetailText(task.detail);
-  const row = { id, title, state: displayedTaskState(task), detail, needs, attempts: task.attempts.length };
+  const row = {
+    id,
+    title,
+    state: displayedTaskState(task),
+    detail: taskDetailText(task.detail),
+    needs,
+    attempts: task.attempts.length,
+  };
   return { ...row, ...taskLabel(task), place: places.placeOf(id) };
 }
 

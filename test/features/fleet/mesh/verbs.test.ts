@@ -1,13 +1,14 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { openOperationLog } from '../../../../src/features/fleet/mesh/operation-log.ts';
 import { partitionDirectory } from '../../../../src/features/fleet/names.ts';
-import { agent, Ask, Broadcast, Delegate, fleet } from '../../../../src/index.ts';
+import { agent, Ask, Broadcast, connectFleet, Delegate, fleet, person } from '../../../../src/index.ts';
 import { readLedger } from '../../../../src/runtime/embedded/store/ledger-page.ts';
 import { startApi } from '../../../surfaces/http/fixture.ts';
 import { cli, expectVerified } from '../erasure.ts';
 import { embeddedPlace, runCli } from '../places.ts';
-import { idle, joined, PATIENT, Vote } from './meshes.ts';
+import { idle, joined, PATIENT, SAFE, Switch, Vote } from './meshes.ts';
 
 const ALL = [Broadcast, Ask, Delegate];
 const names = (prefix, count) => Array.from({ length: count }, (_, i) => `${prefix}-${i}`);
@@ -57,6 +58,14 @@ it('a broadcast counts receipts and acknowledgements, and names everyone else', 
   expect(ledger(place)).toContainEqual(expect.objectContaining({ operation: `${timed.id}/act`, from: 'ann' }));
   await expect(mesh.broadcast('hello', { members: ['acks', 'akcs'] })).rejects.toThrow('called akcs');
 }, 60_000);
+
+it("a broadcast in a person's inbox does not count as received", async () => {
+  const { place } = await shop([person('ann'), agent('desk', { offers: [Broadcast] }, () => true)]);
+  expect(await runCli(['broadcast', 'hi', ...place.flags], true)).toMatchObject({
+    code: 0,
+    out: '1 of 2 members received it, 1 acknowledged\n  delivered to the inbox (1): ann\n',
+  });
+});
 
 it('a question goes to a sample, whose equal answers are grouped', async () => {
   const { place, app } = await shop();
@@ -108,6 +117,36 @@ it('tasks go to idle members, whole, and a repeated key runs nothing, also after
   await expectVerified(place);
 }, 60_000);
 
+it('a key runs nothing again after 10,000 later operations have displaced its result', async () => {
+  const { place, app } = await shop();
+  let calls = 0;
+  const member = {
+    members: ['one'],
+    offers: [Delegate],
+    answer: () => (calls += 1),
+    actions: [Switch],
+    commit: () => (calls += 1),
+  };
+  await joined(app, member);
+  const delegate = ({ mesh }) => mesh.delegate('pay', { idempotencyKey: 'k' });
+  const act = ({ mesh }) => mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'k' });
+  await Promise.all([delegate(app), act(app)]);
+  await app.close();
+  const log = await openOperationLog({ name: 'shop' }, place.home);
+  const decision = { decision: 'abort', at: null, reason: '' };
+  for (let batch = 0; batch < 20; batch++)
+    await Promise.all(names(`later-${batch}`, 500).map((id) => log.store(id, { decision })));
+  await log.close();
+  const reopened = await place.open(fleet({ name: 'shop', agents: [idle] }));
+  await expect.poll(async () => (await reopened.mesh.members()).length, PATIENT).toBe(2);
+  await expect(delegate(reopened)).rejects.toMatchObject({
+    code: 'conflict',
+    message: expect.stringContaining('no longer stored'),
+  });
+  await expect(act(reopened)).rejects.toThrow('no longer stored');
+  expect(calls).toBe(2);
+}, 120_000);
+
 it('only an idempotent member hands a failed task on, and only to another such member', async () => {
   const { app, mesh } = await shop();
   const calls = [];
@@ -150,6 +189,38 @@ it('interrupting skein delegate cancels the task, and its key runs nothing again
   const repeated = await mesh.delegate('pay', { idempotencyKey: 'k' });
   expect(repeated).toMatchObject({ outcome: 'unknown', error: expect.stringContaining('cancelled') });
   expect(signals).toHaveLength(1);
+}, 60_000);
+
+it('a task ends with its signal, and with an HTTP request unless that has a key', async () => {
+  const api = await startApi({ fleets: [fleet({ name: 'shop', agents: [idle] })] });
+  onTestFinished(() => api.close());
+  const [[app], signals, release] = [api.fleets, [], Promise.withResolvers()];
+  await joined(app, { members: ['one'], offers: [Delegate], answer: (_, { signal }) => (signals.push(signal), release.promise) });
+  const post = (headers, signal?) =>
+    fetch(`${api.origin}/api/v1/fleets/shop/mesh/delegate`, {
+      method: 'POST',
+      headers: { authorization: `Bearer ${api.token}`, 'content-type': 'application/json', ...headers },
+      body: '{"text":"pay"}',
+      signal,
+    });
+  const keyed = { 'idempotency-key': 'k' };
+  const connected = await connectFleet({ home: api.home });
+  const callers = [
+    (signal) => post(keyed, signal),
+    (signal) => post({}, signal),
+    ...[app, connected].map((one) => (signal) => one.mesh.delegate('pay', { signal })),
+  ];
+  for (const [i, call] of callers.entries()) {
+    const caller = new AbortController();
+    const calling = call(caller.signal);
+    await expect.poll(() => signals.length, PATIENT).toBe(i + 1);
+    caller.abort(new Error('enough'));
+    await expect(calling).rejects.toThrow('enough');
+  }
+  await expect.poll(() => signals.map(({ aborted }) => aborted), PATIENT).toEqual([false, true, true, true]);
+  release.resolve('paid');
+  expect(await (await post(keyed)).json()).toMatchObject({ outcome: 'done', value: 'paid' });
+  expect(signals).toHaveLength(4);
 }, 60_000);
 
 it('a task whose fleet is killed is not run again', async () => {

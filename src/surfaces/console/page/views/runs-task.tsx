@@ -35,7 +35,7 @@ import { Diff } from './review-diff.tsx';
 import { Conversation, ReplyButton } from './review-reply.tsx';
 import { CancelTask, DecisionButtons } from './runs-actions.tsx';
 import { Candidates } from './runs-candidates.tsx';
-import { ContinueTask } from './runs-continue.tsx';
+import { RetryTask, StoppedRun } from './runs-continue.tsx';
 import { Disagreement, evidenceList, EvidencePanel, labelBadge, ReproductionTests } from './runs-evidence.tsx';
 import {
   attemptBadge,
@@ -55,7 +55,7 @@ type Task = Schema<'Task'>;
 type Attempt = Schema<'TaskAttempt'>;
 
 const NEXT_STEPS: Readonly<Record<string, string>> = {
-  open: 'The verdict and the transcript below show why. You can retry the task, with a hint for its agent.',
+  open: 'The attempts below show why. You can retry the task, with a hint for its agent.',
 };
 
 const COLUMNS: readonly Column<Attempt>[] = [
@@ -107,6 +107,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     return (
       <>
         <TaskStatusNotice task={task} />
+        <StoppedRun run={run} task={task} />
         <EvidencePanel label={task.label} place={task.place} lines={[task.standing, ...task.evidence]} actions={compare} />
         {task.label === null && compare && <div class="row">{compare}</div>}
         <Facts of={taskFacts(run, task)} />
@@ -145,7 +146,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
           Show in graph
         </a>
         {data?.cancelledBy === null && <ReplyButton task={name} />}
-        {data && <ContinueTask run={run} task={data} />}
+        {data && <RetryTask run={run} task={data} />}
         {mayCancel && <CancelTask run={run} task={id} />}
       </PageHeader>
       <Load of={found}>{body}</Load>
