@@ -23,7 +23,7 @@ function writeTests(file, name, source, cases) {
 
 const writePrice = (body) => write('src/price.js', `export function formatPrice(cents) {\n  ${body}\n}\n`);
 const TWO_DECIMALS = 'return `$${(cents / 100).toFixed(2)}`;';
-const APPENDED_ZERO = "const text = `$${cents / 100}`;\n  return cents % 10 === 0 ? `${text}0` : text;";
+const APPENDED_ZERO = 'const text = `$${cents / 100}`;\n  return cents % 10 === 0 ? `${text}0` : text;';
 const PADDED = "return `$${cents / 100}`.padEnd(6, '0');";
 
 function fixPrice(body) {
@@ -56,11 +56,14 @@ const TASKS = {
   'lose a zero': () => fixPrice([APPENDED_ZERO, TWO_DECIMALS, PADDED][countEarlierFixes()]),
   'cart total'() {
     const debugging = prompt.includes('console.log') && !isRetry ? '  console.log(prices);\n' : '';
-    write('src/cart.js', `export function total(prices) {\n${debugging}  return prices.reduce((sum, price) => sum + price, 0);\n}\n`);
+    write(
+      'src/cart.js',
+      `export function total(prices) {\n${debugging}  return prices.reduce((sum, price) => sum + price, 0);\n}\n`,
+    );
     writeTests('cart', 'total', 'cart', { 'adds up prices': 'total([100, 250]), 350' });
     return 'Added total().';
   },
-  'shipping'() {
+  shipping() {
     write('src/shipping.js', 'export function shipping(cents) {\n  if (cents >= 5000) {\n    return 0;\n  }\n  return 499;\n}\n');
     writeTests('shipping', 'shipping', 'shipping', { 'charges for a small order': 'shipping(1000), 499' });
     return 'Added shipping().';
@@ -79,7 +82,7 @@ const TASKS = {
     write('.gitlab-ci.yml', 'test:\n  image: node:24\n  script: npm test\n');
     return 'Added a test job.';
   },
-  'thousands'() {
+  thousands() {
     if (isRetry) {
       writePrice("return `$${(cents / 100).toLocaleString('en-US')}`;");
       write('test/price.test.js', fs.readFileSync('test/price.test.js', 'utf8').replace('test.skip(', 'test('));
