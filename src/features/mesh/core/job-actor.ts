@@ -270,7 +270,7 @@ export class JobActor implements Actor<ActorInput, JobQuery, Job | null | readon
   /** Ends a job, records that in the ledger without its texts, and drops the oldest ended job beyond `ENDED_KEPT`. */
   #end(job: Job, state: Job['state'], answer: string, by: string, now: Millis, out: Effects): void {
     const note = answer.length > ANSWER_CHARS_MAX ? `\n[${answer.length - ANSWER_CHARS_MAX} more characters were not kept]` : '';
-    const ended: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX).toWellFormed() + note, by, ended_at: now };
+    const ended: Job = { ...job, state, answer: answer.slice(0, ANSWER_CHARS_MAX) + note, by, ended_at: now };
     this.#openCount -= 1;
     this.#put(ended, out);
     out.timer(jobKey(job), null);
