@@ -1,4 +1,4 @@
-/** `skein doctor` of docs/guides/operations.md against real servers, with one fault at a time. */
+/** `skein doctor` of docs/reference/cluster-operations.md against real servers, with one fault at a time. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { Check } from 'typebox/value';

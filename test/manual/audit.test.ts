@@ -1,17 +1,18 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/audit.md');
+const page = blocksOf('docs/reference/audit.md');
 
-it('verifies, explains, replays, proves and forks the run of the guide', async () => {
+it('verifies, explains, replays, proves and forks the run of the reference', async () => {
   const project = scratchProject({ git: true, files: { 'README.md': '# Project\n' } });
   const succeeds = async (heading: string): Promise<string> => {
     const { code, stdout, stderr } = await project.run(blockOf(page, { heading, language: 'sh' }));
     expect(code, stdout + stderr).toBe(0);
     return stdout;
   };
-  expect(await succeeds('Audit, backup and retention')).toContain('attempt 1 landed as');
-  expect(JSON.parse(await succeeds('Keep a checkpoint elsewhere'))).toMatchObject({ sound: true });
+  expect(await succeeds('Auditing')).toContain('attempt 1 landed as');
+  const against = await project.run('skein verify --all --checkpoint > ../saved.txt; skein verify --all --against ../saved.txt');
+  expect(JSON.parse(against.stdout)).toMatchObject({ sound: true });
   expect(JSON.parse(await succeeds('Verify only what is new'))).toMatchObject({ sound: true, partial: true });
 
   await succeeds('Prove one entry');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/audit.md#back-up-and-restore');
+const page = blocksOf('docs/reference/backups.md');
 
 it('restores a run in a clone, with the original keys only if asked', async () => {
   const project = scratchProject({ git: true, files: { 'README.md': '# Project\n' } });
@@ -9,7 +9,7 @@ it('restores a run in a clone, with the original keys only if asked', async () =
   expect(ran.code, ran.stdout + ran.stderr).toBe(0);
   const key = '.skein/runs/1/host.key';
 
-  const plain = await project.run(blockOf(page, { heading: 'Back up and restore' }));
+  const plain = await project.run(blockOf(page, { heading: 'Runs in a repository' }));
   expect(plain.code, plain.stdout + plain.stderr).toBe(0);
   expect((await project.run('git -C ../copy show skein/1:hello.txt')).stdout).toBe('hello\n');
   expect(() => project.read(`../copy/${key}`)).toThrow('ENOENT');

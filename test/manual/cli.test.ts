@@ -48,7 +48,7 @@ test('the documented default limits are those of a run', async () => {
 });
 
 test('mcp.md: the configuration starts a server with the documented tools and arguments', async () => {
-  const page = blocksOf('docs/guides/http-api.md#mcp');
+  const page = blocksOf('docs/reference/mcp.md');
   const { command, args } = JSON.parse(blockOf(page, { file: '.mcp.json' }).text).mcpServers.skein;
   const withRuns = JSON.parse(blockOf(page, { heading: 'Let the client start runs' }).text);
   expect(parseFlags(args[0], args.slice(1), COMMANDS.mcp.flags, 0).ok).toBe(true);
@@ -60,12 +60,12 @@ test('mcp.md: the configuration starts a server with the documented tools and ar
   expect(tools.at(-1).name).toBe('run');
   for (const { name, inputSchema } of tools) {
     const names = Object.keys(inputSchema.properties).map((argument) => ` \`${argument}\``);
-    expect(textOf('docs/guides/http-api.md')).toContain(`| \`${name}\` |${names.join(',')} |`);
+    expect(textOf('docs/reference/mcp.md')).toContain(`| \`${name}\` |${names.join(',')} |`);
   }
 });
 
 test('a2a.md: a client sends a task and receives the patch', async () => {
-  const page = blocksOf('docs/guides/http-api.md#a2a');
+  const page = blocksOf('docs/reference/a2a.md');
   const project = repository();
   const server = project.start(blockOf(page, { language: 'sh' }), { env: { SKEIN_A2A_TOKEN: '' } }); // empty counts as unset
   const [, A2A_URL, A2A_TOKEN] = await server.waitFor(/"url": "(.+)",\s+"token": "(.*)"/);

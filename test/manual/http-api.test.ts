@@ -5,18 +5,22 @@ import { describe, expect, it } from 'vitest';
 import { documentOf, jsonLines } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/http-api.md');
-const example = (containing) => blockOf(page, { containing }).text;
+const event = blockOf(blocksOf('docs/reference/http-api.md'), { containing: 'ce-type' }).text;
+const FLEET = `import { agent, defineContract, fleet, Type } from 'skein/fleet';
+const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
+export default fleet({ name: 'hello', agents: [agent('greeter', { offers: [Greet] }, ({ name }) => 'Hello, ' + name + '!')] });`;
+const SEND = `curl -sS 'http://127.0.0.1:4100/api/v1/fleets/hello/messages?wait=60' -H "Authorization: Bearer $(cat .skein/api.token)" \
+  -H 'Content-Type: application/json' -H 'Idempotency-Key: greeting-1' -d '{"contract":"greet","data":{"name":"Ada"}}'`;
 
 describe.skipIf(spawnSync('curl', ['--version']).status !== 0)('with curl, the HTTP API', () => {
   it('is served by skein up, and by skein console in another directory without git', async () => {
-    const project = scratchProject({ files: blocksOf('docs/guides/fleets.md') });
-    const running = project.start(example('skein up').replace('4100', '0'));
+    const project = scratchProject({ files: { 'fleet.ts': FLEET } });
+    const running = project.start('skein up fleet.ts --listen 0');
     const [origin] = await running.waitFor(/http:[^"]+/);
-    const curl = (containing) => documentOf(project, example(containing).replace('http://127.0.0.1:4100', origin));
-    const { id } = await curl('Idempotency-Key');
-    expect(await curl('Idempotency-Key')).toMatchObject({ id });
-    expect((await curl('ce-type')).ids).toHaveLength(1);
+    const curl = (command) => documentOf(project, command.replace('http://127.0.0.1:4100', origin));
+    const { id } = await curl(SEND);
+    expect(await curl(SEND)).toMatchObject({ id });
+    expect((await curl(event)).ids).toHaveLength(1);
     expect((await fetch(`${origin}/readyz`)).status).toBe(200);
 
     const elsewhere = scratchProject({ env: { SKEIN_API_TOKEN: 'sixteen-characters' } });

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/audit.md#limit-the-size-of-history');
+const page = blocksOf('docs/reference/retention.md');
 
 it('explains, backs up, prunes, verifies and restores a flow outside git', async () => {
   const project = scratchProject({ files: page });
@@ -12,15 +12,9 @@ it('explains, backs up, prunes, verifies and restores a flow outside git', async
   };
   expect(await succeeds('node shop.ts')).toBe('packed tea\n');
   expect(await succeeds(blockOf(page, { heading: 'Prune on request' }))).toMatch(/"entries": 0[^]*"entries": 0[^]*"pruned": 0/);
-  expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md'), { heading: 'Explain a message', language: 'sh' }))).toContain(
-    'agent pack completed',
-  );
-  expect(await succeeds(blockOf(blocksOf('docs/guides/audit.md#back-up-and-restore'), { heading: 'Outside git' }))).toMatch(
-    /"name": "host\/flow\/shop"/,
-  );
-  expect(
-    await succeeds(blockOf(blocksOf('docs/guides/audit.md#back-up-and-restore'), { heading: 'Incremental backups' })),
-  ).toContain('skein.restored.v1');
+  expect(await succeeds('skein explain order-1')).toContain('agent pack completed');
+  const restore = 'skein backup ../shop.backup --home .skein; skein restore ../shop.backup --home ../restored';
+  expect(await succeeds(`${restore}; skein verify --all --home ../restored`)).toMatch(/"name": "host\/flow\/shop"/);
 
   const pruned = JSON.parse(await succeeds('cd .. && skein prune --older-than 0s --home "$OLDPWD/.skein"'));
   expect(pruned.hosts).toMatchObject([{ name: 'host/flow/shop', error: null }]);

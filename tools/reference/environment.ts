@@ -43,7 +43,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Clusters',
     introduction:
-      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](../guides/operations.md#secure-the-cluster).',
+      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](cluster-security.md).',
     variables: [
       ['SKEIN_STORE', 'The PostgreSQL URL when there is no `--store`', 'embedded'],
       ['SKEIN_REGION_STORES', '`REGION=URL` for each region, separated by spaces, when there is no `--region-store`', 'none'],
@@ -146,7 +146,7 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Tracing',
-    introduction: '[Tracing](../guides/monitoring.md#configure-tracing) lists the other standard `OTEL_*` variables.',
+    introduction: '[Tracing](tracing.md#configure-tracing) lists the other standard `OTEL_*` variables.',
     variables: [
       ['OTEL_EXPORTER_OTLP_ENDPOINT', 'The OTLP/HTTP endpoint to which `skein up`, `run` and `resume` export traces'],
       ['TRACEPARENT TRACESTATE', 'The W3C context that the trace of a run continues'],

@@ -31,7 +31,7 @@ export function metricsPage(): string {
     help,
   ];
   return page('Metrics', 'src/core/protocol/metric-help.ts', [
-    '[Monitoring](../guides/monitoring.md#metrics-and-health-checks) says where metrics are served, and has the [alert runbook](../guides/monitoring.md#alerts). A name that ends in `_total` is a counter. One with `p95` is a quantile of the last interval, and also exists with `p50` and `p99`.',
+    '[Endpoints](monitoring.md#metrics-and-health-checks) says where metrics are served, and the [runbook](alerts.md) explains the alerts. A name that ends in `_total` is a counter. One with `p95` is a quantile of the last interval, and also exists with `p50` and `p99`.',
     ...SECTIONS.flatMap((section) => [
       `## ${section.title}`,
       ...(section.note === undefined ? [] : [section.note]),

@@ -39,7 +39,7 @@ const PATTERNS = {
     '{src,test}/runtime/{nats,postgres}/**',
     'test/{cluster,chaos/cluster}/**',
     'test/chaos/machines',
-    'test/manual/{cluster,multiple-machines}',
+    'test/manual/multiple-machines',
     'test/real/{kubernetes,prometheus}',
   ],
   fleet: [
@@ -54,7 +54,7 @@ const PATTERNS = {
     'test/features/simulate/**',
     'test/tools/**',
     'test/chaos/{alerts,backup,halt,linearizability,power-cut}',
-    'test/manual/{audit*,backup,contracts,halt,hosts,policy,retention,simulation}',
+    'test/manual/{audit*,backup,contracts,guides-ops,halt,hosts,policy,retention,simulation}',
     'test/real/{confinement,object-storage}',
   ],
   runs: [

@@ -30,7 +30,7 @@ it('ends when nothing is measured any more', () => {
 });
 
 it('every rule has its part of the runbook and its twin for Prometheus', () => {
-  const runbook = readFileSync(new URL('../../../docs/guides/monitoring.md', import.meta.url), 'utf8');
+  const runbook = readFileSync(new URL('../../../docs/reference/alerts.md', import.meta.url), 'utf8');
   for (const { name } of ALERT_RULES) expect(runbook).toContain(`## ${name}\n`);
   const { groups } = parse(prometheusRules()) as { groups: { rules: { alert: string; expr: string }[] }[] };
   expect(groups[0]!.rules.map(({ alert }) => alert)).toEqual(ALERT_RULES.map(({ name }) => name));

@@ -33,7 +33,7 @@ export interface AlertRule {
 const ALL_AGENTS = 'flow';
 
 export const ALERT_INTERVAL: Millis = 10_000;
-export const RUNBOOK = 'docs/guides/monitoring.md';
+export const RUNBOOK = 'docs/reference/alerts.md';
 
 /**
  * The name of the alert for a failing store. A host raises this alert at once, with the store's error, instead of waiting for the

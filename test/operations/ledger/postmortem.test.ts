@@ -65,7 +65,7 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
   });
 
   it('is Markdown in which an error message stays text', async () => {
-    expect(await project.run(blockOf(blocksOf('docs/guides/audit.md#write-a-post-mortem'), { language: 'sh' }))).toMatchObject({
+    expect(await project.run(blockOf(blocksOf('docs/reference/audit.md#write-a-post-mortem'), { language: 'sh' }))).toMatchObject({
       code: 0,
     });
     const markdown = project.read('postmortem.md');

@@ -6,7 +6,7 @@ import { listen } from '../../../src/platform/index.ts';
 import { executable, openBrowser } from '../../fixtures/browser.ts';
 import { blockOf, blocksOf, scratchProject } from '../../manual/examples.ts';
 
-const guide = blocksOf('docs/guides/http-api.md#browsers');
+const guide = blocksOf('docs/reference/http-api.md#browsers');
 
 describe.skipIf(executable === undefined)('with Chromium, a page with a user token', () => {
   it('calls and streams from a listed origin, and from no other', async () => {

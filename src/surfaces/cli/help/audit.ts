@@ -104,7 +104,7 @@ export const AUDIT: Commands = {
       ['skein proof order-1042 > proof.json', 'Export a proof'],
       ['skein proof --check proof.json --keys host.pub', 'Check it on another machine'],
     ],
-    guide: 'guides/audit.md#prove-one-message',
+    guide: 'guides/audit.md#prove-one-message-to-an-auditor',
     load: async () => (await import('../commands/proof.ts')).proofCommand,
   },
   postmortem: {
@@ -125,7 +125,7 @@ export const AUDIT: Commands = {
       ['skein postmortem support --since 2h', 'Review the last two hours of the fleet `support`'],
       ['skein postmortem 12 --markdown > postmortem.md', 'Save the post-mortem of run 12'],
     ],
-    guide: 'guides/audit.md#write-a-post-mortem',
+    guide: 'reference/audit.md#write-a-post-mortem',
     load: async () => (await import('../commands/postmortem.ts')).postmortemCommand,
   },
   replay: {
@@ -137,7 +137,7 @@ export const AUDIT: Commands = {
     ],
     flags: {},
     examples: [['skein replay 12', 'Replay run 12']],
-    guide: 'guides/audit.md',
+    guide: 'reference/audit.md#replay-a-run',
     load: async () => (await import('../commands/replay.ts')).replayCommand,
   },
   fork: {
@@ -157,7 +157,7 @@ export const AUDIT: Commands = {
       },
     },
     examples: [['skein fork 12 --at 40', 'Fork run 12 at entry 40']],
-    guide: 'guides/audit.md',
+    guide: 'reference/audit.md#fork-a-run',
     load: async () => (await import('../commands/fork.ts')).forkCommand,
   },
   dlq: {
@@ -243,7 +243,7 @@ export const AUDIT: Commands = {
       ...HOME,
     },
     examples: [['skein migrate support --store postgres://db/skein', 'Move the fleet `support`']],
-    guide: 'guides/operations.md#audit-the-history',
+    guide: 'reference/cluster-operations.md#move-an-embedded-fleet-in',
     load: async () => (await import('../cluster/migrate.ts')).migrateCommand,
   },
   backup: {

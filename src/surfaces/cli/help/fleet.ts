@@ -483,7 +483,7 @@ export const FLEET: Commands = {
       ['skein cluster revoke web-3', 'Remove a node for good'],
       ['skein cluster rotate-key --to vault:transit/skein', 'Move the master key to Vault'],
     ],
-    guide: 'guides/operations.md#secure-the-cluster',
+    guide: 'guides/operations.md#control-who-joins',
     load: async () => (await import('../cluster/security-command.ts')).clusterCommand,
   },
 };

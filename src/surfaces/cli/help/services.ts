@@ -441,7 +441,7 @@ export const INTEGRATIONS: Commands = {
       ['skein mcp --run --agent claude --max-cost 5', 'Also allow runs, each with a budget of 5 USD'],
       ['skein mcp --fleet shop', 'Also offer the contracts of the running fleet shop'],
     ],
-    guide: 'guides/http-api.md#mcp',
+    guide: 'reference/mcp.md',
     load: async () => (await import('../commands/mcp.ts')).mcpCommand,
   },
   a2a: {
@@ -473,7 +473,7 @@ export const INTEGRATIONS: Commands = {
       ['skein a2a --agent claude --max-cost 5 --listen 4100', 'Accept tasks on port 4100'],
       ['skein a2a --fleet shop', 'Offer the contracts of the running fleet shop as skills'],
     ],
-    guide: 'guides/http-api.md#a2a',
+    guide: 'reference/a2a.md',
     load: async () => (await import('../commands/a2a.ts')).a2aCommand,
   },
   models: {

@@ -1,4 +1,4 @@
-// The commands with the OTEL_* variables and the official exporter, and the examples of docs/guides/monitoring.md#tracing.
+// The commands with the OTEL_* variables and the official exporter, and the examples of docs/reference/tracing.md.
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,9 +10,10 @@ import { projectWithAgent } from '../../../manual/run-project.ts';
 import { documentOf, jsonLines } from '../running-fleets.ts';
 import { pathsOf, startCollector } from './collector.ts';
 
-const page = blocksOf('docs/guides/monitoring.md#tracing');
+const guide = blocksOf('docs/guides/monitoring.md');
+const page = [blockOf(guide, { file: 'fleet.ts' }), ...blocksOf('docs/reference/tracing.md')];
 const [TRACE, PARENT] = ['4bf92f3577b34da6a3ce929d0e0e4736', '00f067aa0ba902b7'];
-const [SEND, RUN] = ['send app.intent.ask.v1', 'send app.intent.ask.v1 > invoke_agent answer'];
+const [SEND, RUN] = ['send app.event.ask.v1', 'send app.event.ask.v1 > invoke_agent answer'];
 
 async function up(command, env = {}) {
   const project = scratchProject();
@@ -32,7 +33,7 @@ async function up(command, env = {}) {
 describe('the commands', { timeout: 180_000 }, () => {
   it('skein up exports on drain, and its logs name the spans', async () => {
     const collector = await startCollector();
-    const command = blockOf(page, { containing: 'skein up' }).text.replace('http://localhost:4318', collector.url);
+    const command = blockOf(guide, { containing: 'OTEL_EXPORTER' }).text.replace('http://localhost:4318', collector.url);
     const env = { OTEL_EXPORTER_OTLP_HEADERS: 'x-team=desk', OTEL_BSP_SCHEDULE_DELAY: '9000000' };
     const { project, id, lines } = await up(command.replace('skein up', 'exec skein up'), env);
     expect(pathsOf(collector.spans)).toEqual([SEND, RUN, `${RUN} > step draft`]);
