@@ -1,4 +1,4 @@
-// The guide's example for browsers, in a page of another origin than the API.
+// The reference's example for browsers, in a page of another origin than the API.
 import { createServer } from 'node:http';
 import { build } from 'esbuild';
 import { describe, expect, it, onTestFinished } from 'vitest';

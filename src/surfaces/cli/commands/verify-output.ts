@@ -35,7 +35,7 @@ export async function printCheckpoint(
   const { checkpoint } = verified.report;
   if (!sound || checkpoint === null) {
     const what = sound
-      ? `${run === '--all' ? 'no ledger' : `no entry of run ${run}`} is signed yet`
+      ? `${run === '--all' ? 'no ledger' : `no entry of run ${run}`} is signed yet; a running host signs every 10 s`
       : `${run === '--all' ? 'a ledger' : `the ledger of run ${run}`} failed verification, so no checkpoint is printed`;
     throw failure(sound ? 'missing' : 'refused', what, `skein verify ${run}`);
   }
