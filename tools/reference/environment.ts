@@ -42,8 +42,7 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Clusters',
-    introduction:
-      'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](cluster-security.md).',
+    introduction: 'Read by the CLI only. See [cluster](../guides/cluster.md) and [cluster security](cluster-security.md).',
     variables: [
       ['SKEIN_STORE', 'The PostgreSQL URL when there is no `--store`', 'embedded'],
       ['SKEIN_REGION_STORES', '`REGION=URL` for each region, separated by spaces, when there is no `--region-store`', 'none'],

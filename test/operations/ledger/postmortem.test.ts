@@ -65,9 +65,11 @@ describe('the post-mortem of a fleet', { timeout: 120_000 }, () => {
   });
 
   it('is Markdown in which an error message stays text', async () => {
-    expect(await project.run(blockOf(blocksOf('docs/reference/audit.md#write-a-post-mortem'), { language: 'sh' }))).toMatchObject({
-      code: 0,
-    });
+    expect(await project.run(blockOf(blocksOf('docs/reference/audit.md#write-a-post-mortem'), { language: 'sh' }))).toMatchObject(
+      {
+        code: 0,
+      },
+    );
     const markdown = project.read('postmortem.md');
     expect(new HtmlRenderer().render(new Parser().parse(markdown))).toContain('card | &lt;img src=x&gt; *declined* # [twice](x)');
     expect(markdown).toContain('card \\|');
