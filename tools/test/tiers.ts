@@ -78,7 +78,8 @@ export const LONG: readonly string[] = [
   'test/runtime/bus/{crowd,hosts}.test.ts',
   'test/runtime/nats/{bus,deployments,halt,hosts,leases,members,register,storm}.test.ts',
   'test/{runtime/postgres,cluster}/**/*.test.ts',
-  'test/surfaces/http/runs.test.ts',
+  'test/surfaces/http/{runs,runs-evidence}.test.ts',
+  'test/surfaces/http/runs-start.test.ts',
   'test/surfaces/a2a/{a2a-work,a2a}.test.ts',
   'test/surfaces/console/*.test.ts',
   'test/surfaces/http/inbox.test.ts',
@@ -89,7 +90,7 @@ export const LONG: readonly string[] = [
   'test/surfaces/http/{client,cluster,generated-client,masking,messages,progress}.test.ts',
   'test/surfaces/report/browser.test.ts',
   'test/surfaces/http/{guard,oidc}.test.ts',
-  'test/surfaces/http/user-token*.test.ts',
+  'test/surfaces/http/user-{page,token*}.test.ts',
   'test/{chaos,packed,real}/**/*.test.ts',
 ];
 
