@@ -1,6 +1,6 @@
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 
-const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
+export const Greet = defineContract('greet', Type.Object({ name: Type.String() }), { result: Type.String() });
 
 const greeter = agent('greeter', { offers: [Greet] }, async ({ name }, ctx) => {
   await ctx.step('announce', () => console.error(`${name} is here`)); // once stored, it never runs again

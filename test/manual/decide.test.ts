@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { documentOf, up } from '../features/fleet/running-fleets.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/fleets.md#decision-blocks');
+const page = blocksOf('docs/reference/decision-blocks.md');
 
 test('the agent answers with one of its prompts', async () => {
   const project = scratchProject({ files: { 'fleet.ts': blockOf(page, { file: 'desk.ts' }).text } });

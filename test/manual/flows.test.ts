@@ -4,13 +4,13 @@ import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = [
-  'fleets.md#pipelines-and-state',
-  'fleets.md#inspect-queues-and-latency',
-  'halt.md#halt-a-fleet-or-flow',
-  'durable-execution.md#handle-failures',
-  'testing.md#release-a-new-version-as-a-canary',
-  'testing.md#replay-and-fuzz',
-].flatMap((section) => blocksOf(`docs/guides/${section}`));
+  'reference/fleets.md#pipelines-and-state',
+  'reference/fleets.md#inspect-queues-and-latency',
+  'guides/halt.md#halt-a-fleet-or-flow',
+  'reference/durable-execution.md#handle-failures',
+  'reference/testing.md#release-a-new-version-as-a-canary',
+  'reference/testing.md#replay-and-fuzz',
+].flatMap((section) => blocksOf(`docs/${section}`));
 const shop = blockOf(page, { file: 'shop.ts' });
 const shell = (containing) => blockOf(page, { language: 'sh', containing });
 

@@ -4,19 +4,17 @@ import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
 const page = blocksOf('docs/guides/testing.md');
-const sh = (text) => ({ ...blockOf(page, { heading: 'Without writing a test' }), text });
+const sh = (text) => ({ ...blockOf(page, { language: 'sh' }), text });
 
 function project() {
   const scratch = scratchProject();
-  for (const file of ['fleet.ts', 'fleet.test.ts']) writeFileSync(join(scratch.directory, file), blockOf(page, { file }).text);
+  scratch.write([blockOf(page, { file: 'fleet.ts' })]);
   return scratch;
 }
 
-it("the guide's test passes in Node's own runner, and skein simulate finds no difference", async () => {
+it("skein simulate finds no difference in the guide's fleet, although it crashes", async () => {
   const scratch = project();
-  const tested = await scratch.run(sh('node --test --test-reporter=tap'));
-  expect(tested, tested.stdout).toMatchObject({ code: 0, stdout: expect.stringContaining('# pass 1') });
-  const simulated = await scratch.run(blockOf(page, { heading: 'Without writing a test' }));
+  const simulated = await scratch.run(blockOf(page, { containing: 'skein simulate fleet.ts' }));
   expect(simulated.code, simulated.stderr).toBe(0);
   const { expected, crashes, failures } = JSON.parse(simulated.stdout);
   expect([expected.outputs.length, failures]).toEqual([10, []]);
@@ -25,7 +23,7 @@ it("the guide's test passes in Node's own runner, and skein simulate finds no di
 
 it('skein simulate reports a handler that is not deterministic, and a bad input line', async () => {
   const scratch = project();
-  const careless = blockOf(page, { file: 'fleet.ts' }).text.replace('{ user });', '{ user: user + Math.random() });');
+  const careless = blockOf(page, { file: 'fleet.ts' }).text.replace('}` });', '}` + Math.random() });');
   writeFileSync(join(scratch.directory, 'careless.ts'), careless);
   writeFileSync(join(scratch.directory, 'in.jsonl'), '\uFEFF{"type":"signup","data":{"user":"ada"}}\r\n\r\n');
   const found = await scratch.run(sh('skein simulate careless.ts --input in.jsonl --seeds 1'));

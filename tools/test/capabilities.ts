@@ -45,7 +45,7 @@ const PATTERNS = {
   fleet: [
     '{src,test}/features/{fleet,flow,decide}/**',
     'test/chaos/{fleet-kill,flood}',
-    'test/manual/{approvals,budgets,decide,durable-execution,external-agents,feature-flags,fleets,flows,messages,soak,testing,users}',
+    'test/manual/{approvals,budgets,decide,external-agents,feature-flags,fleets,flows,guides-fleet,soak,testing}',
     'test/real/python',
     'examples/{support-desk,trading}/**',
   ],
