@@ -35,7 +35,7 @@ test(
   async () => {
     const project = scratchProject();
     await followGuide('docs/guides/durable-execution.md', project);
-    expect(project.read('shop.log')).toBe('charged for tea\nshipped tea\n');
+    expect(project.read('shop.log')).toBe('charged for tea\nshipped tea\ncharged for pot\n');
   },
   TIMEOUT_MS,
 );
@@ -45,7 +45,7 @@ test.skipIf(!hasCurl)(
   async () => {
     const project = scratchProject();
     await followGuide('docs/guides/messages.md', project, { replace: { 4100: String(await freePort()) } });
-    expect((await project.run('skein messages --id report-9')).stdout).toContain('"waiting"');
+    expect((await project.run('skein messages --id report-9')).stdout).toContain('"writer"');
   },
   TIMEOUT_MS,
 );
