@@ -68,6 +68,7 @@ export {
 } from './cluster/memory-inspection.ts';
 export { markErasuresApplied } from './cluster/restore-notice.ts';
 export { runJob } from './users/jobs.ts';
+export type { NodeAmended, UserRecords } from './users/memories.ts';
 export type { FleetTask } from './users/types.ts';
 export { isLive, readRoster } from './cluster/roster.ts';
 export { gatherThrough } from './mesh/gather-client.ts';
@@ -83,7 +84,9 @@ export { checkFleet } from './replay.ts';
 export { clusterSource } from './inspect/cluster-source.ts';
 export { embeddedSource, type FleetSource, readOutline, type StoredOutline } from './inspect/source.ts';
 export { type MessageHistory, readHistory } from './inspect/timeline.ts';
-export { type Conversation, readConversation } from './inspect/conversation.ts';
+export { type Conversation, type EarlierMessages, readConversation } from './inspect/conversation.ts';
+export type { Cost, TimelineEvent } from './inspect/events.ts';
+export { inlineData, type ListedData, readMessageData } from './inspect/payloads.ts';
 export type { countableMessages } from './search/counts.ts';
 export type { readFleetSpending } from './inspect/spending.ts';
 export { type FleetSeries, readSeries, type SeriesRange } from './inspect/series.ts';
