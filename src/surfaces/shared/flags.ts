@@ -307,7 +307,7 @@ export const CHECK_SETTINGS: Flags = {
 };
 
 /** Flags that users expect from other tools, each with the flag of Skein that does the job, and the advice. */
-const EQUIVALENTS: ReadonlyMap<string, readonly [string, string]> = new Map([
+const EQUIVALENTS = new Map<string, readonly [string, string]>([
   ...['parallel', 'j', 'jobs', 'concurrency'].map((name) => [name, ['max-agents', 'did you mean --max-agents?']] as const),
   ['model', ['agent', "the model is a flag of the agent, as in --agent 'claude --model opus'"]],
 ]);
