@@ -153,7 +153,8 @@ function earlierMessages(
     }
     /* oxlint-enable no-await-in-loop */
   }
-  const reason = 'No recorded call has the earlier messages: they were erased, or did not come from a call of this conversation.';
+  const reason =
+    'No recorded call has the earlier messages: they were erased or compacted, or did not come from a call of this conversation.';
   return { events: read(), explainGap: () => (notes.size === 0 ? reason : [...notes].join(' ')) };
 }
 

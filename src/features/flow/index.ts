@@ -176,7 +176,17 @@ export type { SpendDetails, SpendingRecord } from './core/index.ts';
 export type { lettersByAgent } from './inspect.ts';
 export type { withBasis } from './usage.ts';
 export { acceptSpend, aiUsage, asObserved, asSeparate, type ModelUsage, type TokenPrice } from './usage.ts';
-export { type ModelMessage, type ModelNote, type ModelPart, modelParts, parseToolValue, messageRole } from './model-messages.ts';
+export {
+  answerHash,
+  memoryLine,
+  type ModelMessage,
+  type ModelNote,
+  type ModelPart,
+  modelParts,
+  parseToolValue,
+  messageRole,
+  type RecalledMemories,
+} from './model-messages.ts';
 export { failRunningStep, noteStepInput, hasReportedSpend, hasRefusedOperation, runningStep } from './step-runner.ts';
 export { Withdrawal } from './publisher.ts';
 export type {

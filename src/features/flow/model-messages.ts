@@ -1,4 +1,7 @@
 /** The messages of a model call in one form for display, from the prompts and responses of the AI SDK and the OpenAI Agents SDK. */
+import { sha256Hex } from '../../core/kernel/index.ts';
+
+const NOTE_CHARS_MAX = 1000;
 
 export type ModelPart =
   /** `omitted` describes content that is not recorded. */
@@ -10,6 +13,19 @@ export interface ModelMessage {
   readonly parts: readonly ModelPart[];
   /** In the journal, for instructions and recalled memories: how many messages of the history precede it. */
   readonly at?: number;
+  /** In the journal, in place of the texts of recalled memories, which may be corrected, erased or private. */
+  readonly recalled?: RecalledMemories;
+  /** In the journal, in place of an answer that may have been given to another user: its `answerHash`. */
+  readonly answerHash?: string;
+}
+
+export interface RecalledMemories {
+  /** The hash of the end user for whom they were recalled. */
+  readonly user: string;
+  /** The line above them. */
+  readonly heading: string;
+  /** `changed` is the time of a memory's last change before the call. */
+  readonly memories: readonly { readonly id: string; readonly changed: number }[];
 }
 
 export type { ModelNote } from './core/index.ts';
@@ -49,6 +65,17 @@ export function modelParts(item: unknown): ModelPart[] {
   const inner = text ?? refusal ?? content;
   if (inner === undefined) return [{ type: 'omitted', text: `Content of the type ${String(type)} is not shown.` }];
   return modelParts(inner).map((part) => (type === 'reasoning' && part.type === 'text' ? { ...part, type } : part));
+}
+
+/** A recalled memory as a line of a prompt. */
+export function memoryLine(text: string): string {
+  return `- ${JSON.stringify(text.length > NOTE_CHARS_MAX ? `${text.slice(0, NOTE_CHARS_MAX)}…` : text)}`;
+}
+
+/** Identifies the text and the tool calls of an answer, whose other parts an SDK may change before it sends them back. */
+export function answerHash(parts: readonly ModelPart[]): string {
+  const text = parts.map((part) => (part.type === 'text' ? part.text : part.type === 'tool-call' ? `\0${part.name}` : ''));
+  return sha256Hex(text.join('')).slice(0, 16);
 }
 
 /** Parses a tool's arguments or result if they are JSON text. */

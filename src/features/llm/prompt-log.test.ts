@@ -4,11 +4,12 @@ import { PromptLog } from './prompt-log.ts';
 const [system, user, assistant] = ['system', 'user', 'assistant'].map((role) => (content) => ({ role, content }));
 const texts = ({ messages }) => messages.map(({ parts }) => parts[0].text);
 const record = (prompt, chat) => new PromptLog({}).next('small', prompt, chat)(true);
+const own = { isOneUser: true, isRewritten: false };
 const history = Array.from({ length: 100 }, (_, i) => [user(`question ${i}`), assistant(`answer ${i}`)]).flat();
 
 it('records a long history only from the last answer on, with a link to the call that gave it, and no file contents', () => {
   const file = { type: 'file', data: 'AAAA' };
-  const { model, messages } = record([...history, user([{ type: 'text', text: 'new' }, file])]);
+  const { model, messages } = record([...history, user([{ type: 'text', text: 'new' }, file])], own);
   expect(model).toMatchObject({ earlier: 200, link: { from: 199, before: record(history.slice(0, -1)).model.link.after } });
   expect(messages.map(({ parts }) => parts.map(({ text }) => text))).toEqual([
     ['answer 99'],
@@ -17,15 +18,29 @@ it('records a long history only from the last answer on, with a link to the call
   expect(record([user('other'), ...history.slice(1), user('new')]).model.link.before).not.toBe(model.link.before);
 });
 
-it('records a history that no earlier call has: a short one, a compacted one, or one that changed within a loop', () => {
+it("records one user's history again if it was compacted, or changed within a loop", () => {
   const short = [user('example'), assistant('reply'), user('new')];
-  expect(texts(record(short))).toEqual(['example', 'reply', 'new']);
-  expect(texts(record(short, { isRewritten: false }))).toEqual(['reply', 'new']);
-  expect(record([...history, user('new')], { isRewritten: true }).messages).toHaveLength(201);
+  expect(texts(record(short, own))).toEqual(['reply', 'new']);
+  expect(record([...history, user('new')], { ...own, isRewritten: true }).messages).toHaveLength(201);
   const log = new PromptLog({});
-  log.next('small', short);
-  expect(texts(log.next('small', [...short.slice(1), assistant('a'), user('b')])(true))).toEqual(['reply', 'new', 'a', 'b']);
+  log.next('small', short, own);
+  expect(texts(log.next('small', [...short.slice(1), assistant('a'), user('b')], own)(true))).toEqual(['reply', 'new', 'a', 'b']);
 });
+
+it.each([undefined, { isOneUser: false, isRewritten: true }])(
+  "copies nothing of a history that may be another user's: %j",
+  (chat) => {
+    const shared = [user('bob 1'), assistant('bob 2'), user('bob 3'), assistant('bob 4'), assistant('bob 5'), user('new')];
+    for (const before of [null, shared.slice(0, 1), shared.slice(2)]) {
+      const log = new PromptLog({});
+      if (before !== null) log.next('small', before, chat);
+      expect(log.next('small', shared, chat)(true).messages).toEqual([
+        { role: 'assistant', parts: [], answerHash: expect.any(String) },
+        { role: 'user', parts: [{ type: 'text', text: 'new' }] },
+      ]);
+    }
+  },
+);
 
 it('says what it leaves out of a long prompt', () => {
   expect(texts(record([system('x'.repeat(40_000))]))[0]).toHaveLength(40_000);

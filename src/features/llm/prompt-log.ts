@@ -2,16 +2,25 @@
  * Chooses what the journal keeps of each prompt to a model. A call records only the end of its prompt, with a hash of the messages
  * before that, so the record does not grow with the length of a chat. A reader finds those messages in the earlier call whose
  * whole prompt has that hash.
+ *
+ * A record is erased with the user of its own message. So it only refers to recalled memories, and to earlier messages that may be
+ * another user's.
  */
 import { createHash } from 'node:crypto';
 import { isPlainObject } from '../../core/kernel/index.ts';
-import { type ModelMessage, type ModelNote, type ModelPart, modelParts, messageRole } from '../flow/model-messages.ts';
+import {
+  answerHash,
+  type ModelMessage,
+  type ModelNote,
+  type ModelPart,
+  modelParts,
+  messageRole,
+  type RecalledMemories,
+} from '../flow/model-messages.ts';
 
 const PART_CHARS_MAX = 16_000;
 const PROMPT_CHARS_MAX = 48_000;
 const CONTEXT_CHARS_MAX = 28_000;
-/** A history of unknown origin, such as examples in the code, is recorded again if it is no longer than this. */
-const REPEATED_CHARS_MAX = 4000;
 
 /**
  * By `ctx.message`, which the items of `ctx.map` share with their handler: the number of prompt logs created in that run. Each log
@@ -21,8 +30,10 @@ const threads = new WeakMap<object, number>();
 
 /** What the turn of a chat knows about its prompt. */
 export interface ChatPrompt {
-  /** The text of the message with the recalled memories, which is not a part of the history. */
-  readonly background: string | undefined;
+  /** The message with the recalled memories, which is not a part of the history. */
+  readonly background: { readonly text: string; readonly recalled: RecalledMemories } | undefined;
+  /** Whether all turns of the history are known to be of this turn's user. */
+  readonly isOneUser: boolean;
   /** Whether the history is not simply that of the last turn, as after a compaction. */
   readonly isRewritten: boolean;
 }
@@ -83,12 +94,12 @@ function recordPrompt(
 ): { messages: ModelMessage[]; link: Required<ModelNote>['link'] } {
   const { context, history } = split(prompt);
   const last = previous && split(previous);
-  const from = last === undefined ? firstToRecord(history, prompt.chat) : continuedLength(history, last.history);
+  const { from, recorded } = endToRecord(history, last?.history, prompt.chat);
   const contextHash = hashMessages(context);
   const isKnown = last !== undefined && from > 0 && hashMessages(last.context) === contextHash;
   const hashes = { before: hashMessages(history.slice(0, from)), after: hashMessages(history) };
   return {
-    messages: limitPrompt(isKnown ? [] : context, history.slice(from)),
+    messages: limitPrompt(isKnown ? [] : context, recorded),
     link: { from, count: history.length, ...hashes, ...(context.length > 0 && { context: contextHash }) },
   };
 }
@@ -99,20 +110,32 @@ function split({ items, chat }: Prompt): SplitPrompt {
     const [role, parts] = [messageRole(item), modelParts(item)];
     const [first] = parts;
     if (first === undefined) continue;
-    const isBackground = parts.length === 1 && first.type === 'text' && first.text === chat?.background;
-    if (role === 'system' || isBackground) context.push({ role, parts, at: history.length });
+    const background =
+      parts.length === 1 && first.type === 'text' && first.text === chat?.background?.text ? chat.background : undefined;
+    if (background) context.push({ role, parts: [], at: history.length, recalled: background.recalled });
+    else if (role === 'system') context.push({ role, parts, at: history.length });
     else history.push({ role, parts });
   }
   return { context, history };
 }
 
-/** For the first call of a log. The call that gave the last answer, in an earlier message, got everything before that answer. */
-function firstToRecord(history: readonly ModelMessage[], chat: ChatPrompt | undefined): number {
-  let from = history.findLastIndex(({ role }) => role === 'assistant');
-  while (history[from - 1]?.role === 'assistant') from -= 1;
-  if (from <= 0) return 0;
-  const isRepeated = chat?.isRewritten ?? JSON.stringify(history.slice(0, from)).length <= REPEATED_CHARS_MAX;
-  return isRepeated ? 0 : from;
+/** `last` is the history of the log's previous call. The call that gave the last answer got everything before that answer. */
+function endToRecord(
+  history: readonly ModelMessage[],
+  last: readonly ModelMessage[] | undefined,
+  chat: ChatPrompt | undefined,
+): { readonly from: number; readonly recorded: readonly ModelMessage[] } {
+  const copy = (from: number) => ({ from, recorded: history.slice(from) });
+  const answerEnd = history.findLastIndex(({ role }) => role === 'assistant') + 1;
+  let answerStart = answerEnd;
+  while (history[answerStart - 1]?.role === 'assistant') answerStart -= 1;
+  const continued = last === undefined ? 0 : continuedLength(history, last);
+  if (chat?.isOneUser === true) return copy(last !== undefined || chat.isRewritten ? continued : answerStart);
+  const isOwnAnswer = continued > 0 && history.slice(continued, answerEnd).every(({ role }) => role !== 'user');
+  if (isOwnAnswer || answerEnd === 0) return copy(continued);
+  const hash = answerHash(history.slice(answerStart, answerEnd).flatMap(({ parts }) => parts));
+  const reference: ModelMessage = { role: 'assistant', parts: [], answerHash: hash };
+  return { from: answerStart, recorded: [reference, ...history.slice(answerEnd)] };
 }
 
 /** The length of `last` if `history` adds to it, and otherwise 0. */

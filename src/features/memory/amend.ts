@@ -4,17 +4,21 @@
  */
 import { randomUUID } from 'node:crypto';
 import type { memory } from '../../core/contracts/index.ts';
-import { isUserScope } from './core/access.ts';
+import { isScopeOfUser, isUserScope } from './core/access.ts';
 import { MemoryRefused } from './errors.ts';
 import { type Erasure, normalizeText, textMatcher } from './forget.ts';
 import type { MemoryCaller } from './requests.ts';
 
 const VALUE_CHARS_MAX = 200;
 
+type Correction = memory.Revision & { readonly text: string };
+
 export interface Amendment {
   readonly id: string;
-  /** The corrected text, or null to erase the memory. */
-  readonly text: string | null;
+  /** The corrected text and further fields, or null to erase the memory. */
+  readonly revision: Correction | null;
+  /** With the hash of an end user, only their memories are found. */
+  readonly user?: string;
   /** Who asks for it, for the ledger. */
   readonly person: string;
 }
@@ -40,12 +44,12 @@ interface Client {
 export async function amendMemory(
   client: Client,
   all: () => Iterable<memory.EngramRecord>,
-  { id, text, person }: Amendment,
+  { id, revision, user, person }: Amendment,
 ): Promise<Amended | null> {
   await client.syncStore();
   await client.settled();
   const old = client.get(id);
-  if (old === null) return null;
+  if (old === null || (user !== undefined && !isScopeOfUser(old.scope, user))) return null;
   const hasOldText = textMatcher([old.text]);
   const others: memory.EngramRecord[] = [];
   for (const one of all())
@@ -57,12 +61,15 @@ export async function amendMemory(
       others.push(one);
   const duplicates = others.filter((one) => owner(one) === owner(old) && normalizeText(one.text) === normalizeText(old.text));
   const targets = [old, ...duplicates];
-  const { changed, remaining } = await (text === null ? erase(client, targets, person) : revise(client, targets, text, person));
+  const { changed, remaining } = await (revision === null
+    ? erase(client, targets, person)
+    : revise(client, targets, revision, person));
   await client.settled();
   await client.flushStore(); // so that no other node of a cluster recalls the old text afterwards
   const left = others.filter((one) => !duplicates.includes(one) && client.get(one.id) !== null);
   const notes = left.map((one) => `The separate memory ${one.id} has the old text too.`);
-  if (text !== null && old.events.length > 0) notes.push('The events of this episode are unchanged: erase it to remove them.');
+  if (revision !== null && old.events.length > 0)
+    notes.push('The events of this episode are unchanged: erase it to remove them.');
   return { changed, remaining: [...remaining, ...notes] };
 }
 
@@ -76,13 +83,19 @@ async function erase(client: Client, targets: readonly memory.EngramRecord[], pe
   return { changed: erased, remaining: kept.map(({ id, message }) => `The memory ${id} was not erased: ${message}.`) };
 }
 
-async function revise(client: Client, targets: readonly memory.EngramRecord[], text: string, person: string): Promise<Amended> {
+async function revise(
+  client: Client,
+  targets: readonly memory.EngramRecord[],
+  revision: Correction,
+  person: string,
+): Promise<Amended> {
+  const { text } = revision;
   const [changed, remaining]: [string[], string[]] = [[], []];
   for (const { id, object, text: before } of targets) {
     // An extracted fact has its value beside its text, where searches would still find it.
     const value = object === null || text === before ? {} : { object: text.slice(0, VALUE_CHARS_MAX).toWellFormed() };
     try {
-      await client.revise(id, { text, ...value }, { person, idempotencyKey: randomUUID() }); // oxlint-disable-line no-await-in-loop -- one write at a time
+      await client.revise(id, { ...value, ...revision }, { person, idempotencyKey: randomUUID() }); // oxlint-disable-line no-await-in-loop -- one write at a time
       changed.push(id);
     } catch (error) {
       if (changed.length === 0 || !(error instanceof MemoryRefused)) throw error;

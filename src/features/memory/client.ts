@@ -99,9 +99,9 @@ export class Memory extends EntryMethods {
     return Reflect.apply(run, store, args) as unknown;
   }
 
-  /** @internal The memories of the end user with this hash, and the common ones that were written for them. */
-  userRecords(user: string): Promise<memory.EngramRecord[]> {
-    return this.users.read(user, []);
+  /** @internal The memories of the end user with this hash, and the common ones that were written for them or are in `ids`. */
+  userRecords(user: string, ids: readonly string[]): Promise<memory.EngramRecord[]> {
+    return this.users.read(user, ids);
   }
 
   /** @internal Corrects or erases a memory for a person. Returns null if there is no such memory. */

@@ -1,12 +1,11 @@
 /** Selects the memories of one end user for an operator's command, and revises a memory in whichever store has it. */
-import { randomUUID } from 'node:crypto';
-import { memory } from '../../core/contracts/index.ts';
 import { userHash, userKey } from '../../core/protocol/index.ts';
 import {
+  type Amended,
   isScopeOfUser,
   type MemoryAccess,
-  MemoryRefused,
   type MemoryTarget,
+  personAgent,
   scopeOfUserHash,
   withMemory,
 } from '../../features/memory/index.ts';
@@ -36,28 +35,27 @@ export async function storesOfUser(targets: readonly MemoryTarget[], user: strin
   return [targets.filter((_, i) => found[i]), targets.filter(isFleetMemory)].find(({ length }) => length > 0) ?? targets;
 }
 
-/** Replaces a memory's text in every store that has it. With `user`, only their memories are found. Returns the stores' names. */
+/** Corrects a memory and its duplicates in every store that has it, as the console does. With `user`, only their memories are found. */
 export async function reviseIn(
   targets: readonly MemoryTarget[],
   id: string,
   statement: Statement,
   user: string | null,
-): Promise<(string | null)[]> {
-  const revision = learnRequest(statement, 'revise');
-  const revise = async (opened: MemoryAccess): Promise<void> => {
-    if (user !== null)
-      return void (await opened.callForUser({ agent: opened.agent, user }, 'update', [id, revision, randomUUID()]));
-    const answer = await opened.say(memory.ReviseIntent, { ...revision, id });
-    if (!answer.ok) throw new MemoryRefused(answer.reason, answer.message);
-  };
-  const results = await Promise.allSettled(targets.map((target) => withMemory(target, revise)));
-  const revised = targets.flatMap(({ options }, i) => (results[i]!.status === 'fulfilled' ? [options.host ?? null] : []));
+): Promise<Amended & { readonly hosts: readonly (string | null)[] }> {
+  const revision = { ...learnRequest(statement, 'revise'), text: statement.text.trim() };
+  const person = personAgent().split('/').at(-1)!;
+  const amendment = { id, revision, person, ...(user !== null && { user: userHash(userKey(user)) }) };
+  const results = await Promise.allSettled(targets.map((target) => withMemory(target, (opened) => opened.amend(amendment))));
+  const revised = results.flatMap((result, i) =>
+    result.status === 'fulfilled' && result.value !== null ? [{ ...result.value, host: targets[i]!.options.host ?? null }] : [],
+  );
   for (const result of results) {
-    if (result.status === 'fulfilled' || (result.reason instanceof MemoryRefused && result.reason.reason === 'not-found'))
-      continue;
+    if (result.status === 'fulfilled') continue;
     const { kind, what, next } = memoryFailure(result.reason).problem;
     throw failure(kind, what, next, revised.length === 0 ? [] : [`${id} was revised in another memory of this directory`]);
   }
-  if (revised.length > 0) return revised;
+  const merged = (list: keyof Amended): string[] => [...new Set(revised.flatMap((one) => one[list]))];
+  if (revised.length > 0)
+    return { hosts: revised.map(({ host }) => host), changed: merged('changed'), remaining: merged('remaining') };
   throw failure('usage', `there is no memory ${id}${user === null ? '' : ' of this user'} here`, 'skein memory list');
 }

@@ -24,6 +24,11 @@ export function hasRole({ roles }: Person, role: Role): boolean {
   return role === 'viewer' ? roles.length > 0 : roles.includes(role);
 }
 
+/** Every scope of a memory but `universal` counts as private. */
+export function mayReadScope(person: Person, scope: string): boolean {
+  return hasRole(person, 'operator') || scope.startsWith('universal');
+}
+
 /**
  * Converts text to a name for the ledger: at most 100 printable ASCII characters, without spaces or parentheses. Other characters
  * are percent-encoded, and a longer name is cut and ends in a hash, so different texts give different names.

@@ -40,7 +40,7 @@ export function stopReasonText(reason: string): string {
 
 /**
  * Whether a run's alert is worth showing. Coding agents keep the machine busy, so Skein's own messages are often slower than their
- * target, which does not affect the work. The JSON summary and the metrics keep that alert.
+ * target, which does not affect the work. The JSON events, the JSON summary and the metrics keep that alert.
  */
 export function concernsUser({ rule }: { readonly rule: string }): boolean {
   return rule !== 'message-slo-missed';

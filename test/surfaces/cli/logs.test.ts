@@ -151,6 +151,14 @@ describe('progress and status', () => {
     expect(watch.poll(structuredClone(after))).toEqual([]);
   });
 
+  it('include the alert about commit latency, which the terminal leaves out', () => {
+    const before = view([]);
+    const alert = { rule: 'message-slo-missed', labels: '', severity: 'ticket', state: 'firing', detail: '', runbook: '', at: 1 };
+    expect(eventsBetween(before, { ...before, run: { ...before.run, alerts: [alert] } })).toMatchObject([
+      { type: 'alert', rule: 'message-slo-missed' },
+    ]);
+  });
+
   it('show a held task as needing review', async () => {
     const held = view([{ ...task('deps', 'Title', { state: 'held' }), detail: 'package-lock.json changed' }]);
     expect(newsBetween(view([]), held, STYLE)).toEqual(['% deps needs review: package-lock.json changed']);

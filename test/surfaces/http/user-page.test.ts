@@ -1,10 +1,12 @@
 // The routes behind an end user's page: conversations, whole prompts, previews, the search in data, and memories.
+import { userInfo } from 'node:os';
 import { agent, defineContract, fleet, Type } from 'skein/fleet';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { readConversation } from '../../../src/features/fleet/index.ts';
 import { hasCluster, useCluster } from '../../cluster/cluster.ts';
 import { eventually } from '../../features/llm/chat-client.ts';
 import { SDKS } from '../../features/llm/sdks.ts';
+import { command } from '../../features/memory/commands.ts';
 import { chatDesk, Order, Recall } from './chat-desk.ts';
 import { startApi } from './fixture.ts';
 
@@ -42,12 +44,12 @@ async function setUp(open, sdk, options) {
   };
   const turns = async () => (await get('/fleets/desk/turns', { user: 'ada', agent: 'support', key: 'c1' })).items.toReversed();
   /** The prompts of the chat's calls, without those that extract facts. */
-  const prompts = async () => {
+  const prompts = async (as = 'operator') => {
     const calls = (await turns()).flatMap(({ id, steps }) =>
       steps.filter(({ kind }) => kind === 'model').map((one) => [id, one.id]),
     );
-    const all = await Promise.all(calls.map(([id, event]) => get(`/fleets/desk/messages/${id}/prompt`, { event })));
-    return all.filter((one) => !JSON.stringify(one.messages[0]).includes('lasting facts'));
+    const all = await Promise.all(calls.map(([id, event]) => get(`/fleets/desk/messages/${id}/prompt`, { event }, as)));
+    return all.filter(({ messages }) => messages[0].role === 'system');
   };
   return { api, app, apps, desk, get, say, turns, prompts };
 }
@@ -77,6 +79,29 @@ function userTests(open, sdks) {
       cost: { tokens: 360, usd: 0.0018 },
       steps: expect.arrayContaining([expect.objectContaining({ kind: 'approval', status: 'approved' })]),
     });
+  });
+
+  it('shows the memories of a prompt as they are now, and private ones only to an operator', async () => {
+    const { api, app, desk, get, say, turns, prompts } = await setUp(open, sdks[0]);
+    const memory = await app.memory();
+    const id = await memory.learn({ text: 'Lives in Lyon' }, { user: 'ada' });
+    await memory.learn({ text: 'Parcels leave on Mondays', scope: 'universal' });
+    await memory.flushStore();
+    await say('parcels');
+    expect(JSON.stringify(desk.prompts())).toContain('Lyon');
+    const seenBy = async (as) => shown((await prompts(as))[0]).join('\n');
+    expect(await seenBy('operator')).toMatch(/Mondays.*Lyon/s);
+    expect(await seenBy('viewer,approver')).toMatch(/Mondays"Memories that need the operator role, or were erased: 1/);
+    const [turn] = await turns();
+    const path = `/fleets/desk/messages/${turn.id}`;
+    for (const { id: event } of (await get(`${path}/timeline`, {})).items)
+      for (const [route, fields] of [['value', { field: 'input' }], ['value'], ['conversation'], ['prompt']])
+        expect(JSON.stringify(await get(`${path}/${route}`, { event, ...fields }))).not.toContain('Lyon');
+
+    await api.post(`/memories/${id}/revise`, { fleet: 'desk', text: 'Lives in Ghent' }, { as: 'operator' });
+    expect(await seenBy('operator')).toMatch(/Mondays"\n- "Lives in Ghent"Memories that have changed since the call.*: 1/);
+    await api.post(`/memories/${id}/erase`, { fleet: 'desk' }, { as: 'operator' });
+    expect(await seenBy('operator')).toMatch(/Mondays"Memories that were erased: 1/);
   });
 
   it('previews the data of inputs and emitted messages, and finds a text in it', async () => {
@@ -133,16 +158,27 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     expect((await prompts()).map(shown)).toEqual(desk.prompts().map(sent));
   });
 
-  it('says how much of a prompt is gone, and shows the rest', async () => {
-    const { app, say, prompts } = await setUp(embedded, SDKS[0], { memory: false });
+  it.each(SDKS)('shows a shared chat of $name whole, and nothing of an erased user in it', async (sdk) => {
+    const { app, desk, say, prompts } = await setUp(embedded, sdk, { memory: false });
     await say('from bob', { user: 'bob' });
     await say('first');
     await say('second');
-    expect((await prompts()).at(-1).earlier).toBe(0);
+    expect((await prompts()).map(shown)).toEqual(desk.prompts().slice(1).map(sent));
     await app.forgetUser('bob');
     const last = (await prompts()).at(-1);
     expect(last).toMatchObject({ earlier: 1, notes: [expect.stringContaining('erased')] });
     expect(shown(last).slice(2)).toEqual(['user: first', 'assistant: You said: first', 'user: second']);
+    expect(JSON.stringify([await prompts(), await app.exportUser('ada')])).not.toContain('from bob');
+  });
+
+  it("records nothing of another user's turns after a compaction", async () => {
+    const { app, desk, say, prompts } = await setUp(embedded, SDKS[0], { memory: false, maxHistoryTokens: 200 });
+    for (let i = 0; i < 9; i++)
+      await say(`${i % 3 === 0 ? 'from bob' : 'mine'} ${i} ${'word '.repeat(10)}`, i % 3 === 0 ? { user: 'bob' } : {});
+    expect(JSON.stringify(desk.prompts().at(-1))).not.toContain('from bob 0');
+    await app.forgetUser('bob');
+    expect(JSON.stringify(await prompts())).toContain('mine 8');
+    expect(JSON.stringify(await prompts())).not.toContain('from bob');
   });
 
   it('shows what version 0.3.0 recorded of a prompt, and does not call it exact', async () => {
@@ -168,6 +204,23 @@ describe("an embedded fleet's user", { timeout: 120_000 }, () => {
     const [{ ledger }] = (await get('/memories', {})).items;
     const entries = JSON.stringify(await get(`/ledgers/${encodeURIComponent(ledger)}/entries`, { kind: 'decision', q: 'ada' }));
     expect(entries).toMatch(/erased.*revised/);
+  });
+
+  it('has a memory corrected by the command as by the console: with its duplicates, and under a name', async () => {
+    const { api, app, get } = await setUp(embedded, SDKS[0]);
+    const memory = await app.memory();
+    const ids = [];
+    for (const user of ['ada', 'ada', 'bob']) ids.push(await memory.learn({ text: 'Lives in Lyon' }, { user }));
+    expect(await command(api.home, 'revise', ids[0], 'Lives in Ghent')).toMatchObject({
+      changed: ids.slice(0, 2),
+      remaining: [],
+    });
+    expect(ids.map((id) => memory.get(id).text)).toEqual(['Lives in Ghent', 'Lives in Ghent', 'Lives in Lyon']);
+    await app.close();
+    const [{ ledger }] = (await get('/memories', {})).items;
+    const found = await get(`/ledgers/${encodeURIComponent(ledger)}/entries`, { kind: 'decision', q: 'revised' });
+    expect(JSON.stringify(found)).toContain(userInfo().username);
+    expect(found.items).toHaveLength(2);
   });
 
   it('neither previews nor finds an encrypted field', async () => {

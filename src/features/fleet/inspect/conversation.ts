@@ -73,7 +73,7 @@ export async function readConversation(
   };
   const head = { model: call.model!.name, streaming: call.status === 'running' };
   if (call.model!.link !== undefined) {
-    const prompt = await joinPrompt(call, events, earlier?.events ?? null, recorded);
+    const prompt = await joinPrompt(call, events, earlier?.events ?? null, recorded, async (one) => (await answer(one)).parts);
     const messages = [...prompt.messages, await answer(call)];
     if (prompt.earlier > 0 && earlier !== undefined) notes.add(earlier.explainGap());
     if (!prompt.hasContext) notes.add('The instructions are missing: the call that recorded them was not found.');

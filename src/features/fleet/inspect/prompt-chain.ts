@@ -2,10 +2,15 @@
  * Joins the recorded parts of a prompt. A model call records the end of its prompt, and the hash of the messages before that (see
  * `ModelNote.link`). Only a call whose whole prompt has this hash supplies those messages, so nothing is guessed.
  */
-import type { ModelMessage, ModelNote } from '../../flow/model-messages.ts';
+import { answerHash, type ModelMessage, type ModelNote, type ModelPart } from '../../flow/model-messages.ts';
 import type { Cost, TimelineEvent } from './events.ts';
 
-export type PromptMessage = Omit<ModelMessage, 'at'> & { readonly cost?: Cost };
+export type PromptMessage = Omit<ModelMessage, 'at' | 'answerHash'> & { readonly cost?: Cost };
+
+const ANSWER_NOT_FOUND: ModelPart = {
+  type: 'omitted',
+  text: "An earlier answer. It was not copied, because it may be another user's, and the call that gave it was not found.",
+};
 
 export interface JoinedPrompt {
   /** The number of messages at the start of the history that were not found. */
@@ -17,13 +22,14 @@ export interface JoinedPrompt {
 
 /**
  * `call` must have a link. `events` are those of its timeline, and `more` yields the events of earlier messages, which are read
- * only while a part is missing. `load` returns what a call has recorded.
+ * only while a part is missing. `load` returns what a call has recorded, and `loadAnswer` what it has answered.
  */
 export async function joinPrompt(
   call: TimelineEvent,
   events: readonly TimelineEvent[],
   more: AsyncIterator<readonly TimelineEvent[]> | null,
   load: (call: TimelineEvent) => Promise<readonly ModelMessage[]>,
+  loadAnswer: (call: TimelineEvent) => Promise<readonly ModelPart[]>,
 ): Promise<JoinedPrompt> {
   const byHash = new Map<string, TimelineEvent>();
   const add = (found: readonly TimelineEvent[]): void => {
@@ -54,10 +60,16 @@ export async function joinPrompt(
       load(one),
       findParent(link),
     ]);
-    const own: PromptMessage[] = recorded.filter(({ at }) => at === undefined);
+    const history = recorded.filter(({ at }) => at === undefined);
+    const own: PromptMessage[] = [...history];
+    const hash = history[0]?.answerHash;
+    if (hash !== undefined) {
+      const parts = parent?.status === 'completed' ? await loadAnswer(parent) : null; // oxlint-disable-line no-await-in-loop -- as above
+      own[0] = { role: 'assistant', parts: parts !== null && answerHash(parts) === hash ? parts : [ANSWER_NOT_FOUND] };
+    }
     if (own[0]?.role === 'assistant' && parent?.status === 'completed' && parent.cost) own[0] = { ...own[0], cost: parent.cost };
     segments.unshift(own);
-    // Messages that were too long to record are the first of their segment, so the others are counted from its end.
+    // Only the first message of a segment can stand for several, so the others are counted from its end.
     starts.unshift(link.count - own.length);
     [earlier, one] = [link.from, parent];
   }

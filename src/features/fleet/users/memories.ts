@@ -18,7 +18,7 @@ export async function performMemoryTask({ nodes }: Holders, task: MemoryTask): P
   const ask = (node: Holders['nodes'][number], asked: NodeTask): Promise<unknown> =>
     node.ask(asked).catch((error: unknown) => (notes.push(`No answer from ${node.name}: ${errorMessage(error)}`), null));
   if (task.do === 'memories') {
-    const answers = await Promise.all(nodes.map((node) => ask(node, { do: 'export', user: task.user })));
+    const answers = await Promise.all(nodes.map((node) => ask(node, { do: 'export', user: task.user, learned: task.ids })));
     if (notes.length === nodes.length) throw new SkeinError('unreachable', notes.join('; '));
     const records = (answers as (memory.EngramRecord[] | null)[]).flatMap((answer) => answer ?? []);
     return { records: [...new Map(records.map((one) => [one.id, one])).values()], notes };

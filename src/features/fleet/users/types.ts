@@ -149,8 +149,10 @@ export type FleetTask =
   | SignalContractTask
   | MemoryTask;
 
-/** Lists the memories of the user with this hash, or corrects or erases one memory. */
-export type MemoryTask = { readonly do: 'memories'; readonly user: string } | ({ readonly do: 'amend' } & Amendment);
+/** Lists the memories of the user with this hash and the common ones among `ids`, or corrects or erases one memory. */
+export type MemoryTask =
+  | { readonly do: 'memories'; readonly user: string; readonly ids: readonly string[] }
+  | ({ readonly do: 'amend' } & Amendment);
 
 /** The names of the fleets and the standalone shards that offer a contract. */
 export type Offerers = Readonly<Record<'fleets' | 'shards', readonly string[]>>;

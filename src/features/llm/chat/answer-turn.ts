@@ -1,5 +1,5 @@
 /** The handler of a chat agent: it appends the user's message to the history, lets the SDK answer, and stores the new history. */
-import type { OptionRule } from '../../../core/kernel/index.ts';
+import { type OptionRule, sha256Hex } from '../../../core/kernel/index.ts';
 import type { AgentContext } from '../../flow/context.ts';
 import type { DurableOptions } from '../durable-calls.ts';
 import { findRefusal } from '../refusal.ts';
@@ -62,6 +62,8 @@ export interface ChatSdk<Item, O> {
 export interface Turn<Item> extends Pick<ChatMessage, 'messageId'> {
   readonly id: string;
   readonly items: Item[];
+  /** A hash of the turn's user, if all earlier turns of the chat were theirs too. */
+  readonly onlyUser?: string;
 }
 
 export async function answerTurn<Item, O extends DurableOptions>(
@@ -73,6 +75,9 @@ export async function answerTurn<Item, O extends DurableOptions>(
   const ctx = stateCtx as AgentContext;
   turnMessages.add(ctx.message);
   const turns = withMessage(stateCtx.state, ctx.message.id, message, sdk);
+  const user = sha256Hex(JSON.stringify([message.chat, ctx.message.user ?? null])).slice(0, 16);
+  const isOneUser = stateCtx.state.length === 0 || stateCtx.state.at(-1)!.onlyUser === user;
+  if (isOneUser) turns.push({ ...turns.pop()!, onlyUser: user });
   // The files come first, so that a reader has the whole message when it reaches the text.
   for (const piece of toPieces(message.files ?? [])) void ctx.write(piece);
   void ctx.write({ type: 'user', text: message.text, ...(message.metadata !== undefined && { metadata: message.metadata }) });
@@ -88,6 +93,7 @@ export async function answerTurn<Item, O extends DurableOptions>(
       compaction.callModel(prompt as never, (sent) => send((memory?.withBackground(sent, sdk.format) ?? sent) as never)),
     describePrompt: () => ({
       background: memory?.background,
+      isOneUser,
       isRewritten: compaction.hasCompacted || (message.unfinished ?? []).length > 0,
     }),
   };

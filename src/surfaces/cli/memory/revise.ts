@@ -3,7 +3,7 @@ import { reviseIn } from '../../../operations/memory/users.ts';
 import type { Outcome } from '../../../platform/index.ts';
 import { type Parsed, usage } from '../../shared/flags.ts';
 import type { ExitCode } from '../../shared/surface.ts';
-import { symbol } from '../../shared/terminal.ts';
+import { clean, symbol } from '../../shared/terminal.ts';
 import { readStatement } from './learn.ts';
 import { done, invalidMemoryId, MEMORY_ID } from './outcomes.ts';
 import type { PrintResult } from './output.ts';
@@ -18,7 +18,12 @@ export async function revise(
   if (id === undefined) return usage('skein memory revise requires a memory id and its new text', 'skein memory list');
   if (!MEMORY_ID.test(id)) return invalidMemoryId(id);
   const statement = readStatement(words, flags);
-  const hosts = await reviseIn(targets, id, statement, flags.text('user'));
-  const document = { schema: 'skein.memory-revised.v1', id, text: statement.text.trim(), hosts };
-  return done(print(document, (style) => [`${symbol(style, 'landed')} revised ${id}`]));
+  const { hosts, changed, remaining } = await reviseIn(targets, id, statement, flags.text('user'));
+  const document = { schema: 'skein.memory-revised.v1', id, text: statement.text.trim(), hosts, changed, remaining };
+  return done(
+    print(document, (style) => [
+      `${symbol(style, 'landed')} revised ${changed.join(', ')}`,
+      ...remaining.map((line) => clean(line)),
+    ]),
+  );
 }

@@ -10,7 +10,7 @@ import type { AgentStep } from '../../shared/agent-activity.ts';
 import { byNumber, newlySentBack } from '../../shared/attempt-text.ts';
 import type { RunEvent } from '../../shared/schema.ts';
 import { maxAttemptCount, findingDocument, iso, verdictDocument } from '../../shared/summary.ts';
-import { concernsUser, evidenceStepText } from '../../shared/summary-text.ts';
+import { evidenceStepText } from '../../shared/summary-text.ts';
 import { usageLimitDocument } from '../../shared/usage-limits.ts';
 
 /** Removes the fields that `eventWriter` adds, separately from each member of a union. */
@@ -69,10 +69,7 @@ export function withSteps(events: readonly EventBody[], steps: readonly AgentSte
 export function newAlerts(before: RunView['run'] | undefined, after: RunView['run']): readonly work.AlertRecord[] {
   const known = new Set(before?.alerts);
   const seen = new Set([...known].map(({ rule, labels, at }) => `${rule}${labels}${at}`));
-  return (after.alerts ?? [])
-    .filter(concernsUser)
-    .filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`))
-    .toReversed();
+  return (after.alerts ?? []).filter(({ rule, labels, at }) => !seen.has(`${rule}${labels}${at}`)).toReversed();
 }
 
 /** The pauses for usage limits that began or were extended since `before`. */

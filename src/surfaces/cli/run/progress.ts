@@ -28,7 +28,7 @@ import {
 } from '../../shared/terminal.ts';
 import { formatDuration, NO_TIME_LIMIT_MS } from '../../../core/kernel/duration.ts';
 import { newAlerts } from './events.ts';
-import { checkStatusText, stateText } from '../../shared/summary-text.ts';
+import { checkStatusText, concernsUser, stateText } from '../../shared/summary-text.ts';
 import { titleBeside } from '../../shared/titles.ts';
 import { activeUsageLimits, usageLimitText } from '../../shared/usage-limits.ts';
 
@@ -190,7 +190,7 @@ export function newsBetween(before: RunView | null, after: RunView, style: Style
         style.paint('conflict', clip(style, `${symbol(style, 'conflict')} unstable at baseline: ${clean(name)}`, style.width)),
       );
   }
-  for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run)) {
+  for (const { state, rule, detail, runbook } of newAlerts(before?.run, after.run).filter(concernsUser)) {
     const text =
       state === 'firing' ? `${symbol(style, 'open')} ${clean(detail)} (${runbook})` : `resolved: ${rule.replaceAll('-', ' ')}`;
     news.push(...wrap(style, text, 0).map((line) => style.paint(state === 'firing' ? 'alarm' : 'dim', line)));

@@ -10,6 +10,7 @@ import { notFound } from '../errors.ts';
 import { PAGE, paginate } from '../pagination.ts';
 import { type Route, route } from '../route.ts';
 import { Conversation, MessageTimeline, Value } from './fleets-schemas.ts';
+import { withMemories, withoutMemories } from './prompt-memories.ts';
 
 const EventId = Type.String({ description: 'The id of the event' });
 const MessageParams = Type.Object({
@@ -65,7 +66,9 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     query: Type.Object({ event: EventId }),
     response: Conversation,
     handle: async ({ context, params, query }) =>
-      readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event),
+      withoutMemories(
+        await readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event),
+      ),
   }),
   route({
     id: 'getModelPrompt',
@@ -76,8 +79,11 @@ export const FLEET_MESSAGE_ROUTES: readonly Route[] = [
     params: MessageParams,
     query: Type.Object({ event: EventId }),
     response: Conversation,
-    handle: async ({ context, params, query }) =>
-      readModelCall(await context.deployments.forFleet(params.fleet), params.fleet, params.id, query.event, true),
+    async handle(request) {
+      const { fleet, id } = request.params;
+      const deployment = await request.context.deployments.forFleet(fleet);
+      return withMemories(request, fleet, await readModelCall(deployment, fleet, id, request.query.event, true));
+    },
   }),
   route({
     id: 'getTimelineValue',

@@ -5,7 +5,14 @@
 import { memory } from '../../../core/contracts/index.ts';
 import { Type, userHash, userKey } from '../../../core/protocol/index.ts';
 import { askRemoteFleet, type FleetTask, type NodeAmended, type UserRecords } from '../../../features/fleet/index.ts';
-import { isScopeOfUser, MemoryRefused, type MemoryTarget, memoryTargets, withMemory } from '../../../features/memory/index.ts';
+import {
+  type Amendment,
+  isScopeOfUser,
+  MemoryRefused,
+  type MemoryTarget,
+  memoryTargets,
+  withMemory,
+} from '../../../features/memory/index.ts';
 import { requireFleet } from '../../../operations/index.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { FleetParams } from '../fleet-requests.ts';
@@ -85,7 +92,7 @@ export const MEMORY_CHANGE_ROUTES: readonly Route[] = [
     params,
     body: Type.Object({ ...PLACE, text: Type.String({ pattern: '\\S', maxLength: memory.TEXT_CHARS_MAX }) }, closed),
     response: Changed,
-    handle: (request) => amend(request, request.body.text.trim().toWellFormed()),
+    handle: (request) => amend(request, { text: request.body.text.trim().toWellFormed() }),
   }),
   route({
     id: 'eraseMemory',
@@ -100,17 +107,23 @@ export const MEMORY_CHANGE_ROUTES: readonly Route[] = [
   }),
 ];
 
-async function readUserRecords(request: ApiRequest, fleet: string, user: string): Promise<UserRecords> {
-  if (await isClustered(request, fleet)) return (await askNodes(request, fleet, { do: 'memories', user })) as UserRecords;
+/** Reads the memories of the user with this hash, and the common ones among `ids`. */
+export async function readUserRecords(
+  request: ApiRequest,
+  fleet: string,
+  user: string,
+  ids: readonly string[] = [],
+): Promise<UserRecords> {
+  if (await isClustered(request, fleet)) return (await askNodes(request, fleet, { do: 'memories', user, ids })) as UserRecords;
   const target = findTarget(request, `fleet-${fleet}`);
   // A fleet creates its memory when it first uses it.
-  const records = target === undefined ? [] : await withMemory(target, (opened) => opened.userRecords(user)).catch(rethrow);
+  const records = target === undefined ? [] : await withMemory(target, (opened) => opened.userRecords(user, ids)).catch(rethrow);
   return { records, notes: [] };
 }
 
 async function amend(
   request: ApiRequest<{ id: string }, unknown, unknown, { fleet?: string; memory?: string }>,
-  text: string | null,
+  revision: Amendment['revision'],
 ): Promise<{ readonly changed: readonly string[]; readonly remaining: readonly string[] }> {
   const {
     params: { id },
@@ -118,7 +131,7 @@ async function amend(
     person,
   } = request;
   if (fleet !== undefined && name !== undefined) throw new ApiError(422, 'invalid-request', 'pass "fleet" or "memory", not both');
-  const amendment = { id, text, person: person.name };
+  const amendment = { id, revision, person: person.name };
   const inDirectory = async (): Promise<NodeAmended> => {
     const target = findTarget(request, fleet === undefined ? name : `fleet-${fleet}`);
     return target === undefined ? null : withMemory(target, (opened) => opened.amend(amendment)).catch(rethrow);

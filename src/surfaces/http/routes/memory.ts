@@ -8,6 +8,7 @@ import { Type } from '../../../core/protocol/index.ts';
 import { userScopes } from '../../../operations/index.ts';
 import { ApiError, notFound } from '../errors.ts';
 import { PAGE, Page, paginate } from '../pagination.ts';
+import { mayReadScope } from '../person.ts';
 import { type Route, route } from '../route.ts';
 
 const Text = Type.Union([Type.String(), Type.Null()]);
@@ -83,7 +84,7 @@ export const MEMORY_ROUTES: readonly Route[] = [
         // `searchedScopes` drops the internal control scopes of federations. It also keeps only the first 64 scopes, so it is
         // applied to each scope separately here.
         const stored = (await opened.scopes()).filter((each) => searchedScopes([each]).length > 0);
-        const mayRead = (name: string): boolean => person.roles.includes('operator') || name.startsWith('universal');
+        const mayRead = (name: string): boolean => mayReadScope(person, name);
         const all = stored.filter(mayRead);
         if (scope !== undefined && !mayRead(scope)) throw new ApiError(403, 'denied', 'private scopes require the operator role');
         if (scope !== undefined && !all.includes(scope)) throw notFound(`the memory has no scope "${scope}"`);
