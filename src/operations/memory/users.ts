@@ -42,7 +42,7 @@ export async function reviseIn(
   statement: Statement,
   user: string | null,
 ): Promise<Amended & { readonly hosts: readonly (string | null)[] }> {
-  const revision = { ...learnRequest(statement, 'revise'), text: statement.text.trim() };
+  const revision = learnRequest(statement, 'revise');
   const person = personAgent().split('/').at(-1)!;
   const amendment = { id, revision, person, ...(user !== null && { user: userHash(userKey(user)) }) };
   const results = await Promise.allSettled(targets.map((target) => withMemory(target, (opened) => opened.amend(amendment))));
