@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/policy.md#approvals');
+const page = blocksOf('docs/reference/policy.md#approvals');
 const program = blockOf(page, { file: 'refunds.ts' });
 
 it('holds the large refund until skein approve, outside git', async () => {

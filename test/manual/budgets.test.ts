@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/policy.md#budgets');
+const page = blocksOf('docs/reference/policy.md#budgets');
 
-it('pauses the agent of the guide', async () => {
+it('pauses the agent of the reference', async () => {
   const { code, stdout, stderr } = await scratchProject().run(blockOf(page, { file: 'budget.ts' }));
   expect(code, stderr).toBe(0);
   expect(stdout).toBe(blockOf(page, { language: 'text' }).text);

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { runReportLines } from '../../src/surfaces/cli/run/report.ts';
 import { styleFor } from '../../src/surfaces/shared/terminal.ts';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
+import { followGuide } from './guide.ts';
 
 const page = blocksOf('docs/getting-started.md');
 const withoutIds = (text: string): string[] => text.replaceAll(/\b[0-9a-f]{9}\b/g, 'ID').split('\n');
@@ -20,6 +21,9 @@ test('one task lands, one is rejected, and one is held, approved and landed', as
   expect(withoutIds(blockOf(page, { heading: 'Read the result' }).text).filter((line) => !printed.includes(line))).toEqual([]);
   expect(project.read('skein-demo/math.mjs')).toContain('a - b');
   expect(project.read('skein-demo/.skein/runs/1/report.html')).toContain('Simplify double()');
+
+  const reader = { ...project, run: (command, options) => project.run(command, { ...options, cwd: 'skein-demo' }) };
+  await followGuide('docs/getting-started.md#ask-why', reader);
 
   const approved = await step('Approve the held change');
   expect(approved.code, approved.stdout).toBe(0);

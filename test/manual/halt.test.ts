@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/halt.md');
+const page = blocksOf('docs/reference/halts.md');
 
-it('halts the flow of the runbook, which continues after the resume', async () => {
+it('halts a flow, which continues after the resume', async () => {
   const project = scratchProject({ git: true, files: page });
   const flow = project.start(blockOf(page, { file: 'ticker.ts' }));
   await flow.waitFor(/tick 1\n/);
 
-  const halted = await project.run(blockOf(page, { heading: 'Halt' }));
+  const halted = await project.run("skein halt --reason 'unexpected spending'");
   expect(halted.code, halted.stdout + halted.stderr).toBe(0);
   expect(JSON.parse(halted.stdout)).toMatchObject({
     id: 'halt/1',
@@ -19,7 +19,7 @@ it('halts the flow of the runbook, which continues after the resume', async () =
   const [count] = JSON.parse((await project.run('skein flow')).stdout).flows[0].agents;
   expect(count).toMatchObject({ running: 0 });
 
-  const resumed = await project.run(blockOf(page, { heading: 'Investigate and resume' }));
+  const resumed = await project.run('skein explain halt/1 && skein resume halt/1 --yes');
   expect(resumed.code, resumed.stdout + resumed.stderr).toBe(0);
   await flow.waitFor(new RegExp(`tick ${count.done + 2}\n`));
   await flow.stop();

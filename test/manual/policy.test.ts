@@ -4,26 +4,26 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { blockOf, blocksOf, scratchProject } from './examples.ts';
 
-const page = blocksOf('docs/guides/policy.md#the-active-policy');
+const page = blocksOf('docs/reference/policy.md#the-active-policy');
 
-it('checks, activates and explains the policy of the guide', async () => {
-  const project = scratchProject({ git: true, files: page.filter(({ file }) => file !== 'policy/reviewers.json') });
+it('checks, activates and explains the policy of the reference', async () => {
+  const project = scratchProject({ git: true, files: page });
   const checked = await project.run(blockOf(page, { heading: 'Check and test it' }));
   expect(checked.code, checked.stdout + checked.stderr).toBe(0);
 
-  let reviewers = blockOf(page, { file: 'policy/reviewers.json' }).text;
+  const reviewers = [];
   for (const name of ['alice', 'bob']) {
     const pem = generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' });
     writeFileSync(join(project.env.HOME!, `${name}.pem`), pem, { mode: 0o600 });
     // oxlint-disable-next-line no-await-in-loop -- two keys
     const { publicKey } = JSON.parse((await project.run(`skein operators key ~/${name}.pem`)).stdout);
-    reviewers = reviewers.replace(`${name.toUpperCase()}_PUBLIC_KEY`, publicKey);
+    reviewers.push({ name, key: publicKey });
   }
-  project.write({ 'policy/reviewers.json': reviewers });
+  project.write({ 'policy/reviewers.json': JSON.stringify(reviewers) });
 
-  const first = await project.run(blockOf(page, { heading: 'Activate it', containing: 'alice.pem' }));
+  const first = await project.run('skein policy activate --key ~/alice.pem');
   expect([first.code, JSON.parse(first.stdout)]).toMatchObject([3, { active: false, signed: ['alice'] }]);
-  const second = await project.run(blockOf(page, { heading: 'Activate it', containing: 'bob.pem' }));
+  const second = await project.run('skein policy activate --key ~/bob.pem && skein policy explain && skein verify policy');
   expect(second.code, second.stdout + second.stderr).toBe(0);
 
   const explained = await project.run(blockOf(page, { heading: 'Explain a decision' }));

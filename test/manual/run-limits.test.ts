@@ -1,9 +1,9 @@
-/** The examples of docs/guides/sandbox.md#limits. */
+/** The examples of docs/reference/sandbox.md#limits. */
 import { expect, test } from 'vitest';
 import { blockOf, blocksOf } from './examples.ts';
 import { projectWithAgent } from './run-project.ts';
 
-const page = blocksOf('docs/guides/sandbox.md#limits');
+const page = blocksOf('docs/reference/sandbox.md#limits');
 const TASKS = '- [ ] First (id: a)\n- [ ] Second (id: b, needs: a)\n';
 const EDITS = '*) echo line >> notes.txt ;;';
 

@@ -11,6 +11,7 @@ interface Schema {
   readonly anyOf?: readonly Schema[];
   readonly items?: Schema;
   readonly properties?: Readonly<Record<string, Schema>>;
+  readonly patternProperties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
   readonly minimum?: number;
   readonly maximum?: number;
@@ -92,7 +93,7 @@ const HEAD = ['Key', 'Type', 'Description', 'Default'];
 
 export function skeinYamlPage(): string {
   const file = SkeinFile as unknown as Schema;
-  const { checks, sandbox, watch, limits, policies } = file.properties!;
+  const { checks, regenerate, sandbox, watch, prices, limits, policies } = file.properties!;
   return page('skein.yaml', 'src/features/run/config/skein-file.ts and tools/reference/skein-yaml.ts', [
     'An optional file at the root of the repository. `skein init` writes a commented template, and `skein plan` shows the effective settings. [Flags](cli.md) take precedence over [environment variables](environment.md), which take precedence over this file. An unknown key or an invalid value is an error that names its line.',
     'For validation and completion in an editor, use the [JSON Schema](../../schema/skein-yaml.v1.json).',
@@ -103,8 +104,10 @@ export function skeinYamlPage(): string {
     '## checks',
     'Each entry is a command, or a mapping with these keys. See [Checks](../guides/checks.md).',
     table(HEAD, rows(checks!.items!.anyOf![1]!)),
+    '## regenerate',
+    table(HEAD, rows(regenerate!)),
     '## sandbox',
-    'See [Sandbox](../guides/sandbox.md).',
+    'See [Sandbox](../guides/sandbox.md#give-your-tests-what-they-need).',
     table(HEAD, rows(sandbox!)),
     '## watch',
     'See [`skein watch`](../guides/watch.md).',
@@ -112,8 +115,11 @@ export function skeinYamlPage(): string {
     '## agents',
     'A name has up to 64 letters, digits, `-` and `_`, and starts with a letter. Each agent has exactly one of the keys `preset`, `command` and `model`. See [Agents](../guides/agents.md).',
     ...agentTables(),
+    '## prices',
+    "Each key is a part of a model's name, and its value is a mapping with these keys.",
+    table(HEAD, rows(Object.values(prices!.patternProperties!)[0]!)),
     '## limits',
-    'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](../guides/sandbox.md#limits).',
+    'An amount is a number with an optional suffix `k`, `M` or `G` (powers of 1000). See [Limits](sandbox.md#limits).',
     table(HEAD, rows(limits!)),
     '## policies',
     table(HEAD, rows(policies!)),
@@ -143,13 +149,20 @@ function agentTables(): string[] {
 function rows({ properties = {}, required = [] }: Schema, prefix = '', recurse = true): string[][] {
   return Object.entries(properties).flatMap(([key, schema]) => {
     if (schema.description === undefined) throw new Error(`the skein.yaml key ${prefix}${key} has no description`);
-    const [text, byDefault = ''] = schema.description.split(' Default: ');
+    const [text, stated] = schema.description.split(' Default: ');
+    const byDefault = required.includes(key) ? 'required' : (stated?.replace(/\.$/, '') ?? emptyDefault(schema, prefix + key));
     const nested = recurse ? (schema.anyOf ?? [schema]).flatMap((variant) => rows(variant, `${prefix}${key}.`)) : [];
     return [
-      [code(prefix + key), typeOf(schema), text!, required.includes(key) ? 'required' : byDefault.replace(/\.$/, '')],
+      [code(prefix + key), typeOf(schema), text!, byDefault],
       ...nested,
     ];
   });
+}
+
+function emptyDefault({ type }: Schema, key: string): string {
+  if (type === 'array') return code('[]');
+  if (type === 'object') return code('{}');
+  throw new Error(`the description of the skein.yaml key ${key} does not end in "Default: ..."`);
 }
 
 function typeOf(schema: Schema): string {

@@ -54,7 +54,7 @@ const PATTERNS = {
     'test/features/simulate/**',
     'test/tools/**',
     'test/chaos/{alerts,backup,halt,linearizability,power-cut}',
-    'test/manual/{audit*,backup,contracts,halt,hosts,policy,retention,simulation}',
+    'test/manual/{audit*,backup,contracts,guides-control,halt,hosts,policy,retention,simulation}',
     'test/real/{confinement,object-storage}',
   ],
   runs: [

@@ -55,7 +55,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
       'usage',
       `the policy of ${owner} is invalid`,
       [...new Set(problems)],
-      'see docs/guides/policy.md#approvals for examples',
+      'see docs/guides/policy.md for examples',
     );
   const engine = cedarEngine();
   const parsed = engine.parse(text);

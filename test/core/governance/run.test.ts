@@ -46,8 +46,8 @@ describe('a run under a policy', () => {
       'package.json': JSON.stringify({ name: 'governed', scripts: { test: 'node -e ""' } }),
     });
     const reviewers = ['alice', 'boris'].map((name) => reviewer(dirname(top), name));
-    const files = blocksOf('docs/guides/policy.md#the-active-policy').flatMap(({ file, text }) =>
-      file === undefined || file === 'policy/reviewers.json' ? [] : [[file.slice('policy/'.length), text]],
+    const files = blocksOf('docs/reference/policy.md#the-active-policy').flatMap(({ file, text }) =>
+      file === undefined ? [] : [[file.slice('policy/'.length), text]],
     );
     writePolicy(top, reviewers, Object.fromEntries(files));
     const activated = await activate(top, reviewers);

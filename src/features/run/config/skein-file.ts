@@ -21,8 +21,8 @@ const Minutes = Type.Number({ exclusiveMinimum: 0, maximum: 7 * 24 * 60 });
 const Usd = Type.Number({ minimum: 0, maximum: 1_000_000 });
 
 /**
- * Declares an optional key. If its description ends in "Default: ...", that text fills the Default column of
- * `docs/reference/skein-yaml.md`.
+ * Declares an optional key. Its description ends in "Default: ...", which fills the Default column of
+ * `docs/reference/skein-yaml.md`. Only a list or a mapping may leave that out, and is then empty by default.
  */
 const option = <T extends TSchema>(description: string, schema: T) => Type.Optional(described(description, schema));
 
@@ -54,7 +54,7 @@ const CheckEntry = Type.Object(
 const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
 /** The keys that every kind of agent has. */
 const CommonAgentKeys = {
-  description: option('One line about this agent, shown by `skein agents`.', Type.String({ minLength: 1, maxLength: 500 })),
+  description: option('One line about this agent, shown by `skein agents`. Default: none.', Type.String({ minLength: 1, maxLength: 500 })),
   capabilities: option(
     'What this agent can do, as labels such as `typescript`. Case is ignored.',
     Type.Array(Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9+#._/-]{0,63}$' }), { maxItems: 64 }),
@@ -78,7 +78,7 @@ const ListPrice = TokenPrice('a tenth of `input`');
 /** The keys of agents that run an external program: presets and shell commands. */
 const ProgramAgentKeys = {
   state: option(
-    'Folders, absolute or starting with `~/`, in which the agent keeps its login and sessions. They stay writable in the full sandbox.',
+    'Folders, absolute or starting with `~/`, in which the agent keeps its login and sessions. They stay writable in the full sandbox, in addition to those of a preset.',
     Type.Array(Type.String({ minLength: 1, maxLength: 4096 }), { maxItems: 64 }),
   ),
   args: option('Additional command-line arguments.', Type.Array(Type.String({ maxLength: 4096 }), { maxItems: 64 })),
@@ -173,7 +173,7 @@ export const SkeinFile = Type.Object(
       'Commands that judge each change. Listing any turns detection off, and `--check` replaces the list. Default: detected.',
       Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 }),
     ),
-    setup: option('Shell command that prepares a fresh clone, when linking the installed dependencies is not enough.', Line),
+    setup: option('Shell command that prepares a fresh clone, when linking the installed dependencies is not enough. Default: none.', Line),
     directory: option(
       'Working directory of the tasks that name none, relative to the top of the repository. `--directory` takes precedence. Default: the top.',
       Line,
@@ -207,7 +207,7 @@ export const SkeinFile = Type.Object(
       Type.Union([Type.Literal('verified'), Type.Literal('confirmed'), Type.Literal('none')]),
     ),
     regenerate: option(
-      'Regenerates derived files in every commit that lands, before the checks run.',
+      'Regenerates derived files in every commit that lands, before the checks run. Default: none.',
       Type.Object(
         {
           command: described('Shell command to run at the top of the repository, in the sandbox.', Line),
@@ -235,7 +235,7 @@ export const SkeinFile = Type.Object(
       ),
     ),
     'commit-message': option(
-      'Template for the messages of landed commits, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`.',
+      'Template for the messages of landed commits, with the placeholders `{title}`, `{text}`, `{id}`, `{run}` and `{agent}`. Default: the title and text of the task.',
       Line,
     ),
     questions: option(
@@ -255,7 +255,7 @@ export const SkeinFile = Type.Object(
       Type.Object(
         {
           people: option(
-            'The accounts that may start and steer work: user names on the forge, and e-mail addresses on Linear.',
+            'The accounts that may start and steer work: user names on the forge, and e-mail addresses on Linear. Default: none; required with a `forge` or Linear.',
             Type.Array(Word, { maxItems: 10_000 }),
           ),
           tickets: option("`linear:TEAM`, or the path of a task file or folder. Default: the forge's issues.", Line),
@@ -303,14 +303,14 @@ export const SkeinFile = Type.Object(
       Type.Object(
         {
           minutes: option('Time limit of one session in minutes. Default: none for a task list, 10 for goals.', Minutes),
-          agents: option('Maximum number of concurrent agents. Default: as many as cores and free memory allow.', Concurrency),
+          agents: option('Maximum number of concurrent agents. Default: as many as cores and free memory allow; 4 tickets in `skein watch`.', Concurrency),
           checks: option('Maximum number of changes checked concurrently. Default: half the cores.', Concurrency),
           attempts: option(
             'Failed attempts after which a task is left open. Default: 3.',
             Type.Integer({ minimum: 1, maximum: 100 }),
           ),
-          cost: option('Budget of the whole run in USD. Default: 20, counting known costs only.', Usd),
-          'cost-day': option("Budget of all the repository's runs per 24 hours in USD. Default: no limit.", Usd),
+          cost: option('Budget of the whole run in USD. Default: 20, counting known costs only; 5 for each ticket of `skein watch`.', Usd),
+          'cost-day': option("Budget of all the repository's runs per 24 hours in USD. Default: no limit; 20 per UTC day in `skein watch`.", Usd),
           run: option('Limits for all processes of a run together.', RunAmounts),
           each: option('Limits for each attempt.', EachAmounts),
         },
@@ -323,10 +323,10 @@ export const SkeinFile = Type.Object(
       Type.Object(
         {
           'fail-on': option(
-            'Also exit with 1 if a check still fails or a task that Skein found is left open.',
+            'Also exit with 1 if a check still fails or a task that Skein found is left open. `--fail-on` takes precedence. Default: off.',
             Type.Literal('open'),
           ),
-          sandbox: option('Refuse to start unless the full sandbox is available.', Type.Literal('full')),
+          sandbox: option('Refuse to start unless the full sandbox is available. Default: off.', Type.Literal('full')),
         },
         closed,
       ),

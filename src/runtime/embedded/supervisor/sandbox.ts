@@ -4,7 +4,7 @@
  * util-linux or bubblewrap (`mount-plan.ts`), and macOS uses Seatbelt through the `sandbox-runtime` package
  * (`sandbox-runtime.ts`). "Layers" are overlay mounts, which accept writes without changing the real directory.
  *
- * docs/guides/sandbox.md lists the limits. A sandboxed program that is killed by a signal is reported with exit code 128 +
+ * docs/reference/sandbox.md lists the limits. A sandboxed program that is killed by a signal is reported with exit code 128 +
  * signal.
  */
 import {

@@ -210,7 +210,7 @@ export const CONTROL: Commands = {
       ['skein policy test --coverage', 'Test the policies'],
       ['skein policy activate --key reviewer.pem', 'Sign them as one of the reviewers'],
     ],
-    guide: 'guides/policy.md#the-active-policy',
+    guide: 'guides/policy.md#set-rules-that-code-cannot-remove',
     load: async () => (await import('../commands/policy.ts')).policyCommand,
   },
 };

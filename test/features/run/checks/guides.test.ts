@@ -1,4 +1,4 @@
-/** The main examples of the guides on checks, agents, the sandbox, secrets and dependencies. */
+/** The main examples of the guides on checks, agents and dependencies. */
 import { describe, expect, it } from 'vitest';
 import { parseTasks } from '../../../../src/features/run/tasks/core/task-file.ts';
 import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
@@ -66,25 +66,6 @@ describe('the guides', { timeout: 120_000 }, () => {
     const { project, code, output } = await runExample('agents.md', 'NOTES.md');
     expect(code, output).toBe(0);
     expect((await project.run('git show skein/1:NOTES.md')).stdout).toBe('Record the release\n');
-  });
-
-  it('sandbox: a granted file reaches the checks', async () => {
-    const { project, code, output } = await runExample('sandbox.md#grants', '--sandbox-file', {
-      '.gitignore': '.env.test\n',
-      '.env.test': 'MODE=test\n',
-      'tasks.md': '- [ ] Write notes (checks: grep -q MODE .env.test)\n',
-    });
-    expect(code, output).toBe(0);
-    expect((await project.run('git diff --name-only main skein/1')).stdout).toBe('NOTES.md\n');
-  });
-
-  it('secrets: a change with a key is rejected, and the key is masked', async () => {
-    const { project, code, output } = await runExample('sandbox.md#secrets', '--pass-env');
-    expect(code, output).toBe(1);
-    expect(output).toContain(blockOf(blocksOf('docs/guides/sandbox.md#secrets'), { language: 'text' }).text.trim());
-    const logs = await project.run('skein logs');
-    expect(logs.stdout).toContain('KEY = ***');
-    expect(output + logs.stdout).not.toContain('sk-example');
   });
 
   it('dependencies: the task allows a new dependency', () => {
