@@ -24,6 +24,15 @@ export function evidenceLines(evidence: Described, detail: EvidenceDetail = 'nor
   ].map(oneLine);
 }
 
+/** Only the gaps in the evidence: a failing reproduction, the code that no test checks, and what was not measured. */
+export function uncheckedLines(measured: work.Measurements | undefined): string[] {
+  if (measured === undefined) return [NOT_MEASURED];
+  const { reproduction, hunks, notMeasured } = measured;
+  const failing = reproduction?.status === 'fails' ? reproductionLines(reproduction, NAMED.brief) : [];
+  const unmeasured = notMeasured.length === 0 ? [] : [notMeasuredClause(measured, notMeasured)];
+  return [...failing, ...(hunks?.total === 0 ? [] : [...gapLines(measured, NAMED.brief), ...unmeasured])].map(oneLine);
+}
+
 /** The evidence as a Markdown list, followed by the output of a failing reproduction. Empty if there is nothing to say. */
 export function evidenceMarkdown(evidence: Described): string {
   const list = evidenceLines(evidence, 'full').map((line) => `- ${escapeMarkdown(line)}`);
@@ -121,7 +130,8 @@ function notMeasuredClause(strength: work.TestStrength, entries: work.TestStreng
   return `${joined(subjects)} not measured`;
 }
 
-function differenceLines(candidates: work.CandidateComparison | undefined, named: number): string[] {
+/** The tests on which candidates behave differently, of which at most `named` are named. */
+export function differenceLines(candidates: work.CandidateComparison | undefined, named: number): string[] {
   if (candidates === undefined) return [];
   const shown = candidates.differences.slice(0, named);
   const omitted = candidates.differences.length - shown.length + candidates.differencesOmitted;
