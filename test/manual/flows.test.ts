@@ -6,7 +6,7 @@ import { blockOf, blocksOf, scratchProject } from './examples.ts';
 const page = [
   'reference/fleets.md#pipelines-and-state',
   'reference/fleets.md#inspect-queues-and-latency',
-  'guides/halt.md#halt-a-fleet-or-flow',
+  'reference/halts.md#halt-a-fleet-or-flow',
   'reference/durable-execution.md#handle-failures',
   'reference/testing.md#release-a-new-version-as-a-canary',
   'reference/testing.md#replay-and-fuzz',

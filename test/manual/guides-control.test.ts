@@ -16,7 +16,10 @@ const publicKey = async (project: Project, file: string): Promise<string> =>
 
 test('the halt guide works as written', async () => {
   const project = scratchProject();
-  const replace = { RISK_PUBLIC_KEY: await publicKey(project, 'risk.key'), LEGAL_PUBLIC_KEY: await publicKey(project, 'legal.key') };
+  const replace = {
+    RISK_PUBLIC_KEY: await publicKey(project, 'risk.key'),
+    LEGAL_PUBLIC_KEY: await publicKey(project, 'legal.key'),
+  };
   await followGuide('docs/guides/halt.md', project, { replace });
   expect(JSON.parse((await project.run('skein halt --list')).stdout).halts).toEqual([]);
 }, 300_000);

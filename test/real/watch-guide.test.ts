@@ -25,6 +25,7 @@ test('the price is positive', () => assert.ok(price > 0));
   'tools/claude': CLAUDE,
 };
 const [TICKET, PULL_REQUEST] = [1, 2];
+const SLOWLY = { timeout: 60_000, interval: 250 };
 
 test.skipIf(!hasGitea)('with Gitea, the watch guide works as written', { timeout: 600_000 }, async () => {
   await using gitea = await startGitea();
@@ -36,15 +37,17 @@ test.skipIf(!hasGitea)('with Gitea, the watch guide works as written', { timeout
     git remote add origin ${repository.remoteUrl} && git push -qu origin main`);
   expect(pushed).toMatchObject({ code: 0 });
   await repository.issue(maintainer, 'Double the price', 'It should be 2.', ['skein']);
+  const ticket = () => maintainer.api('GET', `${repository.path}/issues/${TICKET}`);
+  const pull = () => maintainer.api('GET', `${repository.path}/pulls/${PULL_REQUEST}`);
 
   /** What the guide tells the reader to do on the forge. */
   const before = async ({ text, attributes }: Block): Promise<void> => {
     if (text.includes('ticket-1:price.js')) await repository.comment(maintainer, PULL_REQUEST, '/skein also export the currency');
+    if (text.includes('git pull')) await expect.poll(ticket, SLOWLY).toMatchObject({ state: 'closed' });
     if (attributes.stop === undefined) return;
     // Gitea moves a pull request to a pushed commit in the background, and an approval belongs to a commit.
     const head = (await project.run('git rev-parse skein/ticket-1')).stdout.trim();
-    const pull = () => maintainer.api('GET', `${repository.path}/pulls/${PULL_REQUEST}`);
-    await expect.poll(pull, { timeout: 60_000, interval: 250 }).toMatchObject({ head: { sha: head }, merged: false });
+    await expect.poll(pull, SLOWLY).toMatchObject({ head: { sha: head }, merged: false });
     await repository.review(maintainer, PULL_REQUEST, 'APPROVED', '');
   };
   await followGuide('docs/guides/watch.md', project, {
@@ -57,5 +60,4 @@ test.skipIf(!hasGitea)('with Gitea, the watch guide works as written', { timeout
       'watch:\n': 'watch:\n  seconds: 1\n',
     },
   });
-  expect(await maintainer.api('GET', `${repository.path}/issues/${TICKET}`)).toMatchObject({ state: 'closed' });
 });

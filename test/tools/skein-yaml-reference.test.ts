@@ -9,7 +9,10 @@ const PAGE = readFileSync(new URL('../../docs/reference/skein-yaml.md', import.m
 function keyPaths(schema, parent: string[] = []): string[][] {
   const unnamed = [schema.items, ...(schema.anyOf ?? []), ...Object.values(schema.patternProperties ?? {})];
   return [
-    ...Object.entries(schema.properties ?? {}).flatMap(([key, value]) => [[...parent, key], ...keyPaths(value, [...parent, key])]),
+    ...Object.entries(schema.properties ?? {}).flatMap(([key, value]) => [
+      [...parent, key],
+      ...keyPaths(value, [...parent, key]),
+    ]),
     ...unnamed.flatMap((each) => (each === undefined ? [] : keyPaths(each, parent))),
   ];
 }

@@ -152,10 +152,7 @@ function rows({ properties = {}, required = [] }: Schema, prefix = '', recurse =
     const [text, stated] = schema.description.split(' Default: ');
     const byDefault = required.includes(key) ? 'required' : (stated?.replace(/\.$/, '') ?? emptyDefault(schema, prefix + key));
     const nested = recurse ? (schema.anyOf ?? [schema]).flatMap((variant) => rows(variant, `${prefix}${key}.`)) : [];
-    return [
-      [code(prefix + key), typeOf(schema), text!, byDefault],
-      ...nested,
-    ];
+    return [[code(prefix + key), typeOf(schema), text!, byDefault], ...nested];
   });
 }
 

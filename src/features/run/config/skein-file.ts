@@ -54,7 +54,10 @@ const CheckEntry = Type.Object(
 const Scopes = Type.Array(Type.String({ pattern: `^(?:${HALT_SCOPES.join('|')})/[!-~]{1,200}$` }), { maxItems: 14 });
 /** The keys that every kind of agent has. */
 const CommonAgentKeys = {
-  description: option('One line about this agent, shown by `skein agents`. Default: none.', Type.String({ minLength: 1, maxLength: 500 })),
+  description: option(
+    'One line about this agent, shown by `skein agents`. Default: none.',
+    Type.String({ minLength: 1, maxLength: 500 }),
+  ),
   capabilities: option(
     'What this agent can do, as labels such as `typescript`. Case is ignored.',
     Type.Array(Type.String({ pattern: '^[A-Za-z0-9][A-Za-z0-9+#._/-]{0,63}$' }), { maxItems: 64 }),
@@ -173,7 +176,10 @@ export const SkeinFile = Type.Object(
       'Commands that judge each change. Listing any turns detection off, and `--check` replaces the list. Default: detected.',
       Type.Array(Type.Union([Line, CheckEntry]), { maxItems: 256 }),
     ),
-    setup: option('Shell command that prepares a fresh clone, when linking the installed dependencies is not enough. Default: none.', Line),
+    setup: option(
+      'Shell command that prepares a fresh clone, when linking the installed dependencies is not enough. Default: none.',
+      Line,
+    ),
     directory: option(
       'Working directory of the tasks that name none, relative to the top of the repository. `--directory` takes precedence. Default: the top.',
       Line,
@@ -303,14 +309,23 @@ export const SkeinFile = Type.Object(
       Type.Object(
         {
           minutes: option('Time limit of one session in minutes. Default: none for a task list, 10 for goals.', Minutes),
-          agents: option('Maximum number of concurrent agents. Default: as many as cores and free memory allow; 4 tickets in `skein watch`.', Concurrency),
+          agents: option(
+            'Maximum number of concurrent agents. Default: as many as cores and free memory allow; 4 tickets in `skein watch`.',
+            Concurrency,
+          ),
           checks: option('Maximum number of changes checked concurrently. Default: half the cores.', Concurrency),
           attempts: option(
             'Failed attempts after which a task is left open. Default: 3.',
             Type.Integer({ minimum: 1, maximum: 100 }),
           ),
-          cost: option('Budget of the whole run in USD. Default: 20, counting known costs only; 5 for each ticket of `skein watch`.', Usd),
-          'cost-day': option("Budget of all the repository's runs per 24 hours in USD. Default: no limit; 20 per UTC day in `skein watch`.", Usd),
+          cost: option(
+            'Budget of the whole run in USD. Default: 20, counting known costs only; 5 for each ticket of `skein watch`.',
+            Usd,
+          ),
+          'cost-day': option(
+            "Budget of all the repository's runs per 24 hours in USD. Default: no limit; 20 per UTC day in `skein watch`.",
+            Usd,
+          ),
           run: option('Limits for all processes of a run together.', RunAmounts),
           each: option('Limits for each attempt.', EachAmounts),
         },
