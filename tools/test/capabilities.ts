@@ -54,7 +54,7 @@ const PATTERNS = {
     'test/features/simulate/**',
     'test/tools/**',
     'test/chaos/{alerts,backup,halt,linearizability,power-cut}',
-    'test/manual/{audit*,backup,contracts,guides-ops,halt,hosts,policy,retention,simulation}',
+    'test/manual/{audit*,backup,contracts,guides-ops,guides-control,halt,hosts,policy,retention,simulation}',
     'test/real/{confinement,object-storage}',
   ],
   runs: [
