@@ -26,11 +26,11 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_MAX_ATTEMPTS', 'Failed attempts after which a task is left open', '3'],
       ['SKEIN_MAX_COST', 'Budget of a run in USD; also read by `skein mesh up`', '20, counting known costs only'],
       ['SKEIN_MAX_COST_DAY', "Budget of all the repository's runs per 24 hours in USD", 'no limit'],
-      ['SKEIN_AGENT_MEMORY', '`off` keeps coding agents from [sharing memory](../guides/memory.md#coding-agents)', 'on'],
+      ['SKEIN_AGENT_MEMORY', '`off` keeps coding agents from [sharing memory](../reference/memory-usage.md#coding-agents)', 'on'],
       ['SKEIN_FAIL_ON', '`open` has the effect of `--fail-on open`'],
       [
         'SKEIN_NOTIFY',
-        'Shell command or webhook URL that is [told](../guides/conversations.md#get-notified) when a task needs input or review',
+        'Shell command or webhook URL that is [told](../reference/conversations.md#get-notified) when a task needs input or review',
       ],
       ['SKEIN_PASS_ENV', 'Comma-separated names of variables to pass to agents and checks, in addition to `--pass-env`'],
       [
@@ -126,7 +126,7 @@ export const SECTIONS: readonly Section[] = [
       ],
       [
         'SKEIN_ENV_FILE',
-        'The [environment file](../guides/fleets.md#environment-files) of the commands that load a fleet file; `--env-file` takes precedence. Empty: none',
+        'The [environment file](../reference/fleets.md#environment-files) of the commands that load a fleet file; `--env-file` takes precedence. Empty: none',
         '`.env`',
       ],
       [
@@ -197,7 +197,7 @@ export const SECTIONS: readonly Section[] = [
       ['SKEIN_USD', "The attempt's budget in USD; empty if there is none"],
       [
         'SKEIN_MCP_COMMAND',
-        'Path of a program that serves the [memory tools](../guides/memory.md#coding-agents) over MCP on its standard streams',
+        'Path of a program that serves the [memory tools](../reference/memory-usage.md#coding-agents) over MCP on its standard streams',
       ],
       ['SKEIN_MCP_CONFIG', 'Path of a JSON file that names this program under `mcpServers`'],
       ['SKEIN_MEMORY_SOCKET', 'The socket through which this program and `skein memory` reach the run'],
@@ -205,8 +205,7 @@ export const SECTIONS: readonly Section[] = [
   },
   {
     title: 'Set for the command agents of a fleet',
-    introduction:
-      "See [External agents](../guides/fleets.md#agents-in-other-languages). `SKEIN_AGENT` is the agent's name there.",
+    introduction: "See [External agents](../reference/external-agents.md). `SKEIN_AGENT` is the agent's name there.",
     variables: [
       ['SKEIN_CONTRACT', "The type of the message's contract"],
       ['SKEIN_MESSAGE_ID', 'The id of the message'],

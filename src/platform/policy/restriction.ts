@@ -51,12 +51,7 @@ export function loadRestriction(owner: string, source: string | URL, vocabulary:
     return refuse('missing', `cannot read the policy of ${owner}`, [errorMessage(error)], next);
   }
   const invalid = (problems: readonly string[]): Outcome<never> =>
-    refuse(
-      'usage',
-      `the policy of ${owner} is invalid`,
-      [...new Set(problems)],
-      'see docs/guides/policy.md for examples',
-    );
+    refuse('usage', `the policy of ${owner} is invalid`, [...new Set(problems)], 'see docs/guides/policy.md for examples');
   const engine = cedarEngine();
   const parsed = engine.parse(text);
   if (!parsed.ok)

@@ -201,7 +201,7 @@ export const AUDIT: Commands = {
       ['skein dlq retry --all --run orders', 'Retry all of a flow'],
       ['skein dlq retry --all --error timeout --since 2h', 'Retry those that match, after a confirmation'],
     ],
-    guide: 'guides/durable-execution.md#dead-letters',
+    guide: 'reference/durable-execution.md#dead-letters',
     load: async () => (await import('../commands/dlq.ts')).dlqCommand,
   },
   prune: {

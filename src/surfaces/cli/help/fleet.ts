@@ -249,7 +249,7 @@ export const FLEET: Commands = {
       ['skein messages ann@example.com', "Find a customer's messages"],
       ['skein messages --state failed --attribute plan=pro --since 2h', 'Combine filters'],
     ],
-    guide: 'guides/messages.md#search-messages',
+    guide: 'reference/messages.md#search-messages',
     load: async () => (await import('../fleet/commands/messages.ts')).messagesCommand,
   },
   cancel: {
@@ -364,7 +364,7 @@ export const FLEET: Commands = {
       ['skein flags set new-prompt true --percent 10', 'Turn a flag on for a tenth of the keys'],
       [`skein flags reset new-prompt --reason 'worse answers'`, 'Go back to the default'],
     ],
-    guide: 'guides/testing.md#feature-flags',
+    guide: 'reference/testing.md#feature-flags',
     load: async () => (await import('../fleet/commands/flags.ts')).flagsCommand,
   },
   soak: {
@@ -412,7 +412,7 @@ export const FLEET: Commands = {
       ['skein soak fleet.ts --minutes 1', 'Try a fleet on generated inputs'],
       ['skein soak fleet.ts --minutes 1440 --input orders.jsonl --kills 20', 'Run your own inputs for a day, with crashes'],
     ],
-    guide: 'guides/testing.md#soak-testing',
+    guide: 'reference/testing.md#soak-testing',
     load: async () => (await import('../fleet/commands/soak.ts')).soakCommand,
   },
   shards: {
@@ -447,7 +447,7 @@ export const FLEET: Commands = {
       ['skein shards status', 'See how they are doing'],
       ['skein shards retire preventive', 'Retire one'],
     ],
-    guide: 'guides/shards.md',
+    guide: 'reference/open-shard.md',
     load: async () => (await import('../shards/command.ts')).shardsCommand,
   },
   cluster: {

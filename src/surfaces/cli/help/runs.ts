@@ -184,7 +184,7 @@ export const RUNNING: Commands = {
       ['skein context 12 parser', 'Show what one task of run 12 receives'],
       ['skein context --prefix', 'Show the repository map of the newest run'],
     ],
-    guide: 'guides/agents.md#context-and-prompt-caching',
+    guide: 'reference/agents.md#context-and-prompt-caching',
     load: async () => (await import('../run/commands/context.ts')).contextCommand,
   },
   task: {
@@ -360,7 +360,7 @@ export const REVIEW: Commands = {
       ["skein reply migration -m 'Use staging'", 'Answer a question'],
       ['skein reply 12 parser', 'Hand in your edits'],
     ],
-    guide: 'guides/conversations.md',
+    guide: 'guides/review.md#answer-a-question',
     load: async () => (await import('../run/commands/reply.ts')).replyCommand,
   },
   open: {
@@ -372,7 +372,7 @@ export const REVIEW: Commands = {
     ],
     flags: {},
     examples: [['skein open 12 parser', 'Look at the work of one task']],
-    guide: 'guides/conversations.md#edit-the-work-yourself',
+    guide: 'reference/conversations.md#edit-the-work-yourself',
     load: async () => (await import('../run/commands/open.ts')).openCommand,
   },
   land: {
@@ -529,7 +529,7 @@ export const INSPECT: Commands = {
       ['skein agents', 'Compare the agents'],
       ['skein agents show claude', 'See where a score comes from'],
     ],
-    guide: 'guides/routing.md#compare-agents-by-reputation',
+    guide: 'reference/routing.md#compare-agents-by-reputation',
     load: async () => (await import('../run/commands/agents.ts')).agentsCommand,
   },
   skills: {
@@ -557,7 +557,7 @@ export const INSPECT: Commands = {
       ['skein skills', 'List the proposals'],
       ['skein skills accept avoid-missing --dir .claude/skills', 'Accept one for Claude Code'],
     ],
-    guide: 'guides/routing.md#turn-recurring-failures-into-skills',
+    guide: 'reference/routing.md#turn-recurring-failures-into-skills',
     load: async () => (await import('../run/commands/skills.ts')).skillsCommand,
   },
   explain: {

@@ -290,7 +290,7 @@ export const MEMORY_AND_FLOWS: Commands = {
       ['skein flow show orders', 'Show one flow'],
       ['skein flow replay orders ./agents.ts', 'Test changed agents against recorded messages'],
     ],
-    guide: 'guides/fleets.md#pipelines-and-state',
+    guide: 'reference/fleets.md#pipelines-and-state',
     load: async () => (await import('../commands/flow.ts')).flowCommand,
   },
   contracts: {
@@ -538,7 +538,7 @@ export const INTEGRATIONS: Commands = {
       },
     },
     examples: [['skein run tasks.md --agent claude --on build1:app', 'Start a worker in the directory app on the host build1']],
-    guide: 'guides/git.md#remote-workers',
+    guide: 'reference/git.md#remote-workers',
     load: async () => (await import('../run/commands/worker.ts')).workerCommand,
   },
 };
