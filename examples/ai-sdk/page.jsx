@@ -31,7 +31,7 @@ function Chat({ id, history }) {
   const isUnanswered = messages.at(-1)?.role === 'user';
   useEffect(() => {
     if (!(error instanceof TypeError || error?.statusCode >= 500)) return undefined;
-    const timer = setTimeout(() => (isUnanswered ? sendMessage() : resumeStream()), 1000);
+    const timer = setTimeout(() => void (isUnanswered ? sendMessage() : resumeStream()), 1000);
     return () => clearTimeout(timer);
   }, [error, isUnanswered, sendMessage, resumeStream]);
 

@@ -146,8 +146,8 @@ function sum(entries: readonly SpendingEntry[]): SpendingAmount {
   };
 }
 
-function negate({ user: _, ...entry }: SpendingEntry): SpendingEntry {
-  const negated = { ...entry };
+function negate(entry: SpendingEntry): SpendingEntry {
+  const { user: _user, ...negated } = entry;
   for (const field of FIELDS) negated[field] = -(entry[field] ?? 0);
   return negated;
 }

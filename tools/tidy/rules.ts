@@ -482,7 +482,10 @@ const production: Rule = {
   },
 };
 
-/** A mechanism is declared (function, class or const with such a name) in its owner only. Types and calls may be anywhere. */
+/**
+ * A mechanism is declared (function, class or const with such a name) in its owner only. Types and calls may be anywhere. An
+ * `owner` is a module or a single file.
+ */
 const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly string[]; readonly declared: RegExp }[] = [
   { mechanism: 'circuit breaker', owner: ['core/structures'], declared: /^(circuit)?breaker$|CircuitBreaker|createBreaker/i },
   { mechanism: 'sliding rate', owner: ['core/structures'], declared: /slidingRate|rateLimiter|RateWindow/i },
@@ -492,7 +495,8 @@ const OWNERS: readonly { readonly mechanism: string; readonly owner: readonly st
   { mechanism: 'retry schedule', owner: ['core/structures'], declared: /backoff|retrySchedule|retryDelay|fullJitter/i },
   {
     mechanism: 'atomic file write',
-    owner: ['runtime/embedded'],
+    // A browser loads key-storage.ts, so it cannot import the runtime.
+    owner: ['runtime/embedded', 'src/features/fleet/keys/key-storage.ts'],
     declared: /^(write|replace)(File)?Atomic|^atomicWrite|^(sync|flush)(Directory|Path)/i,
   },
   { mechanism: 'line framer', owner: ['runtime/embedded'], declared: /lineFramer|lineBuffer|lineDecoder/i },
@@ -542,7 +546,9 @@ const owners: Rule = {
       if (depth > 0 || token.kind !== 'word' || !['function', 'class', 'const'].includes(token.text)) continue;
       const name = tokens[i + 1];
       if (name?.kind !== 'word') continue;
-      const row = OWNERS.find((each) => each.declared.test(name.text) && !each.owner.includes(module));
+      const row = OWNERS.find(
+        (each) => each.declared.test(name.text) && !each.owner.includes(module) && !each.owner.includes(file.path),
+      );
       if (row !== undefined)
         report(name.line, `${name.text} looks like a second ${row.mechanism}: use the one of ${row.owner.join(' or ')}`);
     }

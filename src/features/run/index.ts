@@ -81,7 +81,7 @@ export type { keepSpending, noteFork, readRunSpending } from './history/spending
 export { configuredModel, runCost, runningUsage } from './projection.ts';
 export { isFree, type DailyBudgetStore, rememberSpent, reserveDailyBudget, spentBy } from './plan/daily-budget.ts';
 export { type ReviewSite, reviewRun } from './delivery/review-run.ts';
-export { requestLiveDiff } from './live-diff.ts';
+export { requestLiveDiff } from './workspace/live-diff.ts';
 export { planId } from './plan/plan-id.ts';
 export { listTaskFiles } from './tasks/task-file-candidates.ts';
 export { runGauges } from './gauges.ts';

@@ -303,7 +303,7 @@ export async function openLiveRun(options: LiveOptions): Promise<LiveRun> {
         case 'metrics':
           return { ok: true, text: watch.text(), readiness: watch.readiness() };
         case 'diff': {
-          const { answerLiveDiff } = await import('./live-diff.ts');
+          const { answerLiveDiff } = await import('./workspace/live-diff.ts');
           return answerLiveDiff(repository, requireView(host), request, (text) => secrets.mask(text));
         }
         case 'drain':

@@ -19,7 +19,7 @@ export async function chatDesk(sdk, options = {}) {
   const support = sdk.chatAgent(url, tools, { memory: true, ...options });
   const agents = [
     support,
-    agent('orders', { inputs: [Order], outputs: [Forward] }, ({ contact }, ctx) => void ctx.emit(Forward, { copy: contact })),
+    agent('orders', { inputs: [Order], outputs: [Forward] }, ({ contact }, ctx) => ctx.emit(Forward, { copy: contact })),
     agent('archive', { inputs: [Forward] }, () => {}),
     agent('recall', { offers: [Recall] }, async ({ text }, ctx) => (await ctx.recall(text)).map((one) => one.text)),
   ];

@@ -121,7 +121,7 @@ describe('runs that a server starts', { timeout: 240_000 }, () => {
       const choice = choose({ file: 'slow.md' });
       expect(await post('/runs', { ...choice, plan: (await post('/run-plans', choice)).plan })).toEqual({ run: '2' });
     } finally {
-      process.kill(-server.pid, 'SIGINT'); // as Ctrl-C does, to the console's whole process group
+      process.kill(-server.pid!, 'SIGINT'); // as Ctrl-C does, to the console's whole process group
       await exited;
     }
 

@@ -135,7 +135,7 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the spending and counter
 
 it('a run costs the same everywhere, and counts once after a fork and its removal', { timeout: 180_000 }, async () => {
   const { api, top, live, fleet: runs, ...run } = await startRun(['Break it (id: bad)']);
-  onTestFinished(run.close);
+  onTestFinished(() => run.close());
   await Promise.all([run.reaches('slow', 'working'), run.reaches('ci', 'held'), run.reaches('bad', 'open')]);
   const get = async (path) => (await api.get(path)).body;
   const tasks = await Promise.all(['slow', 'ci', 'bad'].map((task) => get(`/runs/1/tasks/${task}`)));

@@ -95,7 +95,7 @@ function userTests(open, sdks) {
     const [turn] = await turns();
     const path = `/fleets/desk/messages/${turn.id}`;
     for (const { id: event } of (await get(`${path}/timeline`, {})).items)
-      for (const [route, fields] of [['value', { field: 'input' }], ['value'], ['conversation'], ['prompt']])
+      for (const [route, fields] of [['value', { field: 'input' }], ['value'], ['conversation'], ['prompt']] as const)
         expect(JSON.stringify(await get(`${path}/${route}`, { event, ...fields }))).not.toContain('Lyon');
 
     await api.post(`/memories/${id}/revise`, { fleet: 'desk', text: 'Lives in Ghent' }, { as: 'operator' });

@@ -52,5 +52,5 @@ export function inlineData(stored: Json, encrypted: readonly string[]): ListedDa
 }
 
 function withoutBlob(data: Json): Json {
-  return isPlainObject(data) ? (Object.fromEntries(Object.entries(data).filter(([key]) => key !== BLOB_FIELD)) as Json) : data;
+  return isPlainObject(data) ? Object.fromEntries(Object.entries(data).filter(([key]) => key !== BLOB_FIELD)) : data;
 }

@@ -127,7 +127,7 @@ export async function exportPartition(store: ErasableStore, data: UserData): Pro
 }
 
 function resultName(item: string, step: unknown): string {
-  return `${item} ${canonicalJson(getField(step, 'value') as Json)}`;
+  return `${item} ${canonicalJson(getField(step, 'value'))}`;
 }
 
 async function exportStates(store: ErasableStore, data: UserData): Promise<Pick<UserExport, 'states' | 'unreached'>> {

@@ -92,7 +92,14 @@ export { sourceViews, type Syntax, syntaxForPath } from '../verdict/core/screeni
 export { withRustTests, withoutLiterals } from '../verdict/core/screening/rust-tests.ts';
 export { pairTests, testTitle } from '../verdict/core/test-names.ts';
 export { completionEvidence, ONLY_COMMENTS, missingReproduction } from '../verdict/core/completion.ts';
-export { type EvidenceDetail, evidenceLines, evidenceMarkdown, NOT_MEASURED } from '../verdict/core/evidence-text.ts';
+export {
+  differenceLines,
+  type EvidenceDetail,
+  evidenceLines,
+  evidenceMarkdown,
+  NOT_MEASURED,
+  uncheckedLines,
+} from '../verdict/core/evidence-text.ts';
 export { currentTask, hasReply, replyRejectionReason } from '../agents/core/conversation.ts';
 export { hasMerge } from '../delivery/core/merges.ts';
 export { ConflictedText, type Side } from '../verdict/core/screening/resolutions.ts';

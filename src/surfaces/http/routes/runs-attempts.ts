@@ -4,7 +4,7 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import { type ChangedFile, changedFiles, filePatch } from '../../../features/run/history/changed-files.ts';
-import { requestLiveDiff } from '../../../features/run/live-diff.ts';
+import { requestLiveDiff } from '../../../features/run/workspace/live-diff.ts';
 import { storedOutput } from '../../../features/run/history/stored-output.ts';
 import { RunTranscripts, type TranscriptEvent } from '../../../features/run/history/transcripts.ts';
 import { Type } from '../../../core/protocol/index.ts';

@@ -72,7 +72,7 @@ export const SPENDING_ROUTES: readonly Route[] = [
       const { deployments } = context;
       const sources: Pick<Deployment, 'spending'>[] = [];
       const clustered = await deployments.clusterFleets().catch((error: unknown): string[] => {
-        sources.push({ spending: () => Promise.reject(error as Error) });
+        sources.push({ spending: () => Promise.reject(error) });
         return [];
       });
       sources.push(deployments.directory(clustered));

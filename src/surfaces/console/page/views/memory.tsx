@@ -152,7 +152,7 @@ function Provenance({ hit, memory }: { readonly hit: Hit; readonly memory: strin
     Author: escapeInvisible(hit.author),
     'Adopted from': escapeInvisible(hit.from ?? ''),
     'Author before import': escapeInvisible(hit.importedAuthor ?? ''),
-    User: user && (fleet === undefined ? user : <a href={userLink(fleet, hit.user!)}>{user}</a>),
+    User: user && (fleet === undefined ? user : <a href={userLink(fleet, hit.user)}>{user}</a>),
     Scope: scopeName(hit),
     Kind: `${hit.type}, ${hit.status}`,
     Confidence: confidence(hit),

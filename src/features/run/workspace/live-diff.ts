@@ -3,14 +3,14 @@
  * secrets to mask. Other processes ask for it on the run's command socket.
  */
 import { existsSync } from 'node:fs';
-import { errorMessage } from '../../core/kernel/index.ts';
-import { callHost } from '../../runtime/embedded/control/host-file.ts';
-import type { ControlAnswer } from '../../runtime/embedded/control/server.ts';
-import { direct } from '../../runtime/embedded/exec.ts';
-import type { Places } from '../../runtime/embedded/places.ts';
-import { grantedFiles } from './workspace/io/environment/granted-files.ts';
-import { type Preview, previewChange } from './workspace/io/repository/preview.ts';
-import type { RunView } from './types.ts';
+import { errorMessage } from '../../../core/kernel/index.ts';
+import { callHost } from '../../../runtime/embedded/control/host-file.ts';
+import type { ControlAnswer } from '../../../runtime/embedded/control/server.ts';
+import { direct } from '../../../runtime/embedded/exec.ts';
+import type { Places } from '../../../runtime/embedded/places.ts';
+import { grantedFiles } from './io/environment/granted-files.ts';
+import { type Preview, previewChange } from './io/repository/preview.ts';
+import type { RunView } from '../types.ts';
 
 const TIMEOUT_MS = 20_000;
 
