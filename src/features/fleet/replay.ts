@@ -3,7 +3,8 @@
  * journal; only the memories' content is read from the live store.
  */
 import { basename } from 'node:path';
-import { checkOptions, is } from '../../core/kernel/index.ts';
+import { checkOptions, InvalidOptionError, is } from '../../core/kernel/index.ts';
+import { StoreError } from '../../core/ports/store.ts';
 import { isSystemAgent } from '../flow/core/index.ts';
 import {
   checkOpenMessages,
@@ -11,10 +12,13 @@ import {
   type OpenMessagesChecked,
   type OpenMessageStore,
 } from '../flow/open-messages.ts';
-import { type FlowReplayed, replayWith } from '../flow/replay.ts';
+import { type FlowReplayed, type ReplayFlowOptions, replayWith } from '../flow/replay.ts';
+import { undeclaredFlagMethod } from './flags/read.ts';
 import { FleetMemory, WITHOUT_MODELS } from './memory/fleet-memory.ts';
-import { stateDirectory } from './names.ts';
-import type { RecallStore } from './memory/context-methods.ts';
+import { meshMethods } from './mesh/handler-methods.ts';
+import { callbackMethod } from './calls/callback-url.ts';
+import { agentAddress, stateDirectory } from './names.ts';
+import { Learn, memoryMethods, type RecallStore } from './memory/context-methods.ts';
 import type { FleetDefinition } from './types.ts';
 
 type ReplayOptions = NonNullable<Parameters<FleetDefinition['replay']>[0]>;
@@ -26,16 +30,56 @@ export async function replayFleet(definition: FleetDefinition, how: ReplayOption
     from: is.anything,
     to: is.anything,
     canary: is.boolean,
+    agent: is.text,
   });
   const home = stateDirectory(`fleet ${name}`, how.home);
-  const memory = new FleetMemory(home, name, WITHOUT_MODELS);
-  const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
-  const { extendContext, systemOutputs = [] } = internals;
-  const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name));
-  try {
-    await memory.openIfStored();
+  const { agent: only, ...replayOptions } = how;
+  return await withStoredMemory(home, name, (memory) => {
+    const { options, internals } = definition.compose({ memory, remote: NO_SHARDS });
+    const { extendContext, systemOutputs = [] } = internals;
+    const agents = options.agents.filter(({ plan }) => !isSystemAgent(plan.name) && plan.name === (only ?? plan.name));
+    if (agents.length === 0) throw new InvalidOptionError(`fleet ${name}: replay: there is no agent ${only}`);
     const services = { extendContext, systemOutputs, strictReplay: options.strictReplay };
-    return await replayWith({ ...how, home, name: options.name, agents }, services);
+    return replayWith({ ...replayOptions, home, name: options.name, agents }, services);
+  });
+}
+
+/** `replayFlow` for the agents of a fleet whose definition is not at hand. They get its flags and its memory. */
+export function replayAgents(options: ReplayFlowOptions): Promise<FlowReplayed> {
+  const { home, name } = options;
+  return withStoredMemory(home, name, (memory) =>
+    replayWith(options, {
+      systemOutputs: [Learn],
+      extendContext: (ctx, agent, beforeCommit) => ({
+        ...memoryMethods(memory, ctx, agentAddress(name, agent.name), beforeCommit),
+        ...meshMethods(ctx, agent.name),
+        callback: callbackMethod(name, ctx),
+        ...undeclaredFlagMethod(ctx),
+      }),
+    }),
+  );
+}
+
+/** A running fleet has its memory locked. That fails the replay only if a handler reads a memory. */
+async function withStoredMemory(
+  home: string,
+  fleet: string,
+  replay: (memory: RecallStore) => Promise<FlowReplayed>,
+): Promise<FlowReplayed> {
+  const memory = new FleetMemory(home, fleet, WITHOUT_MODELS);
+  try {
+    const locked = await memory.openIfStored().then(
+      () => null,
+      (error: unknown) => {
+        if (error instanceof StoreError && error.code === 'busy') return error;
+        throw error;
+      },
+    );
+    if (locked === null) return await replay(memory);
+    const wanted: string[] = [];
+    const replayed = await replay({ ...NO_MEMORY, read: (id) => ((wanted[0] = id), null) });
+    if (wanted.length === 0) return replayed;
+    throw new StoreError('busy', `stop the fleet ${fleet} to replay handlers that recall memories: ${locked.message}`);
   } finally {
     await memory.close();
   }

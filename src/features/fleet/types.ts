@@ -123,9 +123,11 @@ export interface FleetDefinition<C extends Contract = Contract> {
   /**
    * Runs the recorded messages through this definition's handlers and reports where they behave differently, and
    * which open messages would fail, as `replayFlow` does.
-   * A fleet that has a memory must not be running.
+   * `agent` limits it to one agent. If the handlers recall memories, the fleet must not be running.
    */
-  replay(options?: Partial<Pick<ReplayFlowOptions, 'home' | 'from' | 'to' | 'canary'>>): Promise<FlowReplayed>;
+  replay(
+    options?: Partial<Pick<ReplayFlowOptions, 'home' | 'from' | 'to' | 'canary'>> & { readonly agent?: string },
+  ): Promise<FlowReplayed>;
 }
 
 /** The options of `FleetDefinition.open`. */

@@ -80,7 +80,7 @@ export type {
 export { localMessageAccess, DRAIN_MS, openFlowWith } from './open.ts';
 export type { FlowPort } from './port.ts';
 export { fuzzAgent, type Fuzzed } from './fuzz.ts';
-export { importAgents, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
+export { exportedAgents, importAgents, type FlowReplayed, replayFlow, replayWith, type ReplayFlowOptions } from './replay.ts';
 export {
   checkOpenMessages,
   type OpenDifference,

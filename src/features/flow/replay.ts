@@ -167,8 +167,11 @@ export async function replayWith(
 
 /** The agents that a module exports, alone or in lists. Rejects as `import` does. */
 export async function importAgents(file: string): Promise<readonly Agent[]> {
-  const exported = Object.values((await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>);
-  return [...new Set(exported.flat().filter(isAgent))];
+  return exportedAgents((await import(pathToFileURL(file).href)) as Readonly<Record<string, unknown>>);
+}
+
+export function exportedAgents(exported: Readonly<Record<string, unknown>>): readonly Agent[] {
+  return [...new Set(Object.values(exported).flat().filter(isAgent))];
 }
 
 function isAgent(one: unknown): one is Agent {

@@ -7,6 +7,7 @@ import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { Outcome } from '../../core/ports/index.ts';
 import { CALLBACK_STEP } from '../../features/flow/callbacks.ts';
 import { isSharedResult } from '../../features/flow/payloads.ts';
+import { readableValue } from '../../features/flow/values.ts';
 
 type Body = Readonly<Record<string, unknown>>;
 
@@ -101,12 +102,26 @@ export function formatHandlerRequest({ do: action, kind, name, value, error, spe
   const operation = `${String(kind)} ${String(name)}`;
   if (error !== undefined) return `${operation} failed: ${preview((error as Body | null)?.['message'] ?? error)}`;
   if (kind === 'step' && isSharedResult(value))
-    return `${operation} returned ${clip(String((value as Body)['text']))}, with null for large values of earlier steps`;
+    return `${operation} returned ${previewText(String((value as Body)['text']))}, with null for large values of earlier steps`;
   // A step's result is stored as JSON text or as a blob reference. The result of `CALLBACK_STEP` is hidden, because it is the
   // secret with which anyone could complete the callback.
   return value === undefined || name === CALLBACK_STEP
     ? `${operation} ended`
-    : `${operation} returned ${typeof value === 'string' ? clip(value) : preview(value)}`;
+    : `${operation} returned ${typeof value === 'string' ? previewText(value) : preview(readableValue(value))}`;
+}
+
+/** A step's result from its stored JSON text, without type annotations. Undefined if it is no such text, as for a blob. */
+export function stepResult(stored: unknown): unknown {
+  try {
+    return typeof stored === 'string' ? readableValue(JSON.parse(stored)) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function previewText(stored: string): string {
+  const result = stored.startsWith('{') ? stepResult(stored) : undefined;
+  return result === undefined ? clip(stored) : preview(result);
 }
 
 /** Formats an error and its causes, each with its first stack frame outside Node. */

@@ -7,7 +7,7 @@ export { type PrunedHost, pruneHosts } from './prune.ts';
 export { stateAt, writeFork } from './fork.ts';
 export { type ClusterLedgers, proveInCluster, verifyCluster } from './verify-cluster.ts';
 export { explainInCluster, pruneCluster } from './cluster.ts';
-export { clusterLedgers, type LedgerSource, localLedgers } from './sources.ts';
+export { clusterLedgers, type LedgerSource, localLedgers, runningLedgers } from './sources.ts';
 export { parseEntryBody, type ReadEntry, readEntry, searchLedgers } from './search.ts';
 export { parsePolicyDecision } from './policy-decisions.ts';
 export { formatEntry } from './entry-text.ts';

@@ -15,7 +15,7 @@ import { parseEntryBody, hashOfOutcome, outcomeId } from '../../features/run/his
 import { formatEntry } from './entry-text.ts';
 import { formatHandlerRequest } from './flow-text.ts';
 import { inputLine } from './input-text.ts';
-import { plainEntry, plainInput, plainRequest } from './plain-text.ts';
+import { plainEntry, plainInput, plainModelCall, plainRequest } from './plain-text.ts';
 
 /** These two limits bound the work for a conversation between hosts that never ends. */
 const ROUNDS_MAX = 256;
@@ -49,6 +49,8 @@ export class Trace {
   readonly #hosts: ReadonlyMap<string, History>;
   readonly #queriedKeys = new Set<string>();
   readonly #seen = new Set<string>();
+  /** By step: what it has used so far, and the positions in `steps` of the lines that say so. */
+  readonly #stepUsage = new Map<string, { tokens: number; usd: number; readonly lines: number[] }>();
   readonly messages: TracedMessage[] = [];
   readonly entries: TracedEntry[] = [];
   /** What handlers reported while they ran, such as step results, with the id of the message that they were handling. */
@@ -178,7 +180,7 @@ export class Trace {
             kind: 'step',
             who: `agent ${agent}`,
             what,
-            plain: plainRequest(agent, request),
+            plain: this.#plainStep(host, agent, request),
           },
         });
     }
@@ -196,6 +198,27 @@ export class Trace {
       plain: plainInput(journalInput, host),
     };
     this.messages.push({ id, cause, correlation, idempotencyKey, line });
+  }
+
+  /** The plain text of the next line of `steps`. A model call's line takes over the usage that was reported during its step. */
+  #plainStep(host: string, agent: string, request: Readonly<Record<string, unknown>>): string | undefined {
+    const step = `${host} ${String(request['key'])} ${String(request['at'])}`;
+    const usage = this.#stepUsage.get(step) ?? { tokens: 0, usd: 0, lines: [] as number[] };
+    if (request['do'] === 'spend') {
+      const { tokens = 0, usd = 0 } = request['spend'] as { readonly tokens?: number; readonly usd?: number };
+      usage.tokens += tokens;
+      usage.usd += usd;
+      usage.lines.push(this.steps.length);
+      this.#stepUsage.set(step, usage);
+    }
+    if (request['do'] === 'store') this.#stepUsage.delete(step);
+    const modelCall = plainModelCall(agent, request, usage);
+    if (modelCall === undefined) return plainRequest(agent, request);
+    for (const index of usage.lines) {
+      const { message, line } = this.steps[index]!;
+      this.steps[index] = { message, line: { ...line, plain: undefined } };
+    }
+    return modelCall;
   }
 
   #addEntry(host: string, entry: LedgerEntry): void {

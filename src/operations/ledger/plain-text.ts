@@ -5,9 +5,11 @@
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { JournalInput } from '../../core/ports/index.ts';
 import { contractName, failureName, operationName } from '../../core/structures/plain-names.ts';
+import { BROKER_AGENT } from '../../features/flow/core/plan.ts';
+import { modelParts } from '../../features/flow/model-messages.ts';
 import { displayName } from '../../platform/host-address.ts';
 import { formatAttempt, formatEntry } from './entry-text.ts';
-import { formatHandlerRequest, formatUsage, preview, throwSite } from './flow-text.ts';
+import { formatHandlerRequest, formatUsage, preview, stepResult, throwSite } from './flow-text.ts';
 import { inputLine } from './input-text.ts';
 
 type Body = Readonly<Record<string, unknown>>;
@@ -47,6 +49,7 @@ export function plainInput(journalInput: JournalInput, host: string): string | u
 
 /** What a running handler reported, such as the result of a step. */
 export function plainRequest(agent: string, request: Body): string | undefined {
+  if (agent === BROKER_AGENT) return plainBidding(request);
   if (isBuiltInAgent(agent)) return undefined;
   const name = String(request['name']);
   const label = operationName(name);
@@ -55,6 +58,37 @@ export function plainRequest(agent: string, request: Body): string | undefined {
   if (request['do'] === 'call') return `${agent} called ${contractName(name)}`;
   const text = formatHandlerRequest(request);
   return text === null ? undefined : `${agent}: ${text}`;
+}
+
+/** The stored response of an SDK's model call, with what the call used. Returns undefined for any other request. */
+export function plainModelCall(agent: string, { do: action, name, value }: Body, usage: unknown): string | undefined {
+  if (action !== 'store' || name !== 'model' || value === undefined) return undefined;
+  const { content, output = content } = (stepResult(value) ?? {}) as Body;
+  const isInline = typeof value === 'string';
+  if (isInline && !Array.isArray(output)) return undefined;
+  const parts = modelParts(output);
+  const text = parts.map((part) => (part.type === 'text' ? part.text : '')).join('');
+  const calls = parts.flatMap((part) => (part.type === 'tool-call' ? [`${part.name} ${preview(part.value)}`] : []));
+  const did = [
+    ...(text === '' ? [] : [`answered ${preview(text)}`]),
+    ...calls.slice(0, EMITTED_MAX).map((call) => `called ${call}`),
+    ...(calls.length > EMITTED_MAX ? [`made ${calls.length - EMITTED_MAX} more calls`] : []),
+  ];
+  if (did.length === 0) did.push(isInline ? 'answered without text' : 'gave an answer that is too large to show');
+  return `${agent}: the model ${[...did, ...formatUsage(usage)].join(', ')}`;
+}
+
+/** A round of bidding among a fleet's shards, or its award. */
+function plainBidding({ do: action, name, value }: Body): string | undefined {
+  if (action !== 'store') return undefined;
+  const winner = /^award to (.+)$/.exec(String(name))?.[1];
+  if (winner !== undefined) return `${winner} won`;
+  const { bids, paused, declined } = ((name === 'bids' ? stepResult(value) : null) ?? {}) as Body;
+  if (!Array.isArray(bids)) return undefined;
+  const reasons = (byShard: unknown, verb: string): string[] =>
+    Object.entries((byShard ?? {}) as Body).map(([shard, reason]) => `${shard} ${verb}: ${String(reason)}`);
+  const offers = bids.map(({ shard, usd }: Body) => `${String(shard)} bid $${Number(Number(usd).toPrecision(6))}`);
+  return [offers.join(', ') || 'no shard bid', ...reasons(paused, 'is paused'), ...reasons(declined, 'declined')].join('; ');
 }
 
 /** A ledger entry about a message. `body` is null if it was erased. */

@@ -6,6 +6,7 @@ import type { LedgerEntry } from '../../core/ports/index.ts';
 import { type Places, repositoryPlaces } from '../../runtime/embedded/places.ts';
 import { readEntryRange } from '../../runtime/embedded/store/entries.ts';
 import { issueProof } from '../../runtime/embedded/store/proof.ts';
+import { readStoreStatus } from '../../runtime/embedded/store/reading.ts';
 import { locatedHeads, unreachedLedgers } from '../../runtime/postgres/fleet-stores.ts';
 import { decrypted, ledgerName } from '../../runtime/postgres/history-rows.ts';
 import { issueProof as issueStoredProof } from '../../runtime/postgres/ledger-proofs.ts';
@@ -23,6 +24,13 @@ export interface LedgerSource {
   /** Oldest first. Pruned entries are left out, or have an empty header. */
   read(from: number, count: number): Promise<readonly LedgerEntry[]>;
   prove(index: number): Promise<EntryProofReport | null>;
+}
+
+/** The names of the ledgers whose host is running. */
+export function runningLedgers(home: string): string[] {
+  const { places, runs } = storedRuns(home);
+  const { stores } = findLedgerStores(places, runs);
+  return [...stores].flatMap(([name, path]) => (readStoreStatus(path)?.opened?.alive === true ? [name] : []));
 }
 
 export function localLedgers(home: string): LedgerSource[] {

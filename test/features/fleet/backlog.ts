@@ -163,6 +163,10 @@ export function backlogTests(newPlace) {
     const args = ['send', 'job', '{"n":7}', '--queue', '--id', 'seven', ...place.flags];
     expect(await runCli(args)).toMatchObject({ code: 2, out: expect.stringContaining('--queue needs the name') });
     expect(JSON.parse((await runCli([...args, '--fleet', 'shop'])).out)).toMatchObject({ id: 'seven', queued: true });
+    const notes = [];
+    const inText = { stderr: { write: (text) => void notes.push(text), isTTY: false } };
+    expect((await runCli([...args, '--fleet', 'shop'], true, inText)).out).toBe('seven\n');
+    expect(notes).toEqual(['queued until the fleet shop starts\n']);
     const app = await place.open(shop());
     expect(await app.result('seven')).toBe(7);
     const again = JSON.parse((await runCli([...args, '--fleet', 'shop'])).out);

@@ -71,7 +71,7 @@ describe('what is remembered', () => {
     const ask = indexed(parser, theirs);
     const { found, gaps } = await ask({ text: 'parser', confidenceMin: 500 }, { trust: { '*': 1000, 'agent:a/bob': 500 } });
     expect(found).toMatchObject([{ id: parser.id, confidence: 800 }]);
-    expect(gaps).toEqual(['1 more matches but is below a confidence of 500']);
+    expect(gaps).toEqual(['1 more memory matches but is below a confidence of 500']);
   });
 
   it('counts for more where independent agents say it, and not where one says it twice', async () => {
@@ -89,8 +89,13 @@ describe('what is remembered', () => {
     const away = engram(7, 'the parser has no owner', { archived: true });
     const ask = indexed(hidden, old, away);
     expect((await ask({ text: 'parser' })).gaps.toSorted()).toEqual([
-      '1 more matches but is archived',
-      '1 more matches but is not valid at that time',
+      '1 more memory matches but is archived',
+      '1 more memory matches but is out of date (replaced or ended)',
+    ]);
+    const future = indexed(engram(8, 'the parser is new', { validFrom: NOW + HOUR }));
+    expect((await future({ text: 'parser' })).gaps).toEqual(['1 more memory matches but is not valid yet']);
+    expect((await future({ text: 'parser', validAt: NOW })).gaps).toEqual([
+      '1 more memory matches but is not valid at the requested time',
     ]);
     expect((await ask({ text: 'parser', validAt: NOW - 2 * HOUR, archived: true })).found).toHaveLength(2);
   });

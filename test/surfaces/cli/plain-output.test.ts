@@ -1,11 +1,18 @@
 /** What people read in a terminal uses their own words, and the usual mistakes name the command that works. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { generateText } from 'ai';
 import { expect, test } from 'vitest';
+import { durable } from '../../../src/ai-sdk.ts';
 import { agent, defineContract, fleet, openMemory, Type } from '../../../src/index.ts';
+import { shard } from '../../../src/shards.ts';
+import { newsBetween } from '../../../src/surfaces/cli/run/progress.ts';
 import { runCli } from '../../features/fleet/places.ts';
 import { documentOf, newHome, opened } from '../../features/fleet/running-fleets.ts';
+import { modelServer } from '../../features/llm/model-server.ts';
+import { aiModel } from '../../features/llm/sdks.ts';
 import { scratchProject } from '../../manual/examples.ts';
+import { projectWithAgent } from '../../manual/run-project.ts';
 
 const INTERNAL = /activity\.|work\.[a-z]|host[/:]|app\.event|skein-[a-z]|green-turned-red|unavailable|authorize /;
 const LONG_ERROR = `the provider answered 502 ${'after a long wait '.repeat(12)}for order A-17`;
@@ -108,4 +115,112 @@ test('status loads no schema library, PostgreSQL code or flow engine for a stopp
   expect(files).toContainEqual(expect.stringContaining('/directory/hosts.ts'));
   expect(files.filter((url) => /\/typebox\/|\/runtime\/postgres\/|flow-actor|\/yaml\/|cedar/.test(url))).toEqual([]);
   expect(files.length).toBeLessThanOrEqual(300);
+});
+
+test("explain tells a model's answer with its cost, and shows no stored type annotations", async () => {
+  const model = aiModel((await modelServer()).url);
+  const price = { inputPerMillion: 3, outputPerMillion: 15 };
+  const helper = agent('helper', { offers: [Ask] }, async (prompt, ctx) => {
+    await ctx.step('today', () => new Date(0));
+    await ctx.step('model', () => 'my own');
+    return (await generateText({ ...durable(ctx, { model }, { price }), prompt })).text;
+  });
+  const app = await opened(fleet({ name: 'shop', agents: [helper] }));
+  await app.result((await app.send(Ask, 'hi', 'hi')).id);
+  await app.settled();
+  const story = await terminal(app.home, 'explain', 'hi');
+  expect(story).toContain('step today returned "1970-01-01T00:00:00.000Z"');
+  expect(story).toMatch(
+    /step model returned "my own" \S+ helper: the model answered "You said: hi", used 120 tokens and \$0.0006 /,
+  );
+  expect(await terminal(app.home, 'explain', 'hi', '--trace')).not.toContain('superjson');
+});
+
+test('explain tells who bid what, who declined and who won', async () => {
+  const bidder = (name, usd) => shard(name, { offers: [Ask], bid: () => usd }, () => name);
+  const app = await opened(fleet({ name: 'shop', agents: [bidder('expert', 2), bidder('junior', 0.1), bidder('idle', null)] }));
+  await app.result((await app.send(Ask, 'hi', 'hi')).id);
+  await app.settled();
+  const story = await terminal(app.home, 'explain', 'hi');
+  expect(story).toMatch(/junior bid \$0.1, expert bid \$2; idle declined: .* junior won .*junior returned "junior"/);
+  expect(story.replaceAll(app.home, '')).not.toMatch(INTERNAL);
+});
+
+test('verify --checkpoint waits for the first signature of a running fleet', { timeout: 90_000 }, async () => {
+  const app = await opened(fleet({ name: 'shop', agents: [desk, pricer] }));
+  await app.call(Ask, 'fine');
+  const printed = await Promise.all(['--all', 'shop'].map((what) => terminal(app.home, 'verify', what, '--checkpoint')));
+  for (const checkpoint of printed) expect(checkpoint).toContain('skein/flow/');
+});
+
+test('flow replay gives a fleet its flags and its memory', { timeout: 120_000 }, async () => {
+  const project = scratchProject({
+    files: {
+      'agents.ts': `import { agent, defineContract, defineFlag, Type } from 'skein/fleet';
+        export const Quote = defineContract('quote', Type.Null(), { result: Type.Number() });
+        export const Hint = defineContract('hint', Type.Null(), { result: Type.Number() });
+        export const Discount = defineFlag('discount', { default: 0 });
+        export const seller = agent('seller', { offers: [Quote] }, async (_, ctx) => {
+          ctx.learn('tea sells');
+          return 100 - (await ctx.flag(Discount));
+        });
+        export const adviser = agent('adviser', { offers: [Hint] }, async (_, ctx) => (await ctx.recall({ text: 'tea' })).length);`,
+      'fleet.ts': `import { fleet } from 'skein/fleet';
+        import { adviser, Discount, seller } from './agents.ts';
+        export default fleet({ name: 'shop', agents: [seller, adviser], flags: [Discount] });`,
+      'main.ts': `import { Discount, Hint, Quote } from './agents.ts';
+        import shop from './fleet.ts';
+        const app = await shop.open();
+        await app.setFlag(Discount, 15);
+        const price = await app.call(Quote, null);
+        await app.settled();
+        console.log('got', price, await app.call(Hint, null));
+        setInterval(() => {}, 1000);`,
+    },
+  });
+  const running = project.start('exec node main.ts');
+  await running.waitFor(/got 85 1/);
+  const replay = (args, exit) => documentOf(project, `skein flow replay shop ${args}`, exit);
+  expect(await replay('fleet.ts --agent seller')).toMatchObject({ agents: ['seller'], messages: 1, differing: 0 });
+  expect((await replay('fleet.ts', 1)).what).toContain('stop the fleet shop to replay');
+  await running.stop('SIGKILL');
+  for (const file of ['fleet.ts', 'agents.ts']) expect(await replay(file)).toMatchObject({ messages: 2, differing: 0 });
+});
+
+const PLAIN = { width: 60, unicode: false, paint: (_, text) => text };
+const liveRun = (fields, tasks = []) => ({ run: { spec: { run: '3', agents: [] }, baseline: null, ...fields }, tasks });
+
+test('a live run shows a question whole, with the command that answers it', () => {
+  const question = `${'Which database should the migration use? '.repeat(8)}\nStaging or production?`;
+  const task = { spec: { id: 'move', title: 'Move' }, state: 'needs-input', detail: 'Which', attempts: [] };
+  const lines = newsBetween(null, liveRun({}, [{ ...task, messages: [{ from: 'agent', text: question }] }]), PLAIN);
+  expect(lines.slice(1, -1).join(' ').trim().split(/\s+/)).toEqual(question.split(/\s+/));
+  expect(lines.at(-1)).toContain('skein reply 3 move -m TEXT');
+});
+
+test("a live run shows its alerts, except the one about the latency of Skein's own messages", () => {
+  const alerts = ['message-slo-missed', 'disk-low'].map((rule) => ({ rule, state: 'firing', detail: rule, runbook: 'runbook' }));
+  expect(newsBetween(null, liveRun({ alerts }), PLAIN)).toEqual([expect.stringContaining('disk-low')]);
+});
+
+test('the note about the MCP package waits until the repository has memories', { timeout: 120_000 }, async () => {
+  const project = projectWithAgent('', '');
+  project.write({
+    'hide.mjs': `import { registerHooks } from 'node:module';
+      registerHooks({ resolve: (name, context, next) => next(name.replace('@modelcontextprotocol/', '@absent/'), context) });`,
+  });
+  const plan = `NODE_OPTIONS="$NODE_OPTIONS --import $PWD/hide.mjs" skein plan -m x --agent claude`;
+  const notes = async () => (await documentOf(project, plan)).notes.join('\n');
+  expect(await notes()).not.toContain('@modelcontextprotocol/server');
+  await documentOf(project, "skein memory learn 'Use tabs' --scope universal");
+  expect(await notes()).toContain('install @modelcontextprotocol/server');
+});
+
+test.each([
+  ['ls', 'runs'],
+  ['diff', 'review'],
+  ['cost', 'status'],
+])('skein %s suggests skein %s', async (typed, meant) => {
+  const { code, out } = await runCli([typed]);
+  expect([code, JSON.parse(out).what]).toEqual([2, `unknown command "${typed}"; did you mean ${meant}?`]);
 });

@@ -31,6 +31,15 @@ export function flagMethod(
   return { flag: read as AgentContext['flag'] };
 }
 
+/** For a replay without the fleet's list of flags. A read that was recorded returns its recorded value. */
+export function undeclaredFlagMethod(ctx: AgentContext): Pick<AgentContext, 'flag'> {
+  const read = (given: FeatureFlag | string): Promise<FlagValue> => {
+    const run = (): FlagValue => (typeof given === 'string' ? declaredFlag('flag', [], given) : given).default;
+    return ctx.step(`flag ${checkedFlagName('flag', given)}`, run, { ledger: true });
+  };
+  return { flag: read as AgentContext['flag'] };
+}
+
 export function checkedFlagName(owner: string, flag: FeatureFlag | string): string {
   checkArgument(owner, 'flag', flag, typeof flag === 'string' ? aFlagName : aFlag);
   return typeof flag === 'string' ? flag : flag.name;

@@ -8,6 +8,9 @@
  * - `letters` counts dead letters by agent.
  */
 import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { isFleet } from '../../../features/fleet/brand.ts';
+import { isSystemAgent } from '../../../features/flow/core/plan.ts';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
 import type { FlowSnapshot } from '../../../features/flow/inspect.ts';
@@ -78,7 +81,14 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   if (action === 'replay')
     return home === null
       ? failUsage(`skein flow replay reads a state directory, and ${name} runs in a cluster`, 'skein explain MESSAGE')
-      : replay(flow, home, argument, flags, surface, json);
+      : replay(
+          { name, isOfFleet: (await deployment.fleet(name))?.outline.isFleet === true },
+          home,
+          argument,
+          flags,
+          surface,
+          json,
+        );
   const to = action === 'promote' ? 'promoted' : 'rolled-back';
   const agent = flow.status.agents.find((one) => one.name === argument);
   if (agent?.release == null) {
@@ -109,16 +119,17 @@ async function runSubcommand(deployment: Deployment, flags: Parsed, surface: Sur
   return 0;
 }
 
-/** Loads the agents that a module exports, or only the one that `--agent` names. */
-async function chosenAgents(file: string, flags: Parsed, surface: Surface, example: string): Promise<Outcome<readonly Agent[]>> {
-  const { importAgents } = await import('../../../features/flow/replay.ts');
-  let agents: readonly Agent[];
+/** Imports the user's module with `load`. */
+async function loadModule<T>(file: string, example: string, load: () => Promise<T>): Promise<T> {
   try {
-    agents = await importAgents(resolve(surface.cwd, file));
+    return await load();
   } catch (error) {
-    const what = `cannot load ${file}: ${(error as Error).message}`;
-    return { ok: false, problem: { kind: 'missing', what, details: [], next: example } };
+    throw failure('missing', `cannot load ${file}: ${(error as Error).message}`, example);
   }
+}
+
+/** The agents of a module, or only the one that `--agent` names. */
+function chosenAgents(agents: readonly Agent[], file: string, flags: Parsed, example: string): Outcome<readonly Agent[]> {
   const only = flags.text('agent');
   const chosen = agents.filter(({ plan }) => only === null || plan.name === only);
   if (chosen.length > 0) return { ok: true, value: chosen };
@@ -131,7 +142,9 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   const example = 'skein flow fuzz ./agents.ts';
   if (file === undefined) throw failure('usage', 'fuzz requires a module that exports agents', example);
   const messages = flags.number('messages') ?? 2000;
-  const chosen = unwrap(await chosenAgents(file, flags, surface, example));
+  const { importAgents } = await import('../../../features/flow/replay.ts');
+  const exported = await loadModule(file, example, () => importAgents(resolve(surface.cwd, file)));
+  const chosen = unwrap(chosenAgents(exported, file, flags, example));
   const { fuzzAgent } = await import('../../../features/flow/fuzz.ts');
   const seed = flags.text('seed') ?? '1';
   const agents: Fuzzed[] = [];
@@ -152,9 +165,9 @@ async function fuzz(file: string | undefined, flags: Parsed, surface: Surface, j
   return hasPassed ? 0 : 1;
 }
 
-/** `skein flow replay`: runs the agents in `file` on the flow's recorded messages, and reports results that differ. */
+/** `skein flow replay`: runs the fleet or the agents in `file` on the flow's recorded messages, and reports results that differ. */
 async function replay(
-  { name }: FlowSnapshot,
+  { name, isOfFleet }: { readonly name: string; readonly isOfFleet: boolean },
   home: string,
   file: string | undefined,
   flags: Parsed,
@@ -164,13 +177,33 @@ async function replay(
   const example = `skein flow replay ${name} ./agents.ts`;
   if (file === undefined)
     throw failure('usage', 'replay requires a module that exports agents and does not open the flow', example);
-  const chosen = unwrap(await chosenAgents(file, flags, surface, example));
-  const { replayFlow } = await import('../../../features/flow/replay.ts');
+  const { exportedAgents, replayFlow } = await import('../../../features/flow/replay.ts');
+  const exported = await loadModule(file, example, async () =>
+    isOfFleet
+      ? (await import('../fleet/load.ts')).importModule(file, surface.cwd)
+      : ((await import(pathToFileURL(resolve(surface.cwd, file)).href)) as Readonly<Record<string, unknown>>),
+  );
+  // A compiler that targets CommonJS puts the default export under `default.default`.
+  const nested = (exported['default'] as typeof exported | null | undefined)?.['default'];
+  const fleets = [exported['default'], nested, ...Object.values(exported)].filter(isFleet);
+  const fleet = fleets.find((one) => one.name === name);
+  const agents = fleet?.agents.filter(({ plan }) => !isSystemAgent(plan.name)) ?? exportedAgents(exported);
+  if (agents.length === 0 && fleets.length > 0)
+    throw failure('usage', `${file} exports the fleet ${fleets[0]!.name}, not ${name}`, example);
+  const chosen = unwrap(chosenAgents(agents, file, flags, example));
   // `--next` runs every message through its agent's canary version.
   const next = flags.on('next');
   const range = { from: flags.number('from') ?? 0, to: flags.number('to') ?? Number.MAX_SAFE_INTEGER };
   if (range.from > range.to) throw failure('usage', '--from is later than --to', example);
-  const result = await replayFlow({ home, name, agents: chosen, next, ...range });
+  const replayAgents = isOfFleet ? (await import('../../../features/fleet/replay.ts')).replayAgents : replayFlow;
+  const [options, agent] = [{ home, canary: next, ...range }, flags.text('agent')];
+  const replaying =
+    fleet?.replay(agent === null ? options : { ...options, agent }) ?? replayAgents({ ...options, name, agents: chosen });
+  const result = await replaying.catch((error: unknown) => {
+    // Recognized by its code, because the fleet may come from another copy of this package.
+    const { code, message } = error as Error & { readonly code?: string };
+    throw code === 'busy' ? failure('refused', message, flags.commandLine()) : error;
+  });
   const { messages, missing, first, prunedBefore, failing = [] } = result;
   // `failing` lists the unfinished messages that would fail. `result.differing` includes them, but they are reported separately.
   const differing = result.differing - failing.length;

@@ -6,6 +6,7 @@
  * `witnessed` says how many a witness has countersigned.
  */
 import type { LedgerReport } from '../../../features/run/index.ts';
+import type { Verification } from '../../../operations/index.ts';
 import type { ClusterLedgers, FleetLedgers } from '../../../operations/ledger/index.ts';
 import { isUndamaged } from '../../../operations/ledger/saved-checkpoints.ts';
 import { ledgerTarget } from '../../../operations/targets.ts';
@@ -15,6 +16,7 @@ import type { Parsed } from '../../shared/flags.ts';
 import type { ExitCode, Surface, Reply } from '../../shared/surface.ts';
 import { clean, plural, type Style } from '../../shared/terminal.ts';
 import { operateOnHistory } from '../deployment.ts';
+import { verifyOnceSigned } from './first-signature.ts';
 import { printCheckpoint, printProof, readFileOrObject, isLedgerSound } from './verify-output.ts';
 
 export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
@@ -28,8 +30,16 @@ export function verifyCommand(flags: Parsed, surface: Surface): Promise<ExitCode
       await readFileOrObject(surface, flags.text('since') ?? flags.text('against')),
       await readFileOrObject(surface, flags.text('keys')),
     ];
-    const verified = await deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
-    if (flags.on('checkpoint')) return printCheckpoint(verified, (text) => deployment.keepCheckpoints(text), flags, surface);
+    const verify = (): Promise<Verification> =>
+      deployment.verify({ ledger, all, against, keys, isContinued: flags.text('since') !== null });
+    if (flags.on('checkpoint'))
+      return printCheckpoint(
+        await verifyOnceSigned(deployment, verify, surface),
+        (text) => deployment.keepCheckpoints(text),
+        flags,
+        surface,
+      );
+    const verified = await verify();
     const isIncomplete = verified.report.sound && verified.report.keyMissing === true;
     const details = (style: Style): readonly string[] => {
       if (verified.of === 'cluster') return clusterText(verified.fleet, verified.report, style);

@@ -25,6 +25,11 @@ export function defaultFleetFile(cwd: string): string {
   return DEFAULT_FILES.find((name) => isFile(resolve(cwd, name))) ?? DEFAULT_FILES[0]!;
 }
 
+/** Imports a user's module as a fleet file is imported, for example with its tsconfig aliases. Rejects as `import` does. */
+export function importModule(file: string, cwd: string): Promise<Readonly<Record<string, unknown>>> {
+  return loader.import(realpathSync(resolve(cwd, file)), cwd);
+}
+
 /** Imports `file` and returns the fleet that it exports by default. `file` and `envFiles` are relative to `cwd`. */
 export async function loadFleet(file: string, cwd: string, envFiles: readonly string[] = []): Promise<Outcome<FleetDefinition>> {
   if (!isFile(resolve(cwd, file)))
@@ -34,7 +39,7 @@ export async function loadFleet(file: string, cwd: string, envFiles: readonly st
   envPaths = applied.value;
   let exported: Readonly<Record<string, unknown>>;
   try {
-    exported = await loader.import(realpathSync(resolve(cwd, file)), cwd);
+    exported = await importModule(file, cwd);
   } catch (error) {
     const details = [...userStackFrames(error), ...loader.configs.problems];
     return refuse('usage', `${file} did not load: ${errorMessage(error)}`, details, adviceFor(error, file));

@@ -254,7 +254,7 @@ export const MEMORY_AND_FLOWS: Commands = {
     subcommands: [
       ['list', 'List the flows with their message counts and latency (default)'],
       ['show <flow>', "Show a flow's agents and canaries"],
-      ['replay <flow> <module>', "Replay recorded messages through the module's agents and compare the results"],
+      ['replay <flow> <module>', "Replay recorded messages through the module's fleet or agents and compare the results"],
       ['fuzz <module>', "Test the module's agents with generated messages"],
       ['promote <flow> <agent>', "Send all messages to the agent's canary version"],
       ['rollback <flow> <agent>', "Send all messages to the agent's previous version"],

@@ -83,7 +83,7 @@ describe.for([
     await alone.close();
 
     const offline = await plain('a', { peers: 'none' });
-    expect(await offline.recall({ text: 'refunds' })).toEqual({ found: [], gaps: ['1 more matches but is not agreed'] });
+    expect(await offline.recall({ text: 'refunds' })).toEqual({ found: [], gaps: ['1 more memory matches but is not agreed'] });
     expect((await offline.buildContext({ tokens: 100, text: 'refunds' })).text).toBe('');
     await expect(offline.learnWithConsensus(limit('5'))).rejects.toThrow('not connected to the other members');
     await offline.close();

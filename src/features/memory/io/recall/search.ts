@@ -102,7 +102,7 @@ class Search {
     const gapPrefix = near.ids.length === 0 || results.length === 0 ? 'no memory matches' : 'no memory contains';
     if (matches !== null && matches.unknown.length > 0) gaps.push(`${gapPrefix} ${formatWordList(matches.unknown)}`);
     for (const [reason, count] of this.#selection.rejected) {
-      gaps.push(`${count} more ${count === 1 ? 'matches but is' : 'match but are'} ${reason}`);
+      gaps.push(`${count} more ${count === 1 ? 'memory matches but is' : 'memories match but are'} ${reason}`);
     }
     if (isTruncated) gaps.push(`only the best ${READ_MAX} matches were checked against the filters: add a more specific word`);
     if (gaps.length === 0 && results.length === 0) gaps.push(this.#nothingFound());

@@ -79,7 +79,10 @@ export class Selection {
     if (request.authors?.includes(record.author) === false) return 'by another author';
     if (request.filter !== undefined && !memoryMetadata.matches(request.filter, record.metadata)) return 'excluded by the filter';
     if (record.at < since || record.at > until) return 'outside the time range';
-    return (record.validFrom ?? 0) > validAt || (record.validTo ?? Infinity) < validAt ? 'not valid at that time' : null;
+    const hasEnded = (record.validTo ?? Infinity) < validAt;
+    if (!hasEnded && (record.validFrom ?? 0) <= validAt) return null;
+    if (request.validAt !== undefined) return 'not valid at the requested time';
+    return hasEnded ? 'out of date (replaced or ended)' : 'not valid yet';
   }
 
   /**

@@ -37,11 +37,10 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
       return { kind: 'refused', what, details: [], next };
     }
     const sent = { schema: 'skein.sent.v1', fleet, type: type.value, id, queued };
-    if (!waits && !streams) {
-      emit(surface, json, sent, () => [clean(id)]);
-      if (queued === true && surface.stderr.isTTY) surface.stderr.write(`queued until the fleet ${fleet} starts\n`);
-      return 0;
-    }
+    if (!waits && !streams) emit(surface, json, sent, () => [clean(id)]);
+    // On standard error, so that standard output stays the bare id.
+    if (queued === true && (!json || surface.stderr.isTTY)) surface.stderr.write(`queued until the fleet ${fleet} starts\n`);
+    if (!waits && !streams) return 0;
     if (surface.stderr.isTTY) surface.stderr.write(`waiting for ${id}\n`);
     const own = queued === true ? await addressedId(connection, id, flags) : id;
     if (streams) {
