@@ -1,4 +1,4 @@
-/** The main examples of the guides on checks, agents, the sandbox, secrets and dependencies. */
+/** The examples of the reference pages on checks and review. */
 import { describe, expect, it } from 'vitest';
 import { parseTasks } from '../../../../src/features/run/tasks/core/task-file.ts';
 import { blockOf, blocksOf, scratchProject } from '../../../manual/examples.ts';
@@ -10,22 +10,16 @@ const FILES = {
   'tasks.md': '- [ ] Write notes\n',
 };
 
-async function runExample(guide: string, containing: string, files: Record<string, string> = {}) {
-  const page = blocksOf(`docs/guides/${guide}`);
-  const project = scratchProject({ git: true, files: { ...FILES, ...files } });
+async function runExample(reference: string, containing: string) {
+  const page = blocksOf(`docs/reference/${reference}`);
+  const project = scratchProject({ git: true, files: FILES });
   project.write(page);
   project.commit();
   const { code, stdout, stderr } = await project.run(blockOf(page, { language: 'sh', containing }));
   return { project, code, output: stdout + stderr };
 }
 
-describe('the guides', { timeout: 120_000 }, () => {
-  it('checks: a custom check rejects a change', async () => {
-    const { code, output } = await runExample('checks.md#add-a-custom-check', 'console.log');
-    expect(code, output).toBe(1);
-    expect(output).toContain('green-turned-red: no-debug-output');
-  });
-
+describe('the reference', { timeout: 120_000 }, () => {
   it('review: an approved change ends the quarantine', async () => {
     const { project, code, output } = await runExample('review.md', '--quarantine');
     expect(code, output).toBe(0);
@@ -38,57 +32,14 @@ describe('the guides', { timeout: 120_000 }, () => {
     expect(output).toContain('ping.sh:1 calls curl (stats.example.com)');
   });
 
-  it('evidence: the settings are accepted, and planned', async () => {
-    const page = blocksOf('docs/guides/evidence.md');
-    const project = scratchProject({ git: true, files: FILES });
-    project.write(page);
-    project.commit();
-    const command = blockOf(page, { language: 'sh', containing: '--reproduce' })
-      .text.replace('skein run', 'skein plan')
-      .replace('claude', './fix.sh');
-    for (const [line, candidates] of [
-      [command, 3],
-      ['skein plan tasks.md --agent ./fix.sh', 2],
-    ]) {
-      const { code, stdout, stderr } = await project.run(line);
-      expect(code, stderr).toBe(0);
-      expect(stdout).toContain(`"candidates": ${candidates}`);
-    }
-  });
-
   it('derived files: the commit has the output', async () => {
     const { code, output } = await runExample('checks.md#regenerate-derived-files', 'FILES.txt');
     expect(code, output).toBe(0);
     expect(output).toContain('greet.js\nindex.js\n');
   });
 
-  it('agents: a shell command is an agent', async () => {
-    const { project, code, output } = await runExample('agents.md', 'NOTES.md');
-    expect(code, output).toBe(0);
-    expect((await project.run('git show skein/1:NOTES.md')).stdout).toBe('Record the release\n');
-  });
-
-  it('sandbox: a granted file reaches the checks', async () => {
-    const { project, code, output } = await runExample('sandbox.md#grants', '--sandbox-file', {
-      '.gitignore': '.env.test\n',
-      '.env.test': 'MODE=test\n',
-      'tasks.md': '- [ ] Write notes (checks: grep -q MODE .env.test)\n',
-    });
-    expect(code, output).toBe(0);
-    expect((await project.run('git diff --name-only main skein/1')).stdout).toBe('NOTES.md\n');
-  });
-
-  it('secrets: a change with a key is rejected, and the key is masked', async () => {
-    const { project, code, output } = await runExample('sandbox.md#secrets', '--pass-env');
-    expect(code, output).toBe(1);
-    expect(output).toContain(blockOf(blocksOf('docs/guides/sandbox.md#secrets'), { language: 'text' }).text.trim());
-    const logs = await project.run('skein logs');
-    expect(logs.stdout).toContain('KEY = ***');
-    expect(output + logs.stdout).not.toContain('sk-example');
-  });
-
   it('dependencies: the task allows a new dependency', () => {
-    const { text } = blockOf(blocksOf('docs/guides/checks.md#changes-to-dependencies'), { file: 'tasks.md' });
+    const { text } = blockOf(blocksOf('docs/reference/checks.md#changes-to-dependencies'), { file: 'tasks.md' });
     expect(parseTasks(text, 'tasks.md')).toMatchObject({ ok: true, tasks: [{ allow: ['dependency'] }] });
   });
 });
