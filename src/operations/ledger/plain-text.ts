@@ -5,7 +5,6 @@
 import type { ErrorInfo } from '../../core/kernel/index.ts';
 import type { JournalInput } from '../../core/ports/index.ts';
 import { contractName, failureName, operationName } from '../../core/structures/plain-names.ts';
-import { BROKER_AGENT } from '../../features/flow/core/plan.ts';
 import { modelParts } from '../../features/flow/model-messages.ts';
 import { displayName } from '../../platform/host-address.ts';
 import { formatAttempt, formatEntry } from './entry-text.ts';
@@ -49,8 +48,7 @@ export function plainInput(journalInput: JournalInput, host: string): string | u
 
 /** What a running handler reported, such as the result of a step. */
 export function plainRequest(agent: string, request: Body): string | undefined {
-  if (agent === BROKER_AGENT) return plainBidding(request);
-  if (isBuiltInAgent(agent)) return undefined;
+  if (isBuiltInAgent(agent)) return plainBidding(request);
   const name = String(request['name']);
   const label = operationName(name);
   if (label !== name && request['do'] === 'call') return `${agent} asked for ${label}`;
@@ -78,7 +76,7 @@ export function plainModelCall(agent: string, { do: action, name, value }: Body,
   return `${agent}: the model ${[...did, ...formatUsage(usage)].join(', ')}`;
 }
 
-/** A round of bidding among a fleet's shards, or its award. */
+/** A round of bidding among a fleet's shards, or its award. No other step of a built-in agent is shown. */
 function plainBidding({ do: action, name, value }: Body): string | undefined {
   if (action !== 'store') return undefined;
   const winner = /^award to (.+)$/.exec(String(name))?.[1];

@@ -10,7 +10,6 @@
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isFleet } from '../../../features/fleet/brand.ts';
-import { isSystemAgent } from '../../../features/flow/core/plan.ts';
 import type { Agent } from '../../../features/flow/open.ts';
 import type { Fuzzed } from '../../../features/flow/fuzz.ts';
 import type { FlowSnapshot } from '../../../features/flow/inspect.ts';
@@ -177,7 +176,7 @@ async function replay(
   const example = `skein flow replay ${name} ./agents.ts`;
   if (file === undefined)
     throw failure('usage', 'replay requires a module that exports agents and does not open the flow', example);
-  const { exportedAgents, replayFlow } = await import('../../../features/flow/replay.ts');
+  const { exportedAgents, isSystemAgent, replayFlow } = await import('../../../features/flow/index.ts');
   const exported = await loadModule(file, example, async () =>
     isOfFleet
       ? (await import('../fleet/load.ts')).importModule(file, surface.cwd)
