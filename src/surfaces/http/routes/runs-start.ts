@@ -30,6 +30,8 @@ const Plan = Type.Object(
     costMax: orNull(Usd),
     isDefaultLimit: Type.Boolean({ description: 'The default limit counts only the costs that agents report or declare' }),
     attemptsMax: Type.Integer({ description: 'Failed attempts after which a task is given up' }),
+    reproduce: Type.Boolean({ description: 'A separate attempt first writes failing tests for each task' }),
+    candidates: Type.Integer({ description: 'Attempts that compete for each task' }),
     agentsAtOnce: Count,
     sandbox: Text,
     notes: Texts,
@@ -153,7 +155,7 @@ async function shareWhilePending<T>(context: ApiContext, key: string, work: () =
 }
 
 function toPlanResponse(planned: PlanDocument): Static<typeof Plan> {
-  const { limits, agentsAtOnce, sandbox, notes } = planned;
+  const { limits, agentsAtOnce, sandbox, notes, evidence } = planned;
   return {
     plan: planned.id!,
     commit: planned.base.commit,
@@ -167,6 +169,8 @@ function toPlanResponse(planned: PlanDocument): Static<typeof Plan> {
     costMax: limits.costMax ?? limits.all?.cost ?? null,
     isDefaultLimit: limits.costMax === null,
     attemptsMax: limits.attemptsMax,
+    reproduce: (evidence?.reproduce ?? false) !== false,
+    candidates: evidence?.candidates ?? 1,
     agentsAtOnce,
     sandbox,
     notes,

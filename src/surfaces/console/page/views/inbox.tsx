@@ -76,7 +76,9 @@ function InboxView({ query }: ViewProps): View {
   return (
     <>
       <PageHeader title="Inbox" lede={lede} />
-      <Tabs label="Kinds" tabs={tabs} current={kind} />
+      <div class="inbox-kinds">
+        <Tabs label="Kinds" tabs={tabs} current={kind} />
+      </div>
       <Load of={inbox} empty={hasGroups ? undefined : empty}>
         {({ items }: Inbox) => (
           <div class="stack">

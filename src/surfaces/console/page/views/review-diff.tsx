@@ -130,14 +130,17 @@ export function ReadOnlyDiff(props: Pick<DiffProps, 'task' | 'files' | 'diffOf'>
       <p>
         <b>{plural(shown.total, 'file')}</b> <LineCounts {...shown} />
       </p>
-      {shown.items.map((file, i) => (
-        <FileDiff
-          key={file.path}
-          id={`${name}-file-${i}`}
-          {...{ file, diffOf, draft, change: shown.change, isSplit: false, isEager: i < EAGER_FILES }}
-          isReadOnly
-        />
-      ))}
+      {/* New files come last, so that the edits of an existing file are level with those of the diff beside this one. */}
+      {shown.items
+        .toSorted((a, b) => Number(a.status === 'added') - Number(b.status === 'added'))
+        .map((file, i) => (
+          <FileDiff
+            key={file.path}
+            id={`${name}-file-${i}`}
+            {...{ file, diffOf, draft, change: shown.change, isSplit: false, isEager: i < EAGER_FILES }}
+            isReadOnly
+          />
+        ))}
     </>
   );
   return (

@@ -124,7 +124,7 @@ export function Checks({ verdicts, label = 'Checks' }: { readonly verdicts: read
       kind: 'wide',
       cell: (one: Verdict) => (
         <>
-          <code>{escapeInvisible(one.check)}</code> <span class="dim">{details(one)}</span>
+          <code>{escapeInvisible(one.check)}</code> {details(one) !== '' && <span class="dim">· {details(one)}</span>}
         </>
       ),
     },

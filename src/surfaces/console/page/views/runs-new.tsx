@@ -170,6 +170,11 @@ function NewRun({ agents, files, filesTotal, costMax, costDayMax }: Options): Vi
   );
 }
 
+/** The paid attempts that the settings for evidence add to a task, or an empty text. */
+function extraAttempts({ reproduce, candidates }: Plan): string {
+  return [reproduce && 'a reproduction', candidates > 1 && `${candidates} candidates`].filter(Boolean).join(', then ');
+}
+
 function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly costDayMax: number | null }): View {
   const { tasks, commands, notes, costMax, isDefaultLimit, attemptsMax, agentsAtOnce, sandbox, commit, plan } = planned.plan;
   const { isPending, problem, start } = useAction();
@@ -189,6 +194,7 @@ function PlanView({ planned, costDayMax }: { readonly planned: Planned; readonly
         {costDayMax !== null && `, or what is left of ${formatCost(costDayMax)} a day`}
       </>
     ),
+    'Each task': extraAttempts(planned.plan),
     Attempts: `a task is given up after ${plural(attemptsMax, 'failed attempt')}`,
     'At once': plural(agentsAtOnce, 'agent'),
     'Starts from': <code>{commit.slice(0, 9)}</code>,

@@ -59,7 +59,7 @@ const NEXT_STEPS: Readonly<Record<string, string>> = {
 };
 
 const COLUMNS: readonly Column<Attempt>[] = [
-  { title: 'Attempt', cell: ({ attempt }: Attempt) => `Attempt ${attempt}` },
+  { title: 'Attempt', cell: ({ attempt }: Attempt) => <span class="nowrap">Attempt {attempt}</span> },
   {
     title: 'Outcome',
     cell: attemptBadge,
@@ -69,7 +69,7 @@ const COLUMNS: readonly Column<Attempt>[] = [
     kind: 'wide',
     cell: ({ agent, role }: Attempt) => (
       <>
-        {agent} {role !== '' && <span class="dim">{role}</span>}
+        {agent} {role !== '' && <span class="dim nowrap">{role}</span>}
       </>
     ),
   },
@@ -106,7 +106,7 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
     const selectedAttempt = attempts.find(({ attempt }) => String(attempt) === query['attempt']) ?? attempts.at(-1);
     return (
       <>
-        <TaskStatusNotice task={task} />
+        <TaskStatusNotice run={run} task={task} />
         <StoppedRun run={run} task={task} />
         <EvidencePanel label={task.label} place={task.place} lines={[task.standing, ...task.evidence]} actions={compare} />
         {task.label === null && compare && <div class="row">{compare}</div>}
@@ -157,11 +157,23 @@ export function TaskView({ params: { run, task: id }, query }: ViewProps<'run' |
 /**
  * Explains the task's state.
  */
-function TaskStatusNotice({ task: { state, detail, needsReview, place, notes } }: { readonly task: Task }): View | null {
+function TaskStatusNotice({ run, task }: { readonly run: string; readonly task: Task }): View | null {
+  const { state, detail, needsReview, place, notes } = task;
+  const where = place && (
+    <>
+      {placeText(place)}{' '}
+      {place.kind === 'run-branch' && task.fleetTask === null && <a href={link(path`/runs/${run}`)}>Open the run to land it</a>}
+    </>
+  );
+  const toDiff = (
+    <button type="button" class="button" onClick={showAttempt}>
+      Go to the diff
+    </button>
+  );
   const lines: Content[] =
     state === 'held'
-      ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />]
-      : [place && placeText(place), escapeInvisible(detail), NEXT_STEPS[state] ?? ''].filter(Boolean);
+      ? [<b>A person must review this change</b>, <ReviewReasons reasons={needsReview} />, toDiff]
+      : [where, escapeInvisible(detail), NEXT_STEPS[state] ?? ''].filter(Boolean);
   lines.push(...notes.map((note) => escapeInvisible(note)));
   if (lines.length === 0) return null;
   return (
@@ -173,6 +185,13 @@ function TaskStatusNotice({ task: { state, detail, needsReview, place, notes } }
       </div>
     </Notice>
   );
+}
+
+/** The diff and its Approve button are below the evidence, which is several screens down on a phone. */
+function showAttempt(): void {
+  const tabs = document.querySelector('nav[aria-label=Attempt]');
+  tabs?.scrollIntoView();
+  tabs?.querySelector('a')?.focus({ preventScroll: true });
 }
 
 function taskFacts(

@@ -89,7 +89,7 @@ export function SpendingSummary({ filter }: { readonly filter: SpendingFilter })
                   return (
                     <span class="spending-name">
                       <a href={link('/spending', { ...filter, ...scope, [param]: row.name })}>{escapeInvisible(row.name)}</a>{' '}
-                      {param !== 'model' && !filter.fleet && <span class="dim">{row.fleet ?? 'runs'}</span>}
+                      {param !== 'model' && !filter.fleet && <span class="dim">in {row.fleet ?? 'runs'}</span>}
                     </span>
                   );
                 };
