@@ -18,7 +18,7 @@ export async function sendOrders(app) {
 
 /** `look` is called at each screen that is worth a check. */
 export function searchJourneys(setting: () => { ui; world }, look = async (_name: string) => {}) {
-  it("leads from a customer's address to the failed step, and resumes it, in four interactions", async () => {
+  it("leads from a customer's address to the failed step, and resumes it", async () => {
     const { ui, world } = setting();
     world.isDown = false;
     await ui.page.getByLabel('Find anywhere').fill(ANN);

@@ -32,14 +32,17 @@ agents:
   absent: { command: no-such-program, price: 0 }
 `;
 
-export async function startScene() {
-  const top = repository('start', {
+function scriptedRepository(): string {
+  return repository('start', {
     value: 'good\n',
     'agent.sh': AGENT,
     'skein.yaml': CONFIG,
     '.gitignore': 'step.*\nignored/\n',
     'tasks.md': '- [ ] Write one (id: one)\n- [ ] Write two (id: two, needs: one, checks: test -e value)\n',
   });
+}
+
+export async function startScene(top = scriptedRepository()) {
   git(top, 'config', 'user.name', 'Dev');
   git(top, 'config', 'user.email', 'dev@example.invalid');
   const runs = await fleetOf(top);
