@@ -48,13 +48,3 @@ test('a program and a person each finish a job', async () => {
   expect(person.stdout).toContain('job 2 answered');
   await mesh.stop();
 }, 120_000);
-
-test('the console prints a URL whose token opens the live stream', async () => {
-  const server = scratchProject({ git: true }).start(blockOf(blocksOf('docs/guides/console.md'), { language: 'sh' }));
-  const [, origin, token] = await server.waitFor(/(http:\/\/127\.0\.0\.1:\d+)\/#k=([\w-]+)/);
-  expect((await fetch(`${origin}/live`)).status).toBe(401);
-  const stream = await fetch(`${origin}/live`, { headers: { authorization: `Bearer ${token}` } });
-  expect(stream.status).toBe(200);
-  await stream.body!.cancel();
-  await server.stop();
-}, 60_000);

@@ -33,6 +33,7 @@ const PATTERNS = {
     '{src,test}/surfaces/**',
     'test/{packed,public-api}/**',
     'test/cluster/console*',
+    'test/manual/guides-console',
     'test/manual/{cli,getting-started,http-api,readme}',
   ],
   cluster: [

@@ -1,4 +1,4 @@
-// docs/guides/console.md#access-for-a-team as a user follows it: skein up with TLS, a real OpenID provider, and a virtual authenticator.
+// docs/reference/console.md#access-for-a-team as a user follows it: skein up with TLS, a real OpenID provider, and a virtual authenticator.
 import { once } from 'node:events';
 import { readdirSync, rmSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -11,7 +11,7 @@ import { blockOf, blocksOf, scratchProject } from '../../manual/examples.ts';
 import { ask, SECRET, startProvider, startServer } from '../http/access-fixture.ts';
 import { noChromium, openConsole } from './harness.ts';
 
-const manual = blocksOf('docs/guides/console.md#access-for-a-team');
+const manual = blocksOf('docs/reference/console.md#access-for-a-team');
 const example = (containing: string) => blockOf(manual, { containing }).text;
 const FLEET = `
 import { agent, defineContract, fleet, Type } from 'skein';
