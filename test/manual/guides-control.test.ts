@@ -1,5 +1,4 @@
 /** Follows the guides to the sandbox, policy and halts from top to bottom. */
-import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { detectSandbox } from '../../src/runtime/embedded/index.ts';
@@ -7,8 +6,6 @@ import { freePort } from '../runtime/nats/server.ts';
 import { type Block, type Project, scratchProject } from './examples.ts';
 import { followGuide } from './guide.ts';
 import { projectWithAgent } from './run-project.ts';
-
-const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
 /** What the reader pastes in place of `ROLE_PUBLIC_KEY`. */
 const publicKey = async (project: Project, file: string): Promise<string> =>
@@ -24,14 +21,14 @@ test('the halt guide works as written', async () => {
   expect(JSON.parse((await project.run('skein halt --list')).stdout).halts).toEqual([]);
 }, 300_000);
 
-test.skipIf(!hasOpenssl)('with openssl, the policy guide works as written', { timeout: 300_000 }, async () => {
+test('the policy guide works as written', { timeout: 300_000 }, async () => {
   const project = scratchProject();
   const before = async ({ text }: Block): Promise<void> => {
-    if (!text.includes('activate --key ~/finance.pem')) return;
+    if (!text.includes('activate --key ~/finance.key')) return;
     const reviewers = project
       .read('policy/reviewers.json')
-      .replace('FINANCE_PUBLIC_KEY', await publicKey(project, 'finance.pem'))
-      .replace('SECURITY_PUBLIC_KEY', await publicKey(project, 'security.pem'));
+      .replace('FINANCE_PUBLIC_KEY', await publicKey(project, 'finance.key'))
+      .replace('SECURITY_PUBLIC_KEY', await publicKey(project, 'security.key'));
     project.write({ 'policy/reviewers.json': reviewers });
   };
   await followGuide('docs/guides/policy.md', project, { before });

@@ -61,17 +61,26 @@ export function openSeed(path: string, owner: string, crypto: Crypto): Uint8Arra
       error,
     );
   }
-  const isValid =
-    bytes.length === FILE_BYTES &&
-    equalBytes(bytes.subarray(0, 4), MAGIC) &&
-    equalBytes(bytes.subarray(SEED_END), checksum(bytes, crypto));
-  const seed = bytes.slice(4, SEED_END);
-  bytes.fill(0);
-  if (isValid) return seed;
+  const seed = parseSeed(bytes, crypto);
+  if (seed !== null) return seed;
   throw new KeysError(
     'damaged',
     `the key seed ${path} is corrupt: restore it from a backup, or delete it and admit ${owner} again`,
   );
+}
+
+/** Returns the seed in a seed file's content, or null if that is corrupt. Wipes `bytes`. */
+export function parseSeed(bytes: Uint8Array, crypto: Crypto): Uint8Array | null {
+  const isValid =
+    bytes.length === FILE_BYTES && isSeedFile(bytes) && equalBytes(bytes.subarray(SEED_END), checksum(bytes, crypto));
+  const seed = Uint8Array.from(bytes.subarray(4, SEED_END));
+  bytes.fill(0);
+  return isValid ? seed : null;
+}
+
+/** Whether a file's content starts like a seed file. */
+export function isSeedFile(content: Uint8Array): boolean {
+  return equalBytes(content.subarray(0, MAGIC.length), MAGIC);
 }
 
 /** Returns null if the file does not exist. */

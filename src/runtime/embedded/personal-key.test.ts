@@ -1,10 +1,11 @@
 import { generateKeyPairSync } from 'node:crypto';
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, it } from 'vitest';
 import { openOperator } from './halt/index.ts';
 import { openPersonalKey } from './personal-key.ts';
+import { readPublicKey, readReviewerKey, verifyReview } from './policy/files.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-key-'));
 afterAll(() => rmSync(home, { recursive: true }));
@@ -25,6 +26,23 @@ it('a key with a passphrase asks for it with every use, and is one person as ope
   expect(asked).toBe(2);
   expect(() => openOperator(locked, () => 'ducks')).toThrow('cannot be decrypted with this passphrase');
   expect(() => openPersonalKey(locked, () => null)).toThrow('there is no terminal to ask for it');
+});
+
+it("an operator's generated key signs as a reviewer, and a file that is no key is named", () => {
+  const path = join(home, 'generated.key');
+  expect([readReviewerKey(path), existsSync(path)]).toEqual([expect.stringContaining('cannot be read'), false]);
+  const operator = openOperator(path);
+  const reviewer = readReviewerKey(path);
+  expect([reviewer.publicKey, readPublicKey(path)]).toEqual([operator.publicKey, operator.publicKey]);
+  const signed = Buffer.from('policy');
+  expect(verifyReview(Buffer.from(operator.publicKey, 'hex'), signed, Buffer.from(reviewer.sign(signed), 'hex'))).toBe(true);
+
+  writeFileSync(path, readFileSync(path).subarray(0, 40));
+  expect(readReviewerKey(path)).toContain('is corrupt');
+  writeFileSync(path, 'notes');
+  expect(readReviewerKey(path)).toBe(`${path} is not a private key: create one with skein operators key FILE`);
+  writeFileSync(path, `Bag Attributes\n${String(privateKey.export({ type: 'pkcs8', format: 'pem' }))}`);
+  expect(openPersonalKey(path).equals(privateKey)).toBe(true);
 });
 
 it('a key without one that others can read is refused, and so is any other kind of key', () => {

@@ -18,6 +18,7 @@ import { hex, SkeinError, StorageError } from '../../../core/kernel/index.ts';
 import { type Action, KeysError } from '../../../core/ports/index.ts';
 import { syncPathSync, writeAtomicSync } from '../atomic-file.ts';
 import { createStateDirectory } from '../state-directory.ts';
+import { isSeedFile } from '../keys.ts';
 import { openPersonalKey } from '../personal-key.ts';
 import { lockFile } from '../file-lock.ts';
 
@@ -372,10 +373,11 @@ export interface ReviewerKey {
   sign(bytes: Uint8Array): string;
 }
 
-/** Returns the public key in hex from a PEM file with a public or private Ed25519 key, or null if it has none. */
+/** Returns the public key in hex from a seed file, or a PEM file with a public or private Ed25519 key, or null if it has none. */
 export function readPublicKey(path: string): string | null {
   try {
-    const key = createPublicKey(readFileSync(path));
+    const content = readFileSync(path);
+    const key = createPublicKey(isSeedFile(content) ? openPersonalKey(path) : content);
     if (key.asymmetricKeyType !== 'ed25519') return null;
     return hex(key.export({ type: 'spki', format: 'der' }).subarray(SPKI_PREFIX.length));
   } catch {
