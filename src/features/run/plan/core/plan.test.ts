@@ -85,7 +85,7 @@ describe('a plan', () => {
     expect(plan.swarm).toBe(false);
     expect(plan.makespan).toBe(plan.sequential);
     expect(plan.verdict).toBe(
-      'Sequential: more agents would save little, about 16 min 30 s instead of 16 min 30 s, because 3 of the 3 tasks depend on each other and take 16 min 30 s in sequence.',
+      'Sequential: more agents would save no time, about 16 min 30 s either way, because 3 of the 3 tasks depend on each other and take 16 min 30 s in sequence.',
     );
   });
 
