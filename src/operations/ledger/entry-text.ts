@@ -64,6 +64,7 @@ export function formatAttempt(kind: string, body: Body): string | null {
   const remark = typeof comment === 'string' && comment !== '' ? ` ("${comment}")` : '';
   if (typeof body.routed === 'string') return `assigned to ${String(body.agent)}: ${String(body.detail)}`;
   if (typeof body.question === 'string') return `asked: ${formatValue(body.question)}`;
+  if (typeof body.sentBack === 'string') return `sent back${formatReasons([{ kind: body.sentBack, detail: body.detail }])}`;
   if (Array.isArray(held)) return `held for review${formatReasons(held)}`;
   if (Array.isArray(approved)) return `approved${person}${remark}${formatReasons(approved)}`;
   if (Array.isArray(refused)) return `rejected${person}${remark}${formatReasons(refused)}`;

@@ -14,7 +14,7 @@ type Body = Readonly<Record<string, unknown>>;
 
 const EMITTED_MAX = 5;
 /** The fields that mark a run's decisions about an attempt, and about a whole task, which the task's record does not tell. */
-const ATTEMPT_DECISIONS = ['routed', 'question', 'held', 'approved', 'reviewer'];
+const ATTEMPT_DECISIONS = ['routed', 'question', 'sentBack', 'held', 'approved', 'reviewer'];
 const TASK_DECISIONS = ['merge', 'merging', 'reply'];
 
 /** The arrival of a message at `host`, or the result of an activity there. */

@@ -24,10 +24,12 @@ export function taskStory(run: string, task: work.TaskRecord, lines: readonly Ex
   const told = lines.flatMap(({ at, plain, attempt }) => (plain === undefined ? [] : [{ at, text: plain, attempt }]));
   const attempts = byNumber(task.attempts).map((attempt): Passage => {
     const decisions = told.filter((one) => one.attempt === attempt.fence).map(({ text }) => text);
+    // The ledger's line says that the change was sent back, and why.
+    const isTold = attempt.outcome === 'sent-back' && decisions.some((text) => text.startsWith('sent back'));
     return {
       at: attempt.startedAt,
       text: attemptHeading(attempt, task),
-      details: [...workDone(attempt), ...decisions, ...attemptResult(attempt, task)],
+      details: [...workDone(attempt), ...decisions, ...(isTold ? [] : attemptResult(attempt, task))],
     };
   });
   const others = told.filter(({ attempt }) => !task.attempts.some(({ fence }) => fence === attempt));

@@ -1,4 +1,6 @@
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { runCli } from '../../fleet/places.ts';
 import { skein } from '../process.ts';
 import { git } from '../repositories.ts';
 import {
@@ -36,6 +38,8 @@ grep -rs hidden-marker "$SKEIN_WORKSPACE/../../.." "$SKEIN_TASK_FILE" && exit 9\
     expect(first).toMatch(/add a test that fails without your change[^]*node --test|npm/);
     expect(first).not.toContain('spaces');
     expect(second).toContain('Failing: spaces');
+    const { out } = await runCli(['explain', task.id, '--home', join(top, '.skein')], true);
+    expect(out.replaceAll(/\s+/g, ' ')).toMatch(/sent back: [^:]+: spaces \(reproduction\) (?!sent back)/);
     expect((await skein(top, ['verify']).ended).code).toBe(0);
   });
 
