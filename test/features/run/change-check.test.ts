@@ -294,6 +294,7 @@ describe('other surfaces', { timeout: 300_000 }, () => {
     const html = new HtmlRenderer().render(new Parser().parse(stdout));
     expect([code, stdout.split('\n')[0]]).toEqual([1, '## skein check: rejected']);
     expect(html).toContain('&lt;script&gt;');
+    expect([stdout.includes('\n- check failed: echo'), stdout.includes('green-turned-red')]).toEqual([true, false]);
     expect(html).not.toMatch(/<(?:script|img|a|b)\b/);
     expect(await at.run('skein check nope --markdown')).toMatchObject({
       code: 2,

@@ -1,6 +1,7 @@
 /** Renders the result of `skein check` for a terminal, and as Markdown for a pull request. */
 import type { work } from '../../../core/contracts/index.ts';
 import { completionText } from '../../../core/protocol/completion.ts';
+import { ruleName } from '../../../core/structures/plain-names.ts';
 import type { CheckReport } from '../../../features/run/index.ts';
 import {
   escapeMarkdown,
@@ -23,7 +24,8 @@ const ITEM_CHARS_MAX = 600;
 const FAILURE_CHARS_MAX = 17_000;
 
 export function checkLines(report: CheckReport, style: Style): string[] {
-  const { verdict, evidence, failure } = report;
+  const { verdict, evidence } = report;
+  const failure = plainFailure(report);
   const rows = report.verdicts.map((one) => verdictRow(verdictDocument(one), '', style));
   const labelled = (label: string, items: readonly string[]): string[] =>
     items.map((item) => `  ${style.paint('dim', `${label}:`)} ${oneLine(item)}`);
@@ -43,7 +45,8 @@ export function checkLines(report: CheckReport, style: Style): string[] {
 }
 
 export function checkMarkdown(report: CheckReport): string {
-  const { verdicts, evidence, failure } = report;
+  const { verdicts, evidence } = report;
+  const failure = plainFailure(report);
   return joinBlocks([
     `## skein check: ${escapeMarkdown(headline(report))}`,
     `Compared ${escapeMarkdown(subject(report))}.`,
@@ -77,6 +80,12 @@ function subject({ base, change, filesTotal }: CheckReport): string {
   const named = ({ name, commit }: CheckReport['change']): string =>
     commit === null || commit.startsWith(name) ? name : `${name} (${commit.slice(0, 9)})`;
   return `${named(change)} against ${named(base)}${filesTotal === 0 ? '' : `, ${plural(filesTotal, 'file')}`}`;
+}
+
+/** Puts the rules in words. The first paragraph lists them; the later ones quote the checks' output, which stays as it is. */
+function plainFailure({ failure }: CheckReport): string {
+  const [violations = '', ...rest] = failure.split('\n\n');
+  return [violations.replaceAll(/(?<=^- )[a-z-]+(?=: )/gm, ruleName), ...rest].join('\n\n');
 }
 
 function reasonText({ kind, detail }: work.ReviewReason): string {

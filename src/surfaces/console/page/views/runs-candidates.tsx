@@ -1,4 +1,5 @@
 /** The candidates of a task side by side, best first, with the reasons for their order. */
+import { ruleName } from '../../../../core/structures/plain-names.ts';
 import { Empty, endpoint, escapeInvisible, Facts, formatDuration, Notice, type Schema, type View } from '../ui.ts';
 import { ReadOnlyDiff } from './review-diff.tsx';
 import { evidenceList, labelBadge } from './runs-evidence.tsx';
@@ -72,7 +73,7 @@ function Candidate(props: Props & { readonly rank: number | null; readonly shown
       <div>
         {violations.map(({ rule, detail }) => (
           <p class="tone-bad runs-text">
-            <b class="toned">{rule}</b> {escapeInvisible(detail)}
+            <b class="toned">{ruleName(rule)}</b> {escapeInvisible(detail)}
           </p>
         ))}
         {evidenceList(evidence)}
