@@ -504,6 +504,8 @@ export interface MergeOptions extends Omit<ReplyOptions, 'edits'> {
   readonly isDone?: boolean;
   /** @internal Merges a commit that the run's branch already contains, so that the branch is checked against that commit. */
   readonly isForced?: boolean;
+  /** @internal The budget to show, if `costMax` only keeps the session from starting an agent. */
+  readonly shownCostMax?: number | undefined;
 }
 
 /** The result of `Runs.merge`. */
@@ -725,6 +727,8 @@ export interface ResumeLimits {
   /** As in `RunRequest`. */
   readonly costDayMax?: number | null;
   readonly allowances?: Allowances;
+  /** @internal As in `MergeOptions`. */
+  readonly shownCostMax?: number | undefined;
 }
 
 /** The result of replaying a run's journal through the current code. `same` is true if the replay matched what was recorded. */

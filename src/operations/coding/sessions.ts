@@ -18,7 +18,11 @@ const MERGES_KEPT = 16;
 
 export interface Session {
   /** Starts it under these cost limits. Resolves with null if there turns out to be nothing to do. */
-  start(limits: { readonly costMax: number; readonly costDayMax: number | null }): Promise<LiveRun | null>;
+  start(limits: {
+    readonly costMax: number;
+    readonly costDayMax: number | null;
+    readonly shownCostMax?: number;
+  }): Promise<LiveRun | null>;
   /** True if it begins with a git merge, which costs nothing. */
   readonly isMerge?: boolean;
 }

@@ -76,9 +76,10 @@ export function workStep(call: TaskCall, isFree: boolean): Promise<number | Codi
     // A free session stops as soon as it needs an agent. Say so beforehand, so that the next step continues it after a crash too.
     if (isFree) await call.save({ ...call.state, awaitsBudget: true });
     const runMax = isFree ? (currentRun?.view.run.spent ?? 0) : Math.max(0, taskMax - costOfOtherRuns);
+    const shown = isFree ? { shownCostMax: Math.max(0, costMax - costOfOtherRuns) } : {};
     const attachments = isFree ? [] : (call.request.attachments ?? []);
     const view = await call.workplace.withAttachments(call.state.conversation, attachments, call.signal, async () => {
-      const live = await session.start({ costMax: runMax, costDayMax });
+      const live = await session.start({ costMax: runMax, costDayMax, ...shown });
       return live === null ? null : followSession(call, live, isFree);
     });
     if (view === null) return null;

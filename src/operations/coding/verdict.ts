@@ -48,8 +48,10 @@ export function buildVerdict(view: RunView, costMax: number): Omit<CodingVerdict
     confirmed: last?.evidence?.label === 'confirmed',
     ...(evidence === undefined ? {} : { evidence }),
     ...decisionsField(tasks),
-    description: pullRequestText({ ...view, run: { ...run, spec: { ...run.spec, limits: { ...run.spec.limits, costMax } } } })
-      .body,
+    description: pullRequestText({
+      ...view,
+      run: { ...run, spec: { ...run.spec, limits: { ...run.spec.limits, shownCostMax: costMax } } },
+    }).body,
   };
   // An attempt's `said` is its agent's final message.
   const lastMessage = tasks.flatMap((one) => one.attempts).findLast((one) => one.said !== undefined)?.said ?? '';

@@ -155,7 +155,16 @@ const RULES: Readonly<Record<Method, Readonly<Record<string, OptionRule>>>> = {
     run,
     commit: text,
     options: is.optional(
-      is.shape({ by: text, id: text, task: text, isDone: is.boolean, isForced: is.boolean, costMax: micros, costDayMax: micros }),
+      is.shape({
+        by: text,
+        id: text,
+        task: text,
+        isDone: is.boolean,
+        isForced: is.boolean,
+        costMax: micros,
+        shownCostMax: is.integer(0),
+        costDayMax: micros,
+      }),
     ),
   },
   open: { run, task: text },

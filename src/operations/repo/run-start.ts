@@ -206,8 +206,8 @@ export async function resolver(site: Site, run: string, options: ResolveOptions)
 }
 
 /** Returns what a merge needs: functions that read the run, and that resume it with a message under the given cost limits. */
-function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null }: MergeOptions): ReplySite {
-  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax };
+function mergeSite(site: Site, run: string, { costMax = null, costDayMax = null, shownCostMax }: MergeOptions): ReplySite {
+  const limits = { agentsMax: null, attemptsMax: null, wallTimeMs: null, costMax, costDayMax, shownCostMax };
   return { ...site, ...runAccess(site, run), resume: (message) => resumeRun(site, run, limits, {}, message) };
 }
 
@@ -303,6 +303,7 @@ function changedLimits(before: work.Limits, changed: ResumeLimits): work.Limits 
     attemptsMax: changed.attemptsMax ?? before.attemptsMax,
     wallTime: changed.wallTimeMs ?? before.wallTime,
     costMax,
+    ...(changed.shownCostMax === undefined ? {} : { shownCostMax: changed.shownCostMax }),
     ...mergeAllowances(before, changed.allowances ?? NO_ALLOWANCES, costMax),
   };
 }

@@ -85,7 +85,7 @@ export function summarise(view: RunView, context: SummaryContext): RunSummary {
     cost: {
       currency: 'USD',
       ...costFields(runCost(view)),
-      cap: spec.limits.costMax,
+      cap: spec.limits.shownCostMax ?? spec.limits.costMax,
     },
     used: usageByAgent(view),
     alerts: (run.alerts ?? []).map(({ labels: _labels, at, ...alert }) => ({ ...alert, at: iso(at) })),

@@ -92,8 +92,13 @@ it('returns the decisions with the verdict, and says whether they have landed', 
   expect(await call()).toMatchObject({ state: 'needs-input', message: 'Which word?', decisionRecord: record('Use', false) });
   const landed = { state: 'landed', decisionRecord: record('Use alpha', true) };
   expect(await call({ reply: { text: 'USE alpha', by: 'reviewer' } })).toMatchObject(landed);
+  const cost = async () => /"cap": ?(\d+)/.exec((await typedHere(top, ['status', '1'])).stdout)[1];
+  const limit = await cost();
   push('main', 'other', 'a person');
   expect(await call({ update: true })).toMatchObject(landed);
+  // The merge may spend nothing, but the status still shows the task's limit.
+  const { run } = (await (await runsOf(top)).read('1')).value.view;
+  expect([run.spec.limits.costMax, await cost()]).toEqual([run.spent, limit]);
   expect(await call({ forget: true })).not.toHaveProperty('decisionRecord');
 });
 

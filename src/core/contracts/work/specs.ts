@@ -293,6 +293,8 @@ export const Limits = Type.Object(
     wallTime: Count,
     /** The budget of the whole run in micro-units, or null for none. */
     costMax: Type.Union([Count, Type.Null()]),
+    /** The budget to show, if `costMax` was lowered only to keep this session from starting an agent. It is never enforced. */
+    shownCostMax: Type.Optional(Count),
     /** Limits for each attempt. */
     each: Type.Optional(Allowance),
     /**

@@ -148,7 +148,7 @@ function costText(run: work.RunRecord, tasks: readonly Task[] | null): string {
   const spent = attempts?.reduce((sum, { cost, reviewCost = 0 }) => sum + (cost ?? 0) + reviewCost, 0) ?? run.spent;
   const unknown = attempts?.filter(({ cost }) => cost === null).length ?? run.unknownCosts;
   const isEstimate = (attempts ?? Object.values(run.used ?? {})).some((part) => part.isEstimate === true);
-  const { costMax } = run.spec.limits;
+  const costMax = run.spec.limits.shownCostMax ?? run.spec.limits.costMax;
   const known = `${dollars(spent)}${isEstimate ? ' (estimated)' : ''}`;
   const cap = costMax === null || tasks !== null ? '' : ` of ${dollars(costMax)}`;
   if (unknown === 0) return `${known}${cap}`;

@@ -34,7 +34,7 @@ export function planEvent(prepared: Prepared): EventBody {
     agentsAtOnce: prepared.plan.agentsAtOnce,
     attemptsMost: maxAttemptCount(prepared),
     minutesMost: limits.wallTime / 60_000,
-    costCap: limits.costMax ?? 'unknown',
+    costCap: limits.shownCostMax ?? limits.costMax ?? 'unknown',
     sandbox,
   };
 }

@@ -110,7 +110,8 @@ export function headLine(view: RunView, now: number, style: Style, label: string
   const time = `${clock((run.endedAt ?? now) - run.startedAt)}${limit}`;
   const known = costAmount(run.spent, estimateFlag(Object.values(run.used ?? {})));
   const spent = run.unknownCosts > 0 ? `cost unknown (${known} known)` : known;
-  const cost = run.spec.limits.costMax === null ? spent : `${spent} of ${money(run.spec.limits.costMax)}`;
+  const costMax = run.spec.limits.shownCostMax ?? run.spec.limits.costMax;
+  const cost = costMax === null ? spent : `${spent} of ${money(costMax)}`;
   const open = tasks.filter((task) => task.state === 'open').length;
   const parts = [`run ${run.spec.run}`, label];
   if (tasks.length > 0) parts.push(`${run.landed}/${tasks.length} landed`);
