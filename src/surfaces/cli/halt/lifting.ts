@@ -15,7 +15,7 @@ import type { HaltRow, ResumeReport } from '../../../platform/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import { iso } from '../../shared/summary.ts';
-import { EXIT, type ExitCode, type Reply, type Surface } from '../../shared/surface.ts';
+import type { Reply, Surface } from '../../shared/surface.ts';
 import { clean, type Style } from '../../shared/terminal.ts';
 import { confirmRelaxation } from '../confirmation.ts';
 import { operate } from '../deployment.ts';
@@ -29,11 +29,7 @@ export function resumeHalt(id: string, flags: Parsed, surface: Surface): Promise
   const lift = async (deployment: Deployment): Promise<Reply> => {
     const request = { id, reason: flags.text('reason') ?? '', key: operatorKeyPath(flags, surface) };
     const report = await liftHalt(deployment, request, liftConfirmation(deployment, flags, surface));
-    return {
-      document: { schema: 'skein.resume-halt.v1', ...report },
-      text: (style) => liftedText([report], deployment, style),
-      exit: liftedExit([report]),
-    };
+    return { document: { schema: 'skein.resume-halt.v1', ...report }, text: (style) => liftedText([report], deployment, style) };
   };
   return operate(flags, surface, { reach: 'database', subject: id }, async (deployment) =>
     flags.text('store') === null && (await isLocalHalt(deployment, id))
@@ -75,11 +71,6 @@ export function liftedText(reports: readonly ResumeReport[], deployment: Deploym
     ...(still.length === 0 ? [] : ['also in force:', ...still.map((row) => `  ${formatHaltRow(row, style)}`)]),
     ...(reports.some(({ over }) => over) ? [`${style.paint('dim', 'next:')}  ${next}`] : []),
   ];
-}
-
-/** A halt that awaits another operator's confirmation is still active, so a script must not take the command for a success. */
-export function liftedExit(reports: readonly ResumeReport[]): ExitCode {
-  return reports.every(({ over }) => over) ? 0 : EXIT.policy;
 }
 
 /** Describes what this halt stopped, and how that work will resume. */

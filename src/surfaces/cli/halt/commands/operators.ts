@@ -11,7 +11,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { operate } from '../../deployment.ts';
 import { operatorKeyPath } from '../halting.ts';
 import { iso } from '../../../shared/summary.ts';
-import { EXIT, type Surface, type Reply } from '../../../shared/surface.ts';
+import type { Surface, Reply } from '../../../shared/surface.ts';
 import type { Style } from '../../../shared/terminal.ts';
 
 const SET_EXAMPLE = 'skein operators set risk=<key> compliance=<key> --needs 2';
@@ -40,8 +40,7 @@ export async function operatorsCommand(flags: Parsed, surface: Surface): Promise
     if (!(error instanceof ProblemError && error.problem.next === 'repeat the command with --key FILE')) throw error;
     throw new ProblemError({ ...error.problem, next: flags.commandLine('--key', 'FILE') });
   });
-  const exit = action === 'set' && report.waiting !== null ? EXIT.policy : 0;
-  return { document: { schema: 'skein.operators.v1', ...report }, text: (style) => reportText(report, style), exit };
+  return { document: { schema: 'skein.operators.v1', ...report }, text: (style) => reportText(report, style) };
 }
 
 /**

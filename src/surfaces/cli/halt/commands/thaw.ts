@@ -7,7 +7,7 @@ import { operate } from '../../deployment.ts';
 import { operatorKeyPath } from '../halting.ts';
 import { freezeMesh } from '../../mesh/client.ts';
 import type { ExitCode, Surface, Reply } from '../../../shared/surface.ts';
-import { liftConfirmation, liftedExit, liftedText } from '../lifting.ts';
+import { liftConfirmation, liftedText } from '../lifting.ts';
 
 export async function thawCommand(flags: Parsed, surface: Surface): Promise<ExitCode | Reply> {
   const meshExit = await freezeMesh('thaw', flags, surface);
@@ -19,10 +19,6 @@ export async function thawCommand(flags: Parsed, surface: Surface): Promise<Exit
   };
   return operate(flags, surface, haltTarget(request.scope), async (deployment) => {
     const thawed = await thaw(deployment, request, liftConfirmation(deployment, flags, surface));
-    return {
-      document: { schema: 'skein.thaw.v1', thawed },
-      text: (style) => liftedText(thawed, deployment, style),
-      exit: liftedExit(thawed),
-    };
+    return { document: { schema: 'skein.thaw.v1', thawed }, text: (style) => liftedText(thawed, deployment, style) };
   });
 }
