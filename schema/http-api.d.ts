@@ -3868,6 +3868,10 @@ export interface components {
             readonly isDefaultLimit: boolean;
             /** @description Failed attempts after which a task is given up */
             readonly attemptsMax: number;
+            /** @description A separate attempt first writes failing tests for each task */
+            readonly reproduce: boolean;
+            /** @description Attempts that compete for each task */
+            readonly candidates: number;
             readonly agentsAtOnce: number;
             readonly sandbox: string;
             readonly notes: readonly string[];

@@ -123,7 +123,7 @@ describe('a confirmed change, chosen from three candidates', () => {
       confirmed (best of 3)
       reproduction: 4 tests failed before and pass now
       31 of 31 changed lines ran; 3 of 3 reverted hunks and 6 of 6 mutants were caught
-      attempts 3 and 5 differ on: pads (3 passes, 5 fails)
+      attempts 3 and 5 differ on: pads (passed by attempt 3)
 `);
     expect(text).toContain('verified by npm test: parses\n      test strength not measured\n');
     expect(text).toMatch(/rejected {2}1 attempt\n.*parse {2}attempt 4 \(candidate 2\) by claude \(another attempt landed\)/);

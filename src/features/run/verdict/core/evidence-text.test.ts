@@ -93,7 +93,7 @@ describe('evidenceLines', () => {
     const differences = [{ test: 'rounds half up', passes: [4], fails: [2] }];
     expect(
       evidenceLines({ notMeasured: [], candidates: { total: 3, ranked: [4, 2], differences, differencesOmitted: 2 } }),
-    ).toEqual(['attempts 2 and 4 differ on: rounds half up (4 passes, 2 fails)', 'the attempts differ on 2 more tests']);
+    ).toEqual(['attempts 2 and 4 differ on: rounds half up (passed by attempt 4)', 'the attempts differ on 2 more tests']);
   });
 });
 

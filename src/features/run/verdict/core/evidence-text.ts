@@ -136,9 +136,8 @@ export function differenceLines(candidates: work.CandidateComparison | undefined
   const shown = candidates.differences.slice(0, named);
   const omitted = candidates.differences.length - shown.length + candidates.differencesOmitted;
   const lines = shown.map(({ test, passes, fails }) => {
-    const passing = `${attemptNumbers(passes)} ${passes.length === 1 ? 'passes' : 'pass'}`;
-    const failing = `${attemptNumbers(fails)} ${fails.length === 1 ? 'fails' : 'fail'}`;
-    return `attempts ${attemptNumbers([...passes, ...fails])} differ on: ${shortened(test, NAME_CHARS_MAX)} (${passing}, ${failing})`;
+    const passing = `passed by ${passes.length === 1 ? 'attempt' : 'attempts'} ${attemptNumbers(passes)}`;
+    return `attempts ${attemptNumbers([...passes, ...fails])} differ on: ${shortened(test, NAME_CHARS_MAX)} (${passing})`;
   });
   return omitted === 0 ? lines : [...lines, `the attempts differ on ${counted(omitted, 'more test')}`];
 }
