@@ -57,12 +57,12 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a coding agent', { timeo
     await until(() => readdirSync(join(top, '.skein/runs')).length === 0);
     expect(await call()).toEqual(restarted);
     const moved = push('main', 'other', 'a line');
-    expect(await call({ update: true })).toMatchObject({ state: 'landed', run: '1', costUsd: 1 });
+    expect(await call({ update: true })).toMatchObject({ state: 'landed', run: '2', costUsd: 1 });
     for (const commit of [restarted.commit, moved]) git(origin, 'merge-base', '--is-ancestor', commit, 'work');
     expect([starts().length, (await app.status()).budget.total.usd]).toEqual([4, 1]);
     expect(await call({ reply: { text: 'USE gamma', by: 'reviewer' } })).toMatchObject({ state: 'landed', costUsd: 1.25 });
     await call({ forget: true });
-    expect(existsSync(join(top, '.skein/runs/1'))).toBe(false);
+    expect(existsSync(join(top, '.skein/runs/2'))).toBe(false);
   });
 
   it('joins a cluster that is running, and leaves nothing on a node after it was forgotten on another', async () => {

@@ -244,6 +244,8 @@ export interface RunRequest {
     readonly attributes?: TaskAttributes;
     /** @internal The decision records that it receives from earlier runs. */
     readonly inherited?: work.Inherited | undefined;
+    /** @internal Whether it answers a reply to work that an earlier run has committed. */
+    readonly isFollowUp?: boolean;
   })[];
   /**
    * True runs every task, like `--rerun`. Default: a task of `tasksFile`, or one in `tasks` that has an `id`, is skipped if it is

@@ -38,6 +38,7 @@ import {
 } from '../../runtime/embedded/index.ts';
 import { syncPath, writeAtomicSync } from '../../runtime/embedded/atomic-file.ts';
 import {
+  copyTombstones,
   findCheckedOutRef,
   type GitIo,
   isOwnRef,
@@ -446,6 +447,7 @@ class Restore {
     this.#keepHalts();
     const erasuresUnknown = this.#keepErasures();
     this.#keepMemberKeys();
+    copyTombstones(this.#targetDirectory, this.#stagingDirectory);
     const id = `${this.#chain.links.at(-1)!.sha256}/${Date.now()}/${process.pid}`;
     await flushTree(this.#stagingDirectory);
     writeFileSync(join(this.#stagingDirectory, RESTORE_MARKER), id, { flush: true });

@@ -22,7 +22,7 @@ export async function removeLostRuns(workplace: Workplace, contract: Contract, n
       if (((await node.readState(task)) as TaskState | null)?.runId === id) continue;
       if (await reportCost(workplace, run, id, contract, node))
         await workplace.ifIdle(task, async () => {
-          if (readCaller(workplace.places, run)?.id === id) await workplace.drop(run); // the run number may have been reused meanwhile
+          if (readCaller(workplace.places, run)?.id === id) await workplace.drop(run); // the run may have been removed meanwhile
         });
     } catch (error) {
       problems.push(`run ${run} of ${workplace.runs.repository} is kept for now: ${errorMessage(error)}`);

@@ -164,7 +164,9 @@ async function startRun(
   const allowed = state.startsUnchecked === true ? { allow: [...(attributes.allow ?? []), 'unusable-check'] } : {};
   const inherited = await findInherited(call, state, from ?? base.commit);
   const id = runTaskId(task) === null ? {} : { id: task };
-  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited }];
+  const hasCommittedWork = from !== null && fresh.pushed !== undefined;
+  const isFollowUp = hasCommittedWork && mergesInto === undefined && state.earlier.length > 0;
+  const tasks = [{ ...id, title, text, attributes: { ...attributes, ...allowed }, inherited, isFollowUp }];
   const start = { base: { ...base, commit: from ?? base.commit }, attachments: attachmentsDirectory(places, conversation) };
   const prepared = orFail(await call.runs.prepare({ ...(await call.runRequest()), ...start, tasks, costMax, rerun: true }));
   await call.save(state, notes);

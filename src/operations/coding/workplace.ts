@@ -25,8 +25,7 @@ export class Workplace {
   readonly supervisor: CodingAgentOptions['supervisor'];
   readonly #options: CodingAgentOptions;
   /**
-   * Each run's caller, cached by run number. A number is reused after its run is dropped, so an entry is valid only while the
-   * run's store is unchanged, which `version` shows.
+   * Each run's caller, cached by run number. An entry is valid only while the run's store is unchanged, which `version` shows.
    */
   #callers = new Map<string, { readonly version: string; readonly caller: RunCaller | null }>();
   /** For each task, a promise that resolves when its latest step has ended. */

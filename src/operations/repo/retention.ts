@@ -5,7 +5,7 @@ import { proposalsDirectory } from '../../features/memory/location.ts';
 import { ActivityError } from '../../runtime/embedded/activity.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { PolicyFiles } from '../../runtime/embedded/policy/files.ts';
-import { emptyRunClaimTime } from '../../features/run/workspace/io/repository/run-claims.ts';
+import { emptyRunClaimTime, writeTombstone } from '../../features/run/workspace/io/repository/run-claims.ts';
 import { unlandedCommits } from '../../features/run/workspace/io/repository/landed.ts';
 import { removeRun } from '../../features/run/workspace/io/repository/remove-run.ts';
 import { readCaller } from '../../features/run/caller.ts';
@@ -34,12 +34,13 @@ const START_MS_MAX = 10 * 60_000;
 
 /**
  * Removes a run with its branch, workspaces and records. What outlives the run is saved first: its agents' results, its lessons
- * for the repository's memory and its spending.
+ * for the repository's memory and its spending. Its number stays taken, unless it `isUnused`: the start was refused, so nothing
+ * refers to it.
  */
 export async function dropRun(
   site: Site,
   run: string,
-  options: { readonly force: boolean },
+  options: { readonly force: boolean; readonly isUnused?: boolean },
 ): Promise<Outcome<{ readonly freedBytes: number | null }>> {
   const droppable = await checkDroppable(site, run, options.force);
   if (!droppable.ok) return droppable;
@@ -60,6 +61,7 @@ export async function dropRun(
     const what = `what run ${run} showed about its agents could not be saved: ${(error as Error).message}`;
     if (!options.force) return refuse('refused', what, [], `fix the cause, or give it up: skein runs drop ${run} --force`);
   }
+  if (options.isUnused !== true) writeTombstone(site.places.home, run, readCaller(site.places, run)?.calls?.[0]?.message ?? '');
   try {
     await removeRun(site.io, site.repository, run);
   } catch (error) {
@@ -83,7 +85,7 @@ async function checkDroppable(site: Site, run: string, force: boolean): Promise<
   const reply = await callHost(site.places.hostFile(run), { verb: 'ping' }, HOST_TIMEOUT_MS);
   if (reply.kind === 'answer' || reply.kind === 'no-answer')
     return alreadyRunningProblem(run, reply.kind === 'no-answer' ? reply.pid : null);
-  if (!(await isKnownRun(site, run))) return unknownRun(run);
+  if (!(await isKnownRun(site, run))) return unknownRun(site, run);
   const stored = await storedRun(site, run);
   if (stored.ok && stored.value.reading.owner !== null) return alreadyRunningProblem(run, stored.value.reading.owner);
   const held = stored.ok ? stored.value.view.tasks.filter(({ state }) => state === 'held').length : 0;

@@ -8,7 +8,12 @@ import type { Places, StoreReading } from '../../runtime/embedded/index.ts';
 import type { GitIo } from '../../features/run/workspace/io/index.ts';
 import { callHost } from '../../runtime/embedded/control/host-file.ts';
 import { repositoryPlaces } from '../../runtime/embedded/places.ts';
-import { claimedRuns, emptyRunClaimTime, workingTrees } from '../../features/run/workspace/io/repository/run-claims.ts';
+import {
+  claimedRuns,
+  emptyRunClaimTime,
+  readTombstone,
+  workingTrees,
+} from '../../features/run/workspace/io/repository/run-claims.ts';
 import { readStore } from '../../runtime/embedded/store/reading.ts';
 import { writeAtomic } from '../../runtime/embedded/atomic-file.ts';
 import { Halts } from '../../platform/halt/halts.ts';
@@ -166,7 +171,7 @@ export async function isKnownRun(site: Site, run: string): Promise<boolean> {
 
 /** The error for a run without a store: it is unknown, or was killed right after it got its number. */
 export async function missingRun(site: Site, run: string): Promise<{ readonly ok: false; readonly problem: Problem }> {
-  return (await isKnownRun(site, run)) ? notStarted(site, run) : unknownRun(run);
+  return (await isKnownRun(site, run)) ? notStarted(site, run) : unknownRun(site, run);
 }
 
 /** The run has a number but no record: it is starting now, or was killed while starting. */
@@ -210,9 +215,15 @@ export function allRunAgents({ agents, reviewer }: Pick<work.RunSpec, 'agents' |
   return reviewer === undefined ? agents : [...agents, reviewer];
 }
 
-export function unknownRun(run: string): { readonly ok: false; readonly problem: Problem } {
+export function unknownRun(site: Site, run: string): { readonly ok: false; readonly problem: Problem } {
   if (run.startsWith('host/'))
     return refuse('usage', `there is no ledger ${run} in this state directory`, [], 'skein verify --all');
+  const message = readTombstone(site.places.home, run);
+  if (message === '') return refuse('usage', `run ${run} was removed`, [], 'skein runs');
+  if (message !== null) {
+    const where = 'the fleet that started it can explain the work for as long as it keeps that history';
+    return refuse('usage', `run ${run} was removed`, [where], `skein explain ${message}`);
+  }
   return refuse('usage', `there is no run ${run} in this repository`, [], 'skein runs');
 }
 

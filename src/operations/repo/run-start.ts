@@ -82,7 +82,7 @@ async function allocateAndOpen(
   const limits = await withinDailyBudget(site, run, prepared.spec, 0, prepared.costDayMax);
   if (!limits.ok) {
     await remoteMachines.value?.close();
-    await dropRun(site, run, { force: false });
+    await dropRun(site, run, { force: false, isUnused: true });
     return limits;
   }
   const spec: work.RunSpec = {
@@ -109,7 +109,7 @@ async function allocateAndOpen(
     listen,
     machines: remoteMachines.value,
   });
-  if (!live.ok) await dropRun(site, run, { force: false }); // safe, because the run has no work yet
+  if (!live.ok) await dropRun(site, run, { force: false, isUnused: true }); // safe, because the run has no work yet
   // Adds the lessons of earlier runs to the repository's memory, in the background. If that fails, the next run or `skein memory`
   // tries again.
   else

@@ -19,12 +19,12 @@ export interface HeldTasks {
 }
 
 /**
- * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument and no such run exists,
- * since task ids can be numbers too.
+ * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument, no such run exists and
+ * the newest run has a task with that id.
  */
 export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
   const first = runNumber(words[0] ?? '');
-  const isRun = first.ok && (words.length > 1 || (await runs.list()).some((row) => row.run === first.value));
+  const isRun = first.ok && (words.length > 1 || !(await namesTask(runs, words[0]!, first.value)));
   const run = await chosenRun(runs, isRun ? words[0] : undefined);
   if (!run.ok) return run;
   const read = await runs.read(run.value);
@@ -41,4 +41,11 @@ export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<
   const what = `task ${other.spec.id} does not need review: it is ${stateText(other)}`;
   const details = [`to tell its agent something: skein reply ${run.value} ${shellWord(other.spec.id)} -m TEXT`];
   return { ok: false, problem: { kind: 'refused', what, details, next: `skein review ${run.value}` } };
+}
+
+async function namesTask(runs: Fleet, word: string, number: string): Promise<boolean> {
+  const rows = await runs.list();
+  if (rows.length === 0 || rows.some(({ run }) => run === number)) return false;
+  const newest = await runs.read(rows[0]!.run);
+  return newest.ok && newest.value.view.tasks.some(({ spec }) => spec.id === word);
 }

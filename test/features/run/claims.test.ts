@@ -3,6 +3,9 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
+import { allocateRun } from '../../../src/features/run/workspace/io/index.ts';
+import { backUp, restore } from '../../../src/operations/backup/index.ts';
+import { direct } from '../../../src/runtime/embedded/index.ts';
 import { fleetOf, git, repository, request, runToEnd } from './repositories.ts';
 
 const claim = (top: string, run: string, secondsAgo = 0): void => {
@@ -29,6 +32,24 @@ it('a number without a run: listed, dropped by name, and nothing of it stays', a
   });
   expect(await fleet.drop('1', { force: false })).toMatchObject({ ok: true });
   expect([refs(top), await fleet.list()]).toEqual(['', []]);
+});
+
+it('never reuses the number of a removed run, also after a restore', async () => {
+  const [top, other] = [repository('numbers', {}), repository('numbers-restored', {})];
+  const allocate = (place = top) => allocateRun({ exec: direct }, place, git(place, 'rev-parse', 'main'));
+  const drop = async (run) => expect(await (await fleetOf(top)).drop(run, { force: true })).toMatchObject({ ok: true });
+  await drop(await allocate());
+  expect(await (await fleetOf(top)).read('1')).toMatchObject({ problem: { what: 'run 1 was removed', next: 'skein runs' } });
+  const options = { file: join(top, '../backup'), passphrase: null, version: '0', onStep: () => {} };
+  expect(await backUp(top, options)).toMatchObject({ ok: true, value: { left: [] } });
+
+  const concurrent = await Promise.all([allocate(), allocate()]);
+  expect(concurrent.toSorted()).toEqual(['2', '3']);
+  await drop('3');
+  await drop('2');
+  expect(await restore(top, { ...options, replace: true })).toMatchObject({ ok: true });
+  expect(await restore(other, { ...options, replace: false })).toMatchObject({ ok: true });
+  expect([await allocate(), await allocate(other)]).toEqual(['4', '2']);
 });
 
 it('a pull request that cannot be opened here: what to type then, and none of it waits for input', async () => {

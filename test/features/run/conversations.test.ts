@@ -84,6 +84,15 @@ it('a reply reaches a working agent before its change lands, and survives a cras
   expect([code, document.landed, git(top, 'show', 'skein/1:notes')]).toEqual([0, 1, 'one\nedited\nstaging']);
 });
 
+it("holds an agent's comment in place of the work, but not a person's", TIMEOUT, async () => {
+  const top = repository('comments', { ...FILES, 'a.js': 'export const a = 1;\n' });
+  const { tasks } = await typed(top, 'run', ...FLAGS, '--agent', 'echo // Later. >> a.js', '--max-attempts', '1');
+  expect(tasks).toMatchObject([{ state: 'held' }]);
+  const { path } = await typed(top, 'open', '1', 'm');
+  writeFileSync(join(path, 'a.js'), '// The first version.\nexport const a = 1;\n');
+  expect(await typed(top, 'reply', 'm')).toMatchObject({ code: 0, landed: 1 });
+});
+
 it("a person's edits are checked like any change, merged with newer work, and never dropped", TIMEOUT, async () => {
   const top = repository('open', { ...FILES, 'hooks/post-checkout': '#!/bin/sh\ntouch "$PWD/hook-ran"\n' });
   git(top, 'update-index', '--chmod=+x', 'hooks/post-checkout');

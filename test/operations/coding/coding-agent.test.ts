@@ -81,6 +81,28 @@ it('holds a conversation, merges and pushes, explains both sides, and forgets wi
   expect(await definition.replay({ home: at('home') })).toMatchObject({ differing: 0, missing: 0 });
 });
 
+it('lands a requested comment as a follow-up, also in a new run, and says where a removed run is explained', async () => {
+  const { top, at, origin } = scene();
+  writeFileSync(at('agent.sh'), 'if [ -e a.js ]; then echo // A comment. >> a.js; else echo "export const a = 1;" > a.js; fi');
+  const app = await opened(team(top).definition, { home: join(top, '.skein') });
+  const call = (more) => app.call(Job, { request: { task: 't1', title: 'Export a', text: 'It is 1.', branch: 'work', ...more } });
+  const reply = { text: 'Please explain it.', by: 'reviewer' };
+  await call();
+  expect(await call({ reply })).toMatchObject({ state: 'landed', run: '1' });
+  expect(git(origin, 'log', '-1', '--format=%B', 'work')).toMatch(
+    /^Export a \(address feedback\)\n\nSkein-Run: 1\nSkein-Task: t1\.2 /,
+  );
+
+  await (await runsOf(top)).drop('1', { force: true });
+  expect(await call({ reply })).toMatchObject({ state: 'landed', run: '2' });
+  expect(git(origin, 'log', '-3', '--format=%s', 'work')).toBe(
+    'Export a (address feedback)\nExport a (address feedback)\nExport a',
+  );
+  const { what, next } = JSON.parse((await typedHere(top, ['review', '1'])).stdout);
+  expect(what).toBe('run 1 was removed');
+  expect((await typedHere(top, next.split(' ').slice(1))).stdout).toContain('run 1, attempt 1 by script: landed');
+});
+
 it('returns the decisions with the verdict, and says whether they have landed', async () => {
   const { top, at, push } = scene();
   const script = readFileSync(at('agent.sh'), 'utf8');

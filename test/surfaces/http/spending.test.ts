@@ -43,7 +43,7 @@ describe('the spending and counters of a fleet', { timeout: 180_000 }, () => {
     expect(status.spending).toEqual((await api.get('/spending', { as: 'viewer' })).body);
     expect(status.attention).toMatchObject([{ kind: 'approval', what: '1 tool call awaiting approval' }]);
     expect(await skein(api.cwd, 'status')).toMatch(/spending .*\$5\.35 \+ unknown in 7 days\n.*shop\/clerk.*\n.*local unknown/);
-    expect(await skein(api.cwd, 'status', 'shop', '--spending')).toMatch(/shop\/bob +\$2\.20/);
+    expect(await skein(api.cwd, 'status', 'shop', '--spending')).toMatch(/^spending [^]*shop\/bob +\$2\.20/);
     expect(await skein(api.cwd, 'verify', '--all', '--json')).toMatchObject({ sound: true });
     const files = readdirSync(api.home, { recursive: true, encoding: 'utf8' }).map((name) => join(api.home, name));
     expect(files.filter((path) => statSync(path).isFile() && readFileSync(path).includes('ada@example.com'))).toEqual([]);

@@ -192,6 +192,8 @@ export interface TakePayload {
    * review.
    */
   readonly waivesNothing?: boolean;
+  /** Set if the change consists of a person's edits. */
+  readonly isEdit?: true;
   readonly run: string;
   readonly repository: string;
   readonly task: string;

@@ -70,6 +70,8 @@ export const TaskSpec = Type.Object(
     identity: Type.Optional(Type.String({ pattern: '^(?:-|[0-9a-f]{12}) [0-9a-f]{12} [0-9a-f]{12}$' })),
     /** The decision records that it receives from earlier runs. */
     inherited: Type.Optional(Type.Unsafe<Inherited>({ type: 'object' })),
+    /** Set if it answers a reply to committed work. `title` and `text` then describe that earlier work. */
+    isFollowUp: Type.Optional(Type.Boolean()),
   },
   closed,
 );

@@ -132,7 +132,7 @@ export function agentPayload(
  * (`addedBy`).
  */
 export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord[], task: work.TaskRecord): work.TakePayload {
-  const { fence, base, role, agent } = lastAttempt(task);
+  const { fence, base, role, agent, editedBy } = lastAttempt(task);
   const { merge } = task;
   const earlier = tasks.filter(({ state, landing }) => state === 'landed' || landing !== null);
   return {
@@ -143,6 +143,7 @@ export function takePayload(run: work.RunRecord, tasks: readonly work.TaskRecord
     base,
     spec: task.spec,
     ...(role === undefined ? {} : { reproductionBy: agent }),
+    ...(editedBy === undefined ? {} : { isEdit: true }),
     ...(task.addedBy === undefined ? {} : { waivesNothing: true }),
     checks: run.spec.checks,
     guards: guardChecks(earlier).map(({ command }) => command),

@@ -19,7 +19,8 @@ const PATCH_BYTES_MAX = 256 * 1024;
 
 /**
  * Returns a review reason if the change edits only comments although the task asks for more. Changes to documents are ignored,
- * and editing a `DIRECTIVE` counts as editing code. Only tasks that a person requested (`spec.given`) are examined.
+ * and editing a `DIRECTIVE` counts as editing code. Only tasks that a person requested (`spec.given`) are examined. A
+ * follow-up and a person's edits are not, because the task's text does not say what they are meant to do.
  */
 export async function commentsOnlyReasons(
   payload: work.TakePayload,
@@ -27,6 +28,7 @@ export async function commentsOnlyReasons(
   patch: Uint8Array,
   io: GitIo,
 ): Promise<work.ReviewReason[]> {
+  if (payload.spec.isFollowUp === true || payload.isEdit === true) return [];
   const paths = taken.files.flatMap(({ path }) => (isDocument(path) ? [] : [path]));
   if (!payload.spec.given || paths.length === 0 || patch.length > PATCH_BYTES_MAX) return [];
   if (paths.some((path) => syntaxForPath(path) === null)) return [];

@@ -27,7 +27,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
     'file',
     /^(?:(?:runs|hosts|mesh)\/[0-9a-f]{1,12}|witness)\/(?:host\.pub|report\.html|notified|store\.keys?|(?:erasures|member-keys)\.jsonl|agents\.json)$/,
   ],
-  ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$/],
+  ['file', /^runs\/[1-9]\d{0,8}\/caller\.json$|^removed-runs\/[1-9]\d{0,8}$/],
   ['file', /^runs\/[1-9]\d{0,8}\/transcripts\/[a-z0-9_-]+\.\d+(?:\.reviewer)?\.jsonl$/],
   ['file', /^memory\/(?:host|runs-forgotten|[^/]+\.(?:keys|cluster-key|group)|[^/]+\.pending\/[0-9a-f]{64})$/],
   ['file', /^memory\/proposals\/\d{1,9}\/[0-9a-f-]{50}\.json$|^runs\/\d{1,9}\/(?:memories|memory-supplied)$/],

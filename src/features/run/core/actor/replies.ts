@@ -142,8 +142,8 @@ export class Replies {
     while (usedIds.has(followUpId(number).toLowerCase())) number += 1;
     const [id, agent] = [followUpId(number), task.attempts.at(-1)!.agent];
     // Only the original commit stands for the task, so that reverting a follow-up does not make the whole task run again.
-    const { identity: _original, ...originalSpec } = this.#state.tasks.get(follows)!.spec;
-    const baseSpec = merge === undefined ? originalSpec : mergeSpec(originalSpec);
+    const { identity: _original, isFollowUp: _continued, ...originalSpec } = this.#state.tasks.get(follows)!.spec;
+    const baseSpec = merge === undefined ? { ...originalSpec, isFollowUp: true } : mergeSpec(originalSpec);
     // A person asked for the follow-up (`given`), and it need not repair the original task's failing check again (`mends`).
     const added = this.#state.addTasks([{ ...baseSpec, id, agent, needs: [spec.id], given: true, mends: null }]);
     this.#state.putTask({ ...task, hasNewReply: false, edit: null });

@@ -56,9 +56,13 @@ export function commitBody({
   task,
   attempt,
   merge,
-}: Omit<CommitFacts, 'attempt'> & { readonly attempt: { readonly agent: string } }): string {
-  const title = oneLine(task.title);
-  const text = merge !== undefined || task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
+}: Omit<CommitFacts, 'attempt'> & { readonly attempt: Pick<work.AttemptRecord, 'agent' | 'editedBy'> }): string {
+  const isFollowUp = task.isFollowUp === true && merge === undefined;
+  // A suffix leaves intact the prefixes that commit hooks look for, such as `fix:` or a ticket's key.
+  const suffix = attempt.editedBy === undefined ? ' (address feedback)' : ' (manual edit)';
+  const title = isFollowUp ? shortened(oneLine(task.title), SUBJECT_MAX - suffix.length) + suffix : oneLine(task.title);
+  const text =
+    merge !== undefined || isFollowUp || task.text.trim() === task.title.trim() ? '' : shortened(task.text.trim(), BODY_MAX);
   const values: Readonly<Record<string, string>> = {
     title,
     text,

@@ -80,7 +80,7 @@ export async function findInBase(
   if (all.length === 0) return [];
   const log = new CommitLog(io, await repositoryAt(io, top));
   const byKey = Map.groupBy(all, ({ run, attempt, result }) => `${run} ${result.task} ${attempt}`);
-  // Run numbers are reused, so a commit carries the newest task with its trailers that began before it was authored.
+  // Run numbers repeat between clones, so a commit carries the newest task with its trailers that began before it was authored.
   const carriedBy = ({ message, authored }: Commit): string[] =>
     parseLandingKeys(message).flatMap(
       (key) => byKey.get(key)?.findLast(({ since }) => since < Number(authored) * 1000 + ROUNDING_MS)?.result.commit ?? [],

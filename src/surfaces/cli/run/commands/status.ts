@@ -21,6 +21,13 @@ export async function statusCommand(flags: Parsed, surface: Surface): Promise<Ex
     const { statusReply } = await import('../status-text.ts');
     const { document, text } = await statusReply(status, surface);
     if (spending === null) return { document, text };
-    return { document: { ...document, spending }, text: (style) => [...text(style), ...spendingLines(spending, style)] };
+    const isSpendingFirst = flags.number('spending') !== null;
+    return {
+      document: { ...document, spending },
+      text: (style) =>
+        isSpendingFirst
+          ? [...spendingLines(spending, style).slice(1), '', ...text(style)] // without the blank line that precedes the section
+          : [...text(style), ...spendingLines(spending, style)],
+    };
   });
 }

@@ -10,7 +10,8 @@ import { createStateDirectory } from '../../../../../runtime/embedded/state-dire
 import { readConversions, unconfiguredFilterMessage } from './filters.ts';
 import { findRepository, git, type GitIo, repositoryAt, type Repository } from './git.ts';
 import { baseRef, runBranchRef } from './names.ts';
-import { moveRef, readRef } from './refs.ts';
+import { deleteRefs, moveRef, readRef } from './refs.ts';
+import { readTombstone, removedRuns } from './run-claims.ts';
 
 export interface OpenRepository {
   readonly ok: true;
@@ -222,7 +223,7 @@ function noRepository(error: string, cwd: string): NoRepository {
 /**
  * Allocates the next run number and creates its directory. The number is reserved by creating a ref with compare-and-swap, so
  * concurrent runs get different numbers, even in different working trees of one repository. That ref also records the run's base
- * commit.
+ * commit. The number of a removed run is never allocated again.
  */
 export async function allocateRun(io: GitIo, top: string, base: string): Promise<string> {
   const repository = await repositoryAt(io, top);
@@ -235,13 +236,18 @@ export async function allocateRun(io: GitIo, top: string, base: string): Promise
   const inRefs = refs.out
     .split('\n')
     .map((ref) => /^refs\/(?:heads\/skein\/|skein\/base\/|skein\/)(\d+)(?:\/|$)/.exec(ref)?.[1] ?? '');
-  const usedNumbers = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs]
+  const usedNumbers = [...(await readdir(join(stateDirectory, 'runs'))), ...inRefs, ...removedRuns(stateDirectory)]
     .filter((text) => /^[1-9]\d{0,8}$/.test(text))
     .map(Number);
   for (let next = Math.max(0, ...usedNumbers) + 1; ; next++) {
     const run = String(next);
     // `moveRef` returns false if the ref already exists, which means that another run claimed this number first.
     if (!(await moveRef(io, repository, baseRef(run), base, null, `run ${run}`))) continue;
+    // Another run may have claimed this number and been removed since the numbers were listed.
+    if (readTombstone(stateDirectory, run) !== null) {
+      await deleteRefs(io, repository, [baseRef(run)]);
+      continue;
+    }
     await mkdir(join(stateDirectory, 'runs', run), { recursive: true, mode: 0o700 }); // prompts, diffs and outputs are private
     return run;
   }
