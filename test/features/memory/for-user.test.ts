@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -213,4 +213,18 @@ it('fails the handler that passes invalid metadata to ctx.learn', async () => {
   const writer = agent('writer', { offers: [Note] }, (_, ctx) => ctx.learn({ text: 'x', metadata: { big: 'x'.repeat(20_000) } }));
   const app = await closing(fleet({ name: 'notes', agents: [writer] }).open({ home: newHome() }));
   await expect(app.call(Note, {})).rejects.toThrow('the limit is 16384');
+});
+
+it('a search leaves its words in no file, and a crash during it does no harm', async () => {
+  const [home, crashed] = [newHome(), newHome()];
+  const reranker = async (_, found) => {
+    cpSync(home, crashed, { recursive: true, filter: (path) => !statSync(path).isSocket() });
+    return found.map(() => 1);
+  };
+  const memory = await closing(openMemory({ home, reranker }));
+  for (const text of ['likes tea', 'grows tea']) await memory.learn({ text });
+  expect((await command(home, 'recall', 'tea walrus')).found).toHaveLength(2);
+  expect([filesWith(home, 'walrus'), filesWith(crashed, 'walrus')]).toEqual([[], []]);
+  const restarted = await closing(openMemory({ home: crashed }));
+  expect((await restarted.recall({ text: 'tea' })).found).toHaveLength(2);
 });

@@ -7,7 +7,7 @@
  * - The host caches its reply for each idempotency key in `KEYS_TABLE`. The reply to a successful write is shortened to
  * `[until, id, scope]`, where `until` is the record's expiry.
  *
- * Records of version 1 use neither encoding.
+ * Records of version 1 use neither encoding. The host's intent to run a search is stored without its query.
  */
 import { crc32 } from 'node:zlib';
 import { host, memory } from '../../../core/contracts/index.ts';
@@ -68,10 +68,20 @@ export function encodeRecord(write: RecordWrite): RecordWrite {
     const [, id, scope, until] = SUCCESSFUL_WRITE.exec(value) ?? [];
     return id === undefined ? write : { ...write, value: `[${until},"${id}","${scope}"]` };
   }
+  if (write.room === host.HOST_ACTOR && table === 'activity') return { ...write, value: withoutQuery(value) };
   if (!hasChecksum(write)) return write;
   // Drop the opening brace, so that `sum` can be inserted as the first field.
   const rest = (table === memory.ENGRAM_TABLE ? withoutDefaults(key, value) : value).slice(1);
   return { ...write, value: `{"sum":${crc32(key + rest)},${rest}` };
+}
+
+/**
+ * A query may quote an erased user, and a deleted record lingers in the store's files. No caller waits for a search after a
+ * restart, so its intent is stored as cancelled, and the host never runs it from the store.
+ */
+function withoutQuery(intent: string): string {
+  const fields = JSON.parse(intent) as Fields;
+  return fields['name'] === memory.RECALL_ACTIVITY ? JSON.stringify({ ...fields, payload: null, cancelled: true }) : intent;
 }
 
 /** Decodes stored records, and leaves out those that fail their checksum. */
