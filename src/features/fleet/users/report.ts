@@ -1,6 +1,6 @@
 /** Turns the stored data of a user's export into plain sections that the user can read. */
 import type { DeadLetter } from '../../../core/contracts/host.ts';
-import { canonicalJson, getField, type Json } from '../../../core/kernel/index.ts';
+import { canonicalJson, getField, isPlainObject, type Json } from '../../../core/kernel/index.ts';
 import { CALLBACK_STEP } from '../../flow/callbacks.ts';
 import { CALLBACK_PREFIX, type Ending, isSystemAgent, type StepEntry } from '../../flow/core/index.ts';
 import { readableValue } from '../../flow/values.ts';
@@ -18,6 +18,8 @@ export interface ExportedSignal {
 
 type Stored = Omit<UserExport, 'user' | 'report' | 'unreached'>;
 type Fields = Readonly<Record<string, Json | undefined>>;
+
+const MODEL_STEPS: ReadonlySet<string> = new Set(['model', 'embedding', 'image']);
 
 export function buildReport(stored: Stored, signals: readonly ExportedSignal[]): UserReport {
   const values = <T>(table: string): T[] => (stored.records[table] ?? []).map(({ value }) => value as T);
@@ -93,7 +95,16 @@ function describeStep({ key, value }: ExportedRecord): (Outcome & { readonly nam
   if (step.kind === 'call') return [{ name: step.name, ...describeEnding(step) }];
   // These two store only a secret and the ids of memories.
   if (step.name === CALLBACK_STEP || step.name === 'recall') return [];
-  return [{ name: step.name, ...describeEnding({ ...step, value: parseText(step.value ?? null) }) }];
+  const outcome = describeEnding({ ...step, value: parseText(step.value ?? null) });
+  return [{ name: step.name, ...(MODEL_STEPS.has(step.name) ? withoutHeaders(outcome) : outcome) }];
+}
+
+/** A provider's HTTP headers describe the operator's account, such as its organization and rate limits, and not the user. */
+function withoutHeaders(outcome: Outcome): Outcome {
+  const response = getField(outcome.result, 'response');
+  if (!isPlainObject(response)) return outcome;
+  const { headers: _, ...metadata } = response;
+  return { result: { ...(outcome.result as object), response: metadata as Json } };
 }
 
 function describeEnding({ value = null, error }: Ending): Outcome {

@@ -12,7 +12,10 @@ import type { UserReport } from './report-types.ts';
 
 /** The result of `forgetUser`. Everything that the fleet held about the user is erased if `unreached` is empty. */
 export interface UserErasure {
-  /** The number of their messages, including the messages that those caused and their dead letters. */
+  /**
+   * The number of their messages, including the messages that those caused and their dead letters. Each `ctx.learn` counts as
+   * one, which an export's `report` lists under `memories` instead.
+   */
   readonly messages: number;
   /** The number of stored records that were deleted: results, outputs, streams and states. */
   readonly records: number;
