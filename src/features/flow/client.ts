@@ -621,7 +621,7 @@ export class FlowClient {
     if (record === undefined)
       throw new SkeinError(
         'not-found',
-        `there is no result for ${id}: it is not an input of this flow, or its result has expired (keepResultsMs)`,
+        `there is no result for ${id}: it is not an input of this flow, or its result has expired (keepResultsMs) or been erased`,
       );
     if (record.error !== undefined) throw errorFrom(record.error);
     return loadPayload(this.#port.blobs, record.value ?? null, `the result of ${id}`);

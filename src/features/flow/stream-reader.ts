@@ -43,7 +43,7 @@ export function openStream<T>(access: MessageAccess, id: string, options: Stream
 export function unknownMessage(id: string): SkeinError {
   return new SkeinError(
     'not-found',
-    `there is no message ${JSON.stringify(id)}: it was never sent, or has expired (keepResultsMs)`,
+    `there is no message ${JSON.stringify(id)}: it was never sent, or has expired (keepResultsMs) or been erased with its user`,
   );
 }
 

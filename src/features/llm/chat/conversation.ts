@@ -257,6 +257,6 @@ function summarizePart({ type, text, toolName = type.slice('tool-'.length), tool
   return [`[The tool call ${String(toolName)} ${JSON.stringify(input)} ${outcome}.]`];
 }
 
-function undefinedIfMissing(error: unknown): undefined {
+export function undefinedIfMissing(error: unknown): undefined {
   if ((error as { code?: unknown } | null)?.code !== 'not-found') throw error;
 }

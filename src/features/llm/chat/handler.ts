@@ -12,7 +12,7 @@ import { checkArgument, checkOptions, is, errorMessage } from '../../../core/ker
 import { COMMENT_CHARS_MAX } from '../../flow/approval-store.ts';
 import { readFiles } from './attachments.ts';
 import { clientSignal } from './client-tools.ts';
-import { awaitedSignals, type ChatFleet, Conversation, isOpen, type Question } from './conversation.ts';
+import { awaitedSignals, type ChatFleet, Conversation, isOpen, type Question, undefinedIfMissing } from './conversation.ts';
 import { chatContract } from './message.ts';
 import { asObject, BadRequest, type Fields, readBody, requireId, requireStorable } from './requests.ts';
 import { type PostedOutputs, turnResponse } from './turn-response.ts';
@@ -148,7 +148,11 @@ async function submit(conversation: Conversation, body: Fields, { fetchFile, bod
   const question = { ...readExtraFields(body, bodyFields, message), ...(await readContent(parts, fetchFile)) };
   const kind = body.trigger === 'regenerate-message' ? 'regenerate' : body.messageId === messageId ? 'edit' : 'new';
   const turnId = await conversation.send(messageId, question, kind);
-  return turnResponse(conversation, { turnId }, !isOpen(await conversation.fleet.describe(turnId)));
+  // The fleet ignores a repeated message for a while after it has dropped the turn.
+  const turn = await conversation.fleet.describe(turnId).catch(undefinedIfMissing);
+  if (turn === undefined)
+    throw new BadRequest('this message was already sent, and has since been erased or has expired: send it with a new id', 410);
+  return turnResponse(conversation, { turnId }, !isOpen(turn));
 }
 
 async function readContent(parts: readonly Fields[], fetchFile: FileFetcher): Promise<Question> {
