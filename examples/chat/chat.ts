@@ -11,7 +11,9 @@ import { scriptedModel } from './scripted-model.ts';
 const DAY_MS = 86_400_000;
 const { MODEL_URL, MODEL = 'default', MODEL_API_KEY = '', PORT = '3000' } = process.env;
 const baseURL = MODEL_URL || (await scriptedModel());
-const model = createOpenAICompatible({ name: 'endpoint', baseURL, apiKey: MODEL_API_KEY, includeUsage: true })(MODEL);
+// The option `memory: true` sends a JSON schema. Remove supportsStructuredOutputs if your endpoint rejects those.
+const features = { includeUsage: true, supportsStructuredOutputs: true };
+const model = createOpenAICompatible({ name: 'endpoint', baseURL, apiKey: MODEL_API_KEY, ...features })(MODEL);
 const price = { inputPerMillion: 3, outputPerMillion: 15 }; // US dollars: put your model's prices here
 
 const refund = tool({

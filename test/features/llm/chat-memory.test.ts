@@ -2,8 +2,9 @@ import * as openai from '@openai/agents';
 import { fleet } from 'skein/fleet';
 import { chatAgent } from 'skein/openai-agents';
 import { describe, expect, it } from 'vitest';
+import { scriptedModel } from '../../../examples/chat/scripted-model.ts';
 import { newHome, opened } from '../fleet/running-fleets.ts';
-import { eventually } from './chat-client.ts';
+import { eventually, site } from './chat-client.ts';
 import { modelServer, shop } from './model-server.ts';
 import { openaiRunner, SDKS } from './sdks.ts';
 
@@ -46,6 +47,34 @@ describe.each(SDKS)('$name', (sdk) => {
     expect(requests.length - before).toBe(1);
   });
 
+  it.each([true, { instructions: 'List the lasting facts about food.' }])('states the format with memory: %j', async (memory) => {
+    const { say, requests } = await setUp((url) => sdk.chatAgent(url, {}, { memory }));
+    await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+    expect(requests.find(isExtraction).messages[0].content).toMatch(/JSON[^]*\{"facts":\[\{"text":/);
+  });
+
+  it("learns and recalls with the starter's scripted model", async () => {
+    const url = await scriptedModel();
+    const { say, stored } = await setUp(() => sdk.chatAgent(url, {}, { memory: true }));
+    await say({ chat: 'a', user: 'ann', text: 'I am vegetarian' });
+    const { text } = await say({ chat: 'b', user: 'ann', text: 'What should I cook?' });
+    expect([text, await stored()]).toEqual([expect.stringMatching(/message 1 .*I remember:\s.*vegetarian/), ['I am vegetarian']]);
+  });
+
+  it("a user's report has all that an erasure counts, and no HTTP headers", async () => {
+    const { app, say } = await setUp((url) => sdk.chatAgent(url, {}, { memory: true }));
+    await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
+    const { report, messages } = await app.exportUser('ann');
+    expect(report).toMatchObject({
+      messages: [{ steps: [{ name: 'model' }, { name: 'model' }] }],
+      memories: [{ text: 'Is vegetarian' }],
+    });
+    expect(JSON.stringify(report.messages[0].steps)).toContain('You said: no meat for me');
+    expect(JSON.stringify(report)).not.toMatch(/headers|content-type/);
+    expect(messages.map(({ type }) => type)).toEqual(['app.event.support.v1', 'skein.intent.learn.v1']);
+    expect(await app.forgetUser('ann')).toMatchObject({ messages: 2, memories: 1 });
+  });
+
   it('a turn that began without the option continues without memory', async () => {
     const { url, requests } = await modelServer();
     const tools = { refund: { needsApproval: true, execute: () => 'done' } };
@@ -80,4 +109,23 @@ it.each(['inputGuardrails', 'outputGuardrails'])('a turn that %s refuse teaches 
   );
   const { text } = await say({ chat: 'a', user: 'ann', text: 'no meat for me' });
   expect([text, await stored(), requests.filter(isExtraction)]).toEqual(['This request was refused.', [], []]);
+});
+
+it.each([
+  ['was erased', {}, (app) => app.forgetUser('a')],
+  ['has expired', { keepResultsMs: 500 }, () => {}],
+])('a repeated message whose turn %s gets 410', async (_, options, remove) => {
+  const { url, requests } = await modelServer();
+  const app = await opened(fleet({ name: 'shop', agents: [SDKS[0].chatAgent(url, {}, {})], ...options }));
+  const post = async (id) => {
+    const message = { id, role: 'user', parts: [{ type: 'text', text: 'hello' }] };
+    const response = await site(app).request('a', '', { id: 'main', message });
+    return [response.status, await response.text().catch(() => '')]; // the turn may expire while it is read
+  };
+  await post('m1');
+  await remove(app);
+  await eventually(() => post('m1')).toEqual([410, expect.stringContaining('erased or has expired')]);
+  expect(requests).toHaveLength(1);
+  await post('m2');
+  expect(requests).toHaveLength(2);
 });
