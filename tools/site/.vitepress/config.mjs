@@ -34,7 +34,7 @@ function plainMarkdown(md) {
     const { info, content } = tokens[i];
     if (info === 'mermaid') return `<Diagram source="${encodeURIComponent(content)}" />`;
     const file = /\btitle="([^"]+)"/.exec(info)?.[1];
-    tokens[i].info = info.split(/\s/)[0];
+    tokens[i].info = info.split(/\s/)[0].replace('cedar', 'text'); // the highlighter has no grammar for Cedar
     return `${file === undefined ? '' : `<p><code>${escapeHtml(file)}</code></p>`}${fence(tokens, i, ...rest)}`;
   };
 }
