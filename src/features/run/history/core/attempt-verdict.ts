@@ -27,7 +27,7 @@ export function attemptVerdict({
 }: work.AttemptRecord): 'success' | 'failure' | null {
   if (editedBy !== undefined || automatic === true || role !== undefined) return null;
   if (outcome === 'landed') return 'success';
-  if (outcome === 'agent-failed') return 'failure';
+  if (outcome === 'agent-failed' || outcome === 'sent-back') return 'failure';
   if (outcome !== 'refused') return null;
   // A change that was empty only at landing, although the attempt changed files, had already been made by another task.
   const isExcused = ({ rule }: work.Violation): boolean =>

@@ -18,7 +18,7 @@ export interface RunHistory {
 
 export type RecordedAgent = Pick<work.AgentSpec, 'name' | 'definition' | 'card' | 'attemptPrice'>;
 
-/** An attempt that succeeded or failed, or whose valid change lost to a rival's. In the last case `verdict` is null. */
+/** An attempt that succeeded or failed. If `verdict` is null, its valid change lost to a rival's, or only its cost counts. */
 export interface AttemptHistory {
   /** Identifies the attempt, and is the same in a run and its forks. */
   readonly id: string;
@@ -32,6 +32,8 @@ export interface AttemptHistory {
   readonly after: readonly string[];
   readonly capabilities: readonly string[];
   readonly cost: number | null;
+  /** Set if the attempt was paid for but says nothing about its agent's ability, such as a reproduction or a merge conflict. */
+  readonly isCostOnly?: true;
   readonly landing?: Landing;
 }
 
@@ -75,7 +77,8 @@ export function extractRunHistory({ run, tasks }: RunView): RunHistory {
     return task.attempts.flatMap((attempt): AttemptHistory[] => {
       const { agent, outcome, cost } = attempt;
       const verdict = isOutage(attempt) ? null : attemptVerdict(attempt);
-      if (verdict === null && outcome !== 'outscored') return [];
+      const isCostOnly = verdict === null && outcome !== 'outscored';
+      if (isCostOnly && (cost ?? 0) === 0) return [];
       const entry: AttemptHistory = {
         id: attemptId(run, task, attempt),
         task: task.spec.id,
@@ -88,6 +91,7 @@ export function extractRunHistory({ run, tasks }: RunView): RunHistory {
         cost,
         ...(verdict === 'success' ? { landing: describeLanding(run, task, attempt, landings) } : {}),
       };
+      if (isCostOnly) return [{ ...entry, isFirst: false, isCostOnly }];
       tried.add(agent);
       if (verdict === 'failure') failed.add(agent);
       return [entry];

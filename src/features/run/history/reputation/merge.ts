@@ -47,7 +47,8 @@ export function mergeHistories(
       const isCounted = (name: string): boolean => at > Math.max(now - RETENTION_MS, resets.get(name) ?? 0);
       if (!isCounted(agent)) continue;
       const shares = landing?.shares.flatMap((each) => (isCounted(each.agent) ? [{ ...each, agent: identity(each.agent) }] : []));
-      if (!attempts.has(id))
+      // An attempt that is undecided in a run may have been decided in its fork.
+      if (!attempts.has(id) || attempts.get(id)!.isCostOnly === true)
         attempts.set(id, {
           ...attempt,
           run,

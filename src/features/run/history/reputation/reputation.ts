@@ -63,7 +63,7 @@ export async function listAgents(site: ReputationSite, configured: readonly Agen
   const agents = [...new Map([...recorded, ...present].map((agent) => [agent.name, agent])).values()].map(
     (agent): AgentProfile => {
       const { name, card, attemptPrice } = agent;
-      const named = attempts.filter((attempt) => attempt.name === name);
+      const named = attempts.filter((attempt) => attempt.name === name && attempt.isCostOnly !== true);
       const own = named.filter((attempt) => attempt.agent === agentIdentity(agent));
       return {
         name,
@@ -132,7 +132,8 @@ export async function resetAgent(site: ReputationSite, name: string): Promise<Ou
       'fix the cause, then repeat the command',
     );
   }
-  return { ok: true, value: { attempts: attempts.filter((attempt) => attempt.name === name).length } };
+  const counted = attempts.filter((attempt) => attempt.name === name && attempt.isCostOnly !== true);
+  return { ok: true, value: { attempts: counted.length } };
 }
 
 /**

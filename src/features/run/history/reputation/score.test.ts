@@ -39,6 +39,24 @@ describe('reputation', () => {
     expect(scored([taskOf('a', [...excused, {}])]).claude).toMatchObject({ attempts: 1, successes: 1, failures: 0 });
   });
 
+  it('counts a change that was sent back as a failure, and every paid attempt in the cost', () => {
+    const attempts: Partial<work.AttemptRecord>[] = [
+      { role: 'reproduction', outcome: 'reproduced', cost: 10 },
+      { outcome: 'sent-back', cost: 25 },
+      { outcome: 'outscored', cost: 25 },
+      { outcome: 'conflict', cost: 40 },
+      { cost: 25 },
+    ];
+    const expected = { attempts: 3, tasks: 1, successes: 0, failures: 1, landed: 1, costPerLanded: 125, meanCost: 25 };
+    expect(scored([taskOf('a', attempts)]).claude).toMatchObject(expected);
+  });
+
+  it('counts a change that is held in a run and landed in its fork once, as landed', () => {
+    const runs = [runOf([taskOf('a', [{ outcome: 'held', cost: 25 }])]), runOf([taskOf('a', [{ cost: 25 }])], '2')];
+    const { attempts } = mergeHistories(runs, { present: [], resets: new Map(), now: NOW });
+    expect([...reputations(attempts, new Map(), NOW).values()]).toMatchObject([{ landed: 1, costPerLanded: 25 }]);
+  });
+
   it('adds accuracy, contribution, efficiency and trust', () => {
     const { cheap, dear } = scored([
       taskOf('a', [{ agent: 'cheap', cost: 10 }]),

@@ -32,8 +32,8 @@ interface Sums extends Tally {
   tasks: number;
   /** The sum of the agent's Shapley shares of landed tasks. `tasks` is the number of tasks that it attempted. */
   shares: number;
-  /** Totals over the attempts whose cost is known. */
-  readonly priced: { cost: number; attempts: number; landed: number };
+  /** Totals over the attempts whose cost is known. `spent` also includes the attempts of which only the cost counts. */
+  readonly priced: { spent: number; cost: number; attempts: number; landed: number };
   /**
    * This agent's implicit rating of each other one: +1 for building on its change, and -1 for repairing its change or finishing a
    * task that it failed.
@@ -55,7 +55,7 @@ export function reputations(
   const trust = computeTrust(sums);
   const all = [...sums.values()];
   const landed = total(all, ({ priced }) => priced.landed);
-  const meanCostPerLanded = landed === 0 ? 0 : total(all, ({ priced }) => priced.cost) / landed;
+  const meanCostPerLanded = landed === 0 ? 0 : total(all, ({ priced }) => priced.spent) / landed;
   return new Map(
     [...sums].map(([agent, agentSums]) => [agent, computeReputation(agentSums, trust.get(agent)!, meanCostPerLanded)]),
   );
@@ -104,6 +104,8 @@ function sumAttempts(attempts: readonly AttemptHistory[], reverts: ReadonlyMap<s
   for (const attempt of attempts) {
     const { agent, verdict, isFirst, after, cost, landing } = attempt;
     const [agentSums, weight, revert] = [sumsFor(agent), weightAt(attempt.at), reverts.get(attempt.id)];
+    agentSums.priced.spent += (cost ?? 0) * weight;
+    if (attempt.isCostOnly === true) continue;
     const isStillLanded = landing !== undefined && revert === undefined;
     agentSums.counts.attempts += 1;
     if (isFirst) agentSums.tasks += weight;
@@ -183,7 +185,7 @@ function computeTrust(sums: ReadonlyMap<string, Sums>): ReadonlyMap<string, numb
 /** Combines the parts into a score. Each part has a prior of 0.5, so that a few attempts move it only a little. */
 function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: number): AgentReputation {
   const { successes, failures, tasks, shares, priced, counts } = agentSums;
-  const ownCost = (priced.cost + meanCostPerLanded) / (priced.landed + 1);
+  const ownCost = (priced.spent + meanCostPerLanded) / (priced.landed + 1);
   const parts = {
     accuracy: posteriorAccuracy(agentSums),
     contribution: Math.min(1, (shares + 1) / (tasks + 2)),
@@ -202,7 +204,7 @@ function computeReputation(agentSums: Sums, trust: number, meanCostPerLanded: nu
     tasks,
     shares,
     meanCost: priced.attempts === 0 ? null : Math.round(priced.cost / priced.attempts),
-    costPerLanded: priced.landed === 0 ? null : Math.round(priced.cost / priced.landed),
+    costPerLanded: priced.landed === 0 ? null : Math.round(priced.spent / priced.landed),
     ...counts,
   };
 }
@@ -219,7 +221,7 @@ function emptySums(): Sums {
     capabilities: new Map(),
     tasks: 0,
     shares: 0,
-    priced: { cost: 0, attempts: 0, landed: 0 },
+    priced: { spent: 0, cost: 0, attempts: 0, landed: 0 },
     ratings: new Map(),
     counts: { attempts: 0, landed: 0, reverted: 0, repaired: 0, builtOn: 0, takenOver: 0 },
   };
