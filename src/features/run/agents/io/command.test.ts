@@ -148,7 +148,7 @@ describe('the message for a model', () => {
     const prompt = promptText({ ...task, title: '--help me', claims: ['src/**'] }, failureText(['test parse: expected 1']));
     expect(prompt).toMatch(/^Work in .*\n\nTask T1: --help me/);
     expect(prompt).toContain('Change only files that match one of these:\nsrc/**');
-    expect(prompt).toContain('Attempt 1:\ntest parse: expected 1');
+    expect(prompt).toContain('An earlier attempt:\ntest parse: expected 1');
     expect(prompt).toContain('Do not commit');
   });
 
@@ -175,7 +175,7 @@ describe('the message for a model', () => {
   test('keeps the newest failure when they do not fit into one argument', () => {
     const text = failureText(['old'.repeat(20_000), 'new'.repeat(12_000)]);
     expect(Buffer.byteLength(text)).toBeLessThan(64 * 1024);
-    expect(text).toContain(`Attempt 2:\n${'new'.repeat(12_000)}`);
+    expect(text).toContain(`An earlier attempt:\n${'new'.repeat(12_000)}`);
   });
 });
 

@@ -46,14 +46,17 @@ export function filesText(task: work.TaskSpec): string {
   return task.claims.join('\n');
 }
 
-/** Formats the failures of earlier attempts. Keeps the newest if they do not all fit. */
+/**
+ * Formats the failures of earlier attempts, oldest first. Keeps the newest if they do not all fit. They have no numbers, because a
+ * failure's position is not its attempt's number: reproductions and interrupted attempts are numbered too.
+ */
 export function failureText(failures: readonly string[]): string {
   const kept: string[] = [];
   let left = FAILURE_BYTES_MAX;
   for (let i = failures.length - 1; i >= 0 && left > 0; i--) {
     const text = clip(failures[i]!.trim(), left);
     left -= Buffer.byteLength(text);
-    kept.unshift(`Attempt ${i + 1}:\n${text}`);
+    kept.unshift(`An earlier attempt:\n${text}`);
   }
   return kept.join('\n\n');
 }
