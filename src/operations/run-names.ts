@@ -17,3 +17,23 @@ export async function chosenRun(fleet: Fleet, name: string | null | undefined): 
   if (newest !== undefined) return { ok: true, value: newest.run };
   return refuse('missing', 'this repository has no run yet', [], 'skein run');
 }
+
+/** The newest run that has the task, or null. The search ends at an unreadable run, which may have the task that was meant. */
+export async function newestRunWithTask(runs: Fleet, task: string): Promise<string | null> {
+  for (const { run } of await runs.list()) {
+    // oxlint-disable-next-line no-await-in-loop -- only as far back as needed
+    const read = await runs.read(run);
+    if (!read.ok) return null;
+    if (read.value.view.tasks.some(({ spec }) => spec.id === task)) return run;
+  }
+  return null;
+}
+
+/** The run that was named, else the newest that has the task, else the newest. */
+export async function chosenRunForTask(
+  runs: Fleet,
+  name: string | null | undefined,
+  task: string | undefined,
+): Promise<Outcome<string>> {
+  return chosenRun(runs, name ?? (task === undefined ? null : await newestRunWithTask(runs, task)));
+}

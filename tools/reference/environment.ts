@@ -154,6 +154,7 @@ export const SECTIONS: readonly Section[] = [
   {
     title: 'Terminal',
     variables: [
+      ['SKEIN_OUTPUT', '`text` prints text instead of [JSON](json-output.md) when piped; `--json` takes precedence'],
       ['NO_COLOR', 'Any non-empty value disables color, as does `TERM=dumb`'],
       ['FORCE_COLOR', 'Any non-empty value except `0` enables color, even without a terminal'],
       ['SKEIN_ASCII', 'Any non-empty value selects ASCII symbols'],

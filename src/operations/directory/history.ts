@@ -9,7 +9,7 @@ import { failure, unwrap } from '../../platform/problem.ts';
 import { FLOW_HOST } from '../host-names.ts';
 import type { EntryProofReport, FleetLedgers } from '../ledger/index.ts';
 import type { Fleet } from '../repo/index.ts';
-import { chosenRun } from '../run-names.ts';
+import { chosenRun, newestRunWithTask } from '../run-names.ts';
 import type { VerifyRequest, Verification, Explained } from '../types.ts';
 import type { Directory } from './directory.ts';
 
@@ -44,7 +44,8 @@ export async function prove(directory: Directory, ledger: string | null, index: 
  * Explains a halt, a task or a message. `runs` are the repository's runs (`Fleet` is their earlier name).
  * - A halt id is looked up across all hosts, and so is a message id if no run is `named`.
  * - If a run is `named`, any other `subject` is looked up there.
- * - Otherwise it is tried as a task of the newest run, and then as an idempotency key across all hosts.
+ * - Otherwise it is tried as a task of the newest run, then as an idempotency key across all hosts, and then as a task of an
+ * earlier run.
  */
 export async function explain(runs: Fleet, subject: string, named: string | null): Promise<Explained> {
   const explainAcrossHosts = (): Promise<Outcome<Explanation>> => runs.explain('', subject);
@@ -56,6 +57,9 @@ export async function explain(runs: Fleet, subject: string, named: string | null
   const runExplanation = await runs.explain(run, subject);
   if (!runExplanation.ok && named === null) {
     const messageExplanation = await explainAcrossHosts();
+    const isUnknown = !messageExplanation.ok && messageExplanation.problem.kind !== 'refused';
+    const earlier = isUnknown ? await newestRunWithTask(runs, subject) : null;
+    if (earlier !== null && earlier !== run) return { ...unwrap(await runs.explain(earlier, subject)), run: earlier };
     if (messageExplanation.ok || messageExplanation.problem.kind === 'refused' || messageExplanation.problem.details.length > 0)
       return { ...unwrap(messageExplanation), run: null };
   }

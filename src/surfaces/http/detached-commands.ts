@@ -50,7 +50,12 @@ export async function runDetached<T>(context: ApiContext, { person, args, stdin 
   try {
     const child = spawn(process.execPath, cliArguments(args), {
       cwd: context.surface.cwd,
-      env: { ...environment(context.surface.env, args[0] === 'run'), SKEIN_HOME: context.home, SKEIN_ON_BEHALF_OF: person.name },
+      env: {
+        ...environment(context.surface.env, args[0] === 'run'),
+        SKEIN_OUTPUT: undefined,
+        SKEIN_HOME: context.home,
+        SKEIN_ON_BEHALF_OF: person.name,
+      },
       detached: true,
       stdio: ['pipe', stdout, stderr],
     });

@@ -49,7 +49,7 @@ export class Calls {
     stdin: string | ((identity: ProcessIdentity | null) => Promise<string>) = '',
     env: NodeJS.ProcessEnv = process.env,
   ): Call {
-    const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env });
+    const child = spawn(process.execPath, cliArguments(args), { cwd: this.#cwd, env: { ...env, SKEIN_OUTPUT: undefined } });
     child.stdin.on('error', () => {}); // a child that exits without reading its input reports the reason itself
     if (typeof stdin === 'string') child.stdin.end(stdin);
     else

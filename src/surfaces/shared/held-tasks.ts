@@ -1,6 +1,6 @@
 /** Finds the tasks that await review, from the arguments of `skein review`, `approve` and `reject`. */
 import type { Fleet } from '../../operations/repo/index.ts';
-import { chosenRun, runNumber } from '../../operations/run-names.ts';
+import { chosenRunForTask, runNumber } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
@@ -20,12 +20,12 @@ export interface HeldTasks {
 
 /**
  * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument and no such run exists,
- * since task ids can be numbers too.
+ * since task ids can be numbers too. The default is the newest run that has the first task.
  */
 export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
   const first = runNumber(words[0] ?? '');
   const isRun = first.ok && (words.length > 1 || (await runs.list()).some((row) => row.run === first.value));
-  const run = await chosenRun(runs, isRun ? words[0] : undefined);
+  const run = await chosenRunForTask(runs, isRun ? words[0] : undefined, words[0]);
   if (!run.ok) return run;
   const read = await runs.read(run.value);
   if (!read.ok) return read;

@@ -1,7 +1,7 @@
 /**
  * `Surface`, the environment that a command may use (output streams, clock, signals and variables), and the rules for its output.
- * With `--json`, or if stdout is not a terminal, stdout gets exactly one JSON document; otherwise it gets text. Progress goes to
- * stderr.
+ * With `--json`, or if stdout is not a terminal, stdout gets exactly one JSON document; otherwise it gets text.
+ * `SKEIN_OUTPUT=text` asks for text without a terminal. Progress goes to stderr.
  */
 import type { SkeinFile } from '../../features/run/config/index.ts';
 import type { OpenFleet } from '../../operations/repo/index.ts';
@@ -44,7 +44,12 @@ export type ExitCode = 0 | 1 | 2 | 3 | 4;
 export const EXIT: Record<Problem['kind'], ExitCode> = { refused: 1, usage: 2, policy: 3, missing: 4 };
 
 export function wantsJson(surface: Surface, flag: boolean): boolean {
-  return flag || !surface.stdout.isTTY;
+  return flag || !(surface.stdout.isTTY || wantsPipedText(surface));
+}
+
+/** Whether the user asked for text also where the output is not a terminal. */
+export function wantsPipedText({ env }: Surface): boolean {
+  return env['SKEIN_OUTPUT'] === 'text';
 }
 
 export function streamStyle(surface: Surface, stream: Terminal): Style {

@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path';
 import { text as readAll } from 'node:stream/consumers';
 import { afterEach, expect, it, vi } from 'vitest';
 import { Notifier } from '../../../src/features/run/delivery/notifications.ts';
+import { Calls } from '../../../src/surfaces/shared/calls.ts';
 import { sentBy } from './moving-main.ts';
 import { skein, typedHere } from './process.ts';
 import { git, repository } from './repositories.ts';
@@ -62,6 +63,30 @@ it('a question is answered after the run has ended, and a landed task takes anot
   expect(holders()).toContain('.skein/runs/1');
   expect(await typed(top, 'runs', 'drop', '1')).toMatchObject({ code: 0 });
   await expect.poll(holders, { timeout: 30_000 }).toBe('');
+});
+
+it('a task is found in the newest run that has it, and piped output can be text', TIMEOUT, async () => {
+  const top = repository('earlier-run', FILES);
+  await typed(top, 'run', ...FLAGS, '--agent', ASKING);
+  vi.stubEnv('SKEIN_OUTPUT', 'text');
+  const second = await typedHere(top, ['run', '-m', 'Add a note (id: n)', ...FLAGS.slice(2), '--agent', 'echo two >> notes']);
+  expect(second.stdout).toContain('landed  1 of 1 task');
+  expect(second.stderr).toMatch(/Add a note.*landed/);
+  for (const unwanted of ['"schema"', '\u001b']) expect(second.stdout + second.stderr).not.toContain(unwanted);
+  expect((await typedHere(top, ['logs', 'm'])).stdout).toMatch(/^run 1 is the newest run with the task m\nm#1/);
+  expect((await typedHere(top, ['explain', 'm'])).stdout).toContain('in run 1');
+  expect(await typed(top, 'logs', 'n', '--json')).toMatchObject({ run: '2' });
+  const child = new Calls(top).start(['logs', 'n']);
+  expect(JSON.parse(await child.document)).toMatchObject({ schema: 'skein.logs.v1' });
+
+  vi.stubEnv('SKEIN_OUTPUT', '');
+  expect(await typed(top, 'explain', '1', 'm')).toMatchObject({ code: 0, run: '1' });
+  expect(await typed(top, 'explain', '2', 'm')).toMatchObject({ code: 4, what: 'run 2 has no task or message named m' });
+  expect(await typed(top, 'explain', '1', 'm', '--run', '2')).toMatchObject({ code: 2 });
+  expect(await typed(top, 'logs', 'other')).toMatchObject({ code: 2, what: 'run 2 has no task "other"' });
+  expect(await typed(top, 'context', 'm')).toMatchObject({ code: 0, run: '1' });
+  expect(await typed(top, 'review', 'm')).toMatchObject({ code: 1, next: 'skein review 1' });
+  expect(await typed(top, 'reply', 'm', '-m', 'USE staging')).toMatchObject({ code: 0, run: '1', landed: 1 });
 });
 
 it('a reply reaches a working agent before its change lands, and survives a crash', TIMEOUT, async () => {

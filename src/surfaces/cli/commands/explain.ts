@@ -21,7 +21,9 @@ const DERIVED_KINDS: ReadonlySet<string> = new Set(['outcome', 'pruned', 'incomp
 const TIME_CELLS = 7;
 
 export async function explainCommand(flags: Parsed, surface: Surface): Promise<Reply> {
-  const [subject, named] = [flags.words[0], flags.text('run')];
+  const [subject, named] = [flags.words.at(-1), flags.words.at(-2) ?? flags.text('run')];
+  if (flags.words.length === 2 && flags.text('run') !== null)
+    throw failure('usage', 'the run is given twice: as an argument and with --run', 'remove one of them');
   if (subject === undefined)
     throw failure(
       'usage',

@@ -140,7 +140,7 @@ export const RUNNING: Commands = {
     argumentsMax: 2,
     summary: "Show the agents' messages, tool calls and retries",
     description: [
-      `Prints the transcript of each attempt. ${NEWEST} A single argument names a run if that run exists, and otherwise a task of the newest run.`,
+      `Prints the transcript of each attempt. ${NEWEST} A single argument names a run if that run exists, and otherwise a task, in the newest run that has it.`,
       'For a fleet or flow, prints each handled message, failed attempt and dead letter, optionally only those of one agent or message id. Where there is no run, the default is all fleets and flows.',
     ],
     flags: {
@@ -561,15 +561,20 @@ export const INSPECT: Commands = {
     load: async () => (await import('../run/commands/skills.ts')).skillsCommand,
   },
   explain: {
-    usage: '<task | message | halt/N>',
-    argumentsMax: 1,
+    usage: '[run] <task | message | halt/N>',
+    argumentsMax: 2,
     summary: 'Tell the history of a task, a message or a halt',
     description: [
       'Tells what happened, from the first input to the outcome: each attempt, what it did, why it failed, and what people decided. `--trace` and the JSON document list every recorded step, with its ledger entry.',
     ],
     flags: {
       trace: { type: 'boolean', help: 'List every recorded step, also the internal ones' },
-      run: { type: 'string', value: 'N', help: 'Run to search', default: 'the newest; for a message id, every host' },
+      run: {
+        type: 'string',
+        value: 'N',
+        help: 'Run to search',
+        default: 'the newest with the task; for a message id, every host',
+      },
       user: { type: 'string', value: 'ID', help: 'The end user whose message it is' },
       ...ON_CLUSTER_FLEET,
       ...HOME,

@@ -1,7 +1,7 @@
 /** Resolves the arguments `[run] task` of `skein open` and `skein reply`. */
 import { shellWord } from '../../../core/kernel/shell-quote.ts';
 import type { Runs } from '../../../operations/repo/index.ts';
-import { chosenRun, runNumber } from '../../../operations/run-names.ts';
+import { chosenRunForTask, runNumber } from '../../../operations/run-names.ts';
 import { failure, unwrap } from '../../../platform/problem.ts';
 import type { Parsed } from '../../shared/flags.ts';
 import type { Surface } from '../../shared/surface.ts';
@@ -23,5 +23,5 @@ export async function chosenTask(
   // run.
   const [, repository = surface.cwd, checkoutRun] = /^(.+)\/\.skein\/checkouts\/(\d+)\//.exec(surface.cwd) ?? [];
   const runs = unwrap(await surface.openFleet(repository));
-  return { runs, run: unwrap(await chosenRun(runs, words.at(-2) ?? checkoutRun)), task };
+  return { runs, run: unwrap(await chosenRunForTask(runs, words.at(-2) ?? checkoutRun, task)), task };
 }

@@ -14,7 +14,7 @@ import { runReportLines } from './report.ts';
 import { traceSession } from './trace.ts';
 import { keepReport } from '../../report/write.ts';
 import { summarise, estimateSwarm } from '../../shared/summary.ts';
-import { emit, type ExitCode, fail, streamStyle, type Surface } from '../../shared/surface.ts';
+import { emit, type ExitCode, fail, streamStyle, type Surface, wantsPipedText } from '../../shared/surface.ts';
 
 export interface RunDisplay {
   /** Shows the plan, before anything that costs money is started. */
@@ -29,8 +29,8 @@ const FINDINGS_SHOWN = 3; // per kind during the run; the final report has more
 const KEEP_ALIVE_MS = 60_000;
 const CLOCK_MS = 250; // how often the clock and the agents' steps are refreshed; other changes are shown at once
 
-export function createRunDisplay(surface: Surface): RunDisplay {
-  return surface.stderr.isTTY ? terminalDisplay(surface) : eventDisplay(surface);
+export function createRunDisplay(surface: Surface, json: boolean): RunDisplay {
+  return surface.stderr.isTTY || (!json && wantsPipedText(surface)) ? terminalDisplay(surface) : eventDisplay(surface);
 }
 
 function eventDisplay(surface: Surface): RunDisplay {
@@ -85,8 +85,9 @@ function terminalDisplay(surface: Surface): RunDisplay {
         const rows = Math.min(ROWS_MAX, linesMax);
         activity.poll(view);
         const details: Details = { of: (task) => activity.forTask(task), linesMax };
-        // Below 40 columns every line would wrap, so only the permanent lines are printed.
-        const lines = surface.stderr.columns < 40 ? [] : frame(view, surface.now(), currentStyle, rows, progress, details);
+        // A pipe cannot be redrawn, and below 40 columns every line would wrap. Only the permanent lines are printed then.
+        const canRedraw = surface.stderr.isTTY && surface.stderr.columns >= 40;
+        const lines = canRedraw ? frame(view, surface.now(), currentStyle, rows, progress, details) : [];
         painter.paint([...newsBetween(before, view, currentStyle), ...permanentLines], lines);
         before = view;
       };

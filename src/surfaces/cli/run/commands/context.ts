@@ -8,11 +8,12 @@ import type { Parsed } from '../../../shared/flags.ts';
 import { openState } from '../../../shared/home.ts';
 import type { Reply, Surface } from '../../../shared/surface.ts';
 import { clean } from '../../../shared/terminal.ts';
-import { selectRunAndTask } from './logs.ts';
+import { earlierRunNote, selectRunAndTask } from './logs.ts';
 
 export async function contextCommand(flags: Parsed, surface: Surface): Promise<Reply> {
   const runs = unwrap(await openState(flags, surface));
-  const { reading, task } = unwrap(await selectRunAndTask(runs, flags.words));
+  const selected = unwrap(await selectRunAndTask(runs, flags.words));
+  const { reading, task } = selected;
   const { view } = reading;
   const { run, base } = view.run.spec;
   if (flags.on('prefix')) {
@@ -43,7 +44,7 @@ export async function contextCommand(flags: Parsed, surface: Surface): Promise<R
         ];
       return results.flatMap((result, i) => {
         const [heading, ...lines] = resultLines(result).map(clean);
-        return [...(i === 0 ? [] : ['']), style.paint('strong', heading!), ...lines];
+        return [...(i === 0 ? earlierRunNote(selected) : ['']), style.paint('strong', heading!), ...lines];
       });
     },
   };

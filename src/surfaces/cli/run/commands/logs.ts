@@ -6,7 +6,7 @@
  * the type `Runs`, the handle to all runs of a repository.
  */
 import type { Fleet } from '../../../../operations/repo/index.ts';
-import { chosenRun, runNumber } from '../../../../operations/run-names.ts';
+import { chosenRun, newestRunWithTask, runNumber } from '../../../../operations/run-names.ts';
 import { hostTarget } from '../../../../operations/targets.ts';
 import type { Outcome } from '../../../../platform/index.ts';
 import { operate } from '../../deployment.ts';
@@ -30,6 +30,8 @@ interface Selection {
   readonly reading: RunReading;
   /** Null selects every task. */
   readonly task: string | null;
+  /** Set if the user named no run, and the task is not in the newest. */
+  readonly isEarlierRun?: true;
 }
 
 interface Attempt extends Transcript {
@@ -49,11 +51,11 @@ export function logsCommand(flags: Parsed, surface: Surface): Promise<ExitCode> 
   const [word = null, only] = flags.words;
   return operate(flags, surface, hostTarget(word), async (deployment) => {
     const runs = deployment.kind === 'directory' ? await deployment.runs() : null;
-    const selected = runs && (await selectRunAndTask(runs, flags.words));
-    // Arguments that name no run or task may name a fleet or flow.
+    const selected = runs && (await selectRunAndTask(runs, flags.words, false));
+    // Arguments that name no run, and no task of the newest run, may name a fleet or flow.
     const logs = selected?.ok === true ? null : await deployment.flowLogs(word);
-    if (logs === null) return printRun(runs!, unwrap(selected!), flags, surface);
-    return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
+    if (logs !== null) return (await import('../../home/logs.ts')).printLogs(logs, only, flags, surface);
+    return printRun(runs!, unwrap(selected?.ok === true ? selected : await selectRunAndTask(runs!, flags.words)), flags, surface);
   });
 }
 
@@ -69,6 +71,7 @@ async function printRun({ repository }: Fleet, selected: Selection, flags: Parse
     : follows
       ? linePrinter(surface, run)
       : documentPrinter(surface, run, task);
+  if (!json) for (const line of earlierRunNote(selected)) surface.stdout.write(`${line}\n`);
   const transcripts = new RunTranscripts(repository, run);
   for await (const attempt of attemptsSoFar(repository, selected, transcripts)) printer.attempt(attempt);
   if (follows) await follow(transcripts, task, printer, surface);
@@ -76,18 +79,34 @@ async function printRun({ repository }: Fleet, selected: Selection, flags: Parse
   return 0;
 }
 
-/** Resolves `[run] [task]`. A single argument names a run if that run exists, and otherwise a task of the newest run. */
-export async function selectRunAndTask(runs: Fleet, [first, second]: readonly string[]): Promise<Outcome<Selection>> {
+/** Resolves `[run] [task]`. A single argument names a run if it exists, and otherwise a task, in the newest run that has it. */
+export async function selectRunAndTask(
+  runs: Fleet,
+  [first, second]: readonly string[],
+  searchesEarlierRuns = true,
+): Promise<Outcome<Selection>> {
   const read = async (word: string | undefined): Promise<Outcome<RunReading>> => {
     const run = await chosenRun(runs, word);
     return run.ok ? runs.read(run.value) : run;
   };
   if (first === undefined || second !== undefined) return withTask(await read(first), second ?? null);
-  if (!runNumber(first).ok) return withTask(await read(undefined), first);
+  const findTask = async (): Promise<Outcome<Selection>> => {
+    const newest = withTask(await read(undefined), first);
+    const run = newest.ok || !searchesEarlierRuns ? null : await newestRunWithTask(runs, first);
+    if (run === null) return newest;
+    const earlier = withTask(await read(run), first);
+    return earlier.ok ? { ok: true, value: { ...earlier.value, isEarlierRun: true } } : earlier;
+  };
+  if (!runNumber(first).ok) return findTask();
   const asRun = withTask(await read(first), null);
   if (asRun.ok || asRun.problem.kind !== 'usage') return asRun;
-  const asTask = withTask(await read(undefined), first);
+  const asTask = await findTask();
   return asTask.ok ? asTask : asRun;
+}
+
+/** A line that names the selected run, if the user may expect another. */
+export function earlierRunNote({ reading, task, isEarlierRun }: Selection): string[] {
+  return isEarlierRun === true ? [clean(`run ${reading.view.run.spec.run} is the newest run with the task ${task}`)] : [];
 }
 
 function withTask(found: Outcome<RunReading>, task: string | null): Outcome<Selection> {

@@ -22,7 +22,13 @@ export async function replyCommand(flags: Parsed, surface: Surface): Promise<Exi
   if (resumed !== null) {
     const json = wantsJson(surface, flags.on('json'));
     const notes = edited ? [`your edits were handed in for task ${task.spec.id}`] : [];
-    return superviseRun(resumed, createRunDisplay(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes });
+    return superviseRun(resumed, createRunDisplay(surface, json), surface, {
+      fleet: runs,
+      json,
+      failOnOpen,
+      agentsFound: [],
+      notes,
+    });
   }
   const isWorking = unwrap(await runs.read(run)).view.run.phase !== 'draining';
   const next = isWorking ? `skein logs ${run} ${shellWord(task.spec.id)} --follow` : `skein resume ${run}`;

@@ -75,5 +75,11 @@ export async function resumeCommand(flags: Parsed, surface: Surface): Promise<Ex
       by: surface.env['SKEIN_ON_BEHALF_OF'],
     }),
   );
-  return superviseRun(live, createRunDisplay(surface), surface, { fleet: runs, json, failOnOpen, agentsFound: [], notes: [] });
+  return superviseRun(live, createRunDisplay(surface, json), surface, {
+    fleet: runs,
+    json,
+    failOnOpen,
+    agentsFound: [],
+    notes: [],
+  });
 }

@@ -25,7 +25,7 @@ export async function runCommand(flags: Parsed, surface: Surface): Promise<ExitC
       'review the new plan, then start it',
     );
 
-  const display = createRunDisplay(surface);
+  const display = createRunDisplay(surface, json);
   display.plan(prepared);
   const request = { by: surface.env['SKEIN_ON_BEHALF_OF'], id: flags.text('id') ?? undefined };
   const live = unwrap(await fleet.start(prepared, { record: flags.on('record'), listen: flags.number('listen'), ...request }));

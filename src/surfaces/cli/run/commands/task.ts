@@ -1,5 +1,5 @@
 /** `skein task`: adds a task or a file of tasks to a live run, or cancels a task. */
-import { chosenRun } from '../../../../operations/run-names.ts';
+import { chosenRunForTask } from '../../../../operations/run-names.ts';
 import { parseReadingOptions } from '../../config/config.ts';
 import { resolve } from 'node:path';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
@@ -13,8 +13,8 @@ export async function taskCommand(flags: Parsed, surface: Surface): Promise<Repl
   const misuse = findUsageError(flags);
   if (misuse !== null) throw failure('usage', misuse, 'skein task --help');
   const runs = unwrap(await surface.openFleet(surface.cwd));
-  const run = unwrap(await chosenRun(runs, flags.text('run') ?? undefined));
   const [action, word = ''] = flags.words;
+  const run = unwrap(await chosenRunForTask(runs, flags.text('run'), action === 'cancel' ? word : undefined));
   const [file, id, wait] = [flags.text('from'), flags.text('id'), flags.on('wait')];
   if (file !== null) {
     const reading = unwrap(parseReadingOptions(flags));
