@@ -1,6 +1,6 @@
 /** Finds the tasks that await review, from the arguments of `skein review`, `approve` and `reject`. */
 import type { Fleet } from '../../operations/repo/index.ts';
-import { chosenRun, runNumber } from '../../operations/run-names.ts';
+import { chosenRunForTask, newestRunWithTask, runNumber } from '../../operations/run-names.ts';
 import type { Outcome } from '../../platform/index.ts';
 import type { RunView } from '../../features/run/index.ts';
 import type { work } from '../../core/contracts/index.ts';
@@ -19,13 +19,17 @@ export interface HeldTasks {
 }
 
 /**
- * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument, no such run exists and
- * the newest run has a task with that id.
+ * Resolves the arguments `[run] [task...]`. A leading number is the run, unless it is the only argument, no such run exists,
+ * and a task has that id. The default is the newest run that has the first task.
  */
 export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<Outcome<HeldTasks>> {
   const first = runNumber(words[0] ?? '');
-  const isRun = first.ok && (words.length > 1 || !(await namesTask(runs, words[0]!, first.value)));
-  const run = await chosenRun(runs, isRun ? words[0] : undefined);
+  const isRun =
+    first.ok &&
+    (words.length > 1 ||
+      (await runs.list()).some((row) => row.run === first.value) ||
+      (await newestRunWithTask(runs, words[0]!)) === null);
+  const run = await chosenRunForTask(runs, isRun ? words[0] : undefined, words[0]);
   if (!run.ok) return run;
   const read = await runs.read(run.value);
   if (!read.ok) return read;
@@ -41,11 +45,4 @@ export async function heldTasks(runs: Fleet, words: readonly string[]): Promise<
   const what = `task ${other.spec.id} does not need review: it is ${stateText(other)}`;
   const details = [`to tell its agent something: skein reply ${run.value} ${shellWord(other.spec.id)} -m TEXT`];
   return { ok: false, problem: { kind: 'refused', what, details, next: `skein review ${run.value}` } };
-}
-
-async function namesTask(runs: Fleet, word: string, number: string): Promise<boolean> {
-  const rows = await runs.list();
-  if (rows.length === 0 || rows.some(({ run }) => run === number)) return false;
-  const newest = await runs.read(rows[0]!.run);
-  return newest.ok && newest.value.view.tasks.some(({ spec }) => spec.id === word);
 }
