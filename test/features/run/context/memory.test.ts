@@ -263,7 +263,7 @@ it('gives a model agent the tools, and the memories after the shared prefix', as
   }
 });
 
-it('works without the MCP package, and says so in the plan', async () => {
+it('works without the MCP package, and does not ask for it while there are no memories', async () => {
   const top = repository('memory-no-mcp', FILES);
   const hook = join(dirname(top), 'hook.cjs');
   const resolve = `(name, context, next) => next(name.replace('@modelcontextprotocol/', '@not-installed/'), context)`;
@@ -273,7 +273,7 @@ it('works without the MCP package, and says so in the plan', async () => {
   const { document } = await skein(top, ['run', '-m', 'x', ...CHECK, '--agent', 'claude'], env).ended;
   expect(document).toMatchObject({
     landed: 1,
-    notes: expect.arrayContaining([expect.stringContaining('@modelcontextprotocol')]),
+    notes: expect.not.arrayContaining([expect.stringContaining('@modelcontextprotocol')]),
   });
   expect(git(top, 'show', 'skein/1:arguments')).not.toContain('mcp__');
 });
