@@ -11,7 +11,13 @@ const TASK_ID = 'a-blank-field-must-be-0';
 
 it.skipIf(noChromium)('with Chromium, each everyday job takes at most six interactions', { timeout: 900_000 }, async () => {
   const { scene, api, app, courier, order } = await startShop();
-  onTestFinished(() => scene.close().finally(() => api.close()), 120_000);
+  onTestFinished(async () => {
+    try {
+      await scene.close();
+    } finally {
+      await api.close();
+    }
+  }, 120_000);
   const ui = await openConsole(api.url);
   onTestFinished(() => ui.close());
   const { page, see } = ui;

@@ -216,8 +216,8 @@ async function replay(
           `  recorded  ${clean(first.expected)}`,
           `  replayed  ${clean(first.actual)}`,
         ]),
-    ...failing.map(({ agent, message, error }) =>
-      style.paint('alarm', clean(`  the open message ${message} of ${agent} would fail: ${error}`)),
+    ...failing.map(({ agent: handler, message, error }) =>
+      style.paint('alarm', clean(`  the open message ${message} of ${handler} would fail: ${error}`)),
     ),
     ...(missing === 0 ? [] : [style.paint('dim', `  ${plural(missing, 'message')} skipped: too old for the journal`)]),
     ...(prunedBefore === undefined ? [] : [style.paint('dim', `  history before ${iso(prunedBefore)} was pruned`)]),
