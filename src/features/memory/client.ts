@@ -100,12 +100,15 @@ export class Memory extends EntryMethods {
   }
 
   /** @internal The memories of the end user with this hash, and the common ones that were written for them or are in `ids`. */
-  userRecords(user: string, ids: readonly string[]): Promise<memory.EngramRecord[]> {
+  async userRecords(user: string, ids: readonly string[]): Promise<memory.EngramRecord[]> {
+    checkArgument('userRecords', 'user', user, is.string);
+    checkArgument('userRecords', 'ids', ids, is.listOf(is.string));
     return this.users.read(user, ids);
   }
 
   /** @internal Corrects or erases a memory for a person. Returns null if there is no such memory. */
   async amend(amendment: Amendment): Promise<Amended | null> {
+    checkArgument('amend', 'amendment', amendment, is.object);
     return (await import('./amend.ts')).amendMemory(this, () => this.#records.engrams(), amendment);
   }
 

@@ -22,6 +22,7 @@ export {
   EXIT,
   hideLogins,
   wantsJson,
+  wantsPipedText,
   conclude,
   problemDocument,
   type Reply,

@@ -55,7 +55,7 @@ const LIMIT = {
   wallTimeMs: { flag: 'max-minutes', whole: false, min: 0.01, max: 7 * 24 * 60, scale: 60_000 },
   costMax: { flag: 'max-cost', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
   costDayMax: { flag: 'max-cost-day', whole: false, min: 0, max: 1_000_000, scale: 1_000_000 },
-} as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances'>, Limit>;
+} as const satisfies Record<Exclude<keyof ResumeLimits, 'allowances' | 'shownCostMax'>, Limit>;
 
 /**
  * Resolves the limits from flags, environment and file. A limit that is not set stays null, and gets its default when the run is

@@ -94,7 +94,14 @@ export { deleteRefs, keepRef } from './repository/refs.ts';
 export { removeRun } from './repository/remove-run.ts';
 export { removeTree, removeInBackground } from './repository/remove-tree.ts';
 export { resolveConflicts } from './repository/resolve-conflicts.ts';
-export { claimedRuns, copyTombstones, emptyRunClaimTime, workingTrees } from './repository/run-claims.ts';
+export {
+  claimedRuns,
+  copyTombstones,
+  emptyRunClaimTime,
+  readTombstone,
+  workingTrees,
+  writeTombstone,
+} from './repository/run-claims.ts';
 export { takeActivity, collectTree, diffTrees, matchesAny, changedFolders } from './repository/take.ts';
 export { type Blocked, type LandedCommit, type Rebase, Transplant } from './repository/transplant.ts';
 export { listTreeFiles } from './repository/trees.ts';

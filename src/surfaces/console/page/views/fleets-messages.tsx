@@ -41,7 +41,7 @@ export function Messages({
   const typeLabel = new Set(types.map(shortType)).size === types.length ? shortType : String;
   const actions = (
     <>
-      {filter.user !== undefined && <a href={userLink(name, filter.user)}>Open this user's page</a>}
+      {filter.user !== undefined && <a href={userLink(name, filter.user)}>Open this user’s page</a>}
       {(filter.state === 'failed' || rows.some(({ deadLetter }) => deadLetter !== null)) && (
         <>
           <a href={link('/dead-letters', deadLetterFilter)}>Group by cause</a>

@@ -172,7 +172,7 @@ function ApprovalCard({ item, since }: Props<Schema<'Approval'>>): View {
   const about = (
     <>
       <span>{escapeInvisible(reason)}</span>
-      {user !== undefined && <a href={userLink(fleet, user)}>User's page</a>}
+      {user !== undefined && <a href={userLink(fleet, user)}>User’s page</a>}
       {timelineLink(fleet, item.correlation)}
     </>
   );
