@@ -36,7 +36,7 @@ export async function presenting(app, key, member: string, more = {}) {
   client.send({ type: 'identify' });
   const { fleet, nonce } = await client.next('challenge');
   client.send({ type: 'key', ...key.sign({ type: 'possession', fleet, nonce }), ...more });
-  client.send({ type: 'join', members: [member], offers: [Vote.type] });
+  client.send({ type: 'join', members: [member], offers: [Vote.type], results: [Vote.resultHash] });
   return client;
 }
 
