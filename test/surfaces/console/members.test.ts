@@ -77,7 +77,7 @@ describe.skipIf(noChromium)("with Chromium, a fleet's members", () => {
     await send('Delegate', 'Task', 'count');
     await ui.see('bot has done the task', '.send-result');
     await send('Broadcast', 'Message', 'We close at noon');
-    await ui.see(/70 of 70 members received it.*Quarantined.*worker-69/s, '.send-result');
+    await ui.see(/69 of 70 members received it.*Delivered to the inbox.*desk.*Quarantined.*worker-69/s, '.send-result');
   });
 
   it('get buttons or a form by the contract, a reason for an invalid answer, and may decline', async () => {
