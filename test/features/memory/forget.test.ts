@@ -1,6 +1,7 @@
 /** Erasure and redaction on real stores. Each test looks for the text in the files. */
+import { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it } from 'vitest';
-import { forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/index.ts';
+import { dropScope, forgetMemory, type Memory, type MemoryOptions, openMemory, sharing } from '../../../src/index.ts';
 import { memory } from '../../../src/core/contracts/index.ts';
 import { skein } from '../../surfaces/cli/fake.ts';
 import { temporary } from '../run/repositories.ts';
@@ -200,4 +201,17 @@ it('an agent that does not operate the memory cannot reach the private scope of 
     ]);
     for (const answer of answers) expect(answer).toMatchObject({ ok: false, reason: 'not-found' });
   });
+});
+
+it("removing another agent's scope also removes the copies that SQLite left in unused space", async () => {
+  const ann = replica();
+  await using({ ...ann, agent: 'agent:memory/eve' }, (opened) => opened.learn({ text }));
+  const store = new DatabaseSync(holding(ann).find((path) => path.endsWith('store.db'))!);
+  // Moving a row leaves such a copy only with some page layouts. A dropped table always does.
+  store.exec('PRAGMA secure_delete = OFF; CREATE TABLE moved (text)');
+  store.prepare('INSERT INTO moved VALUES (?)').run(text.repeat(20_000));
+  store.exec('DROP TABLE moved');
+  store.close();
+  expect(await dropScope(ann, 'agent/eve')).toBe(1);
+  expect(holding(ann)).toEqual([]);
 });

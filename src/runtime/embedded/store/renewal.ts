@@ -70,6 +70,8 @@ export async function renewStore(
     // Destroy the old keys only after every remaining record is durable under a new key.
     keys?.retire(...segments);
     await commit(drop.map((each) => ({ ...each, value: null })));
+    // Overwriting a deleted row misses the copies that SQLite left behind when it moved that row.
+    await new Promise<void>((resolve, reject) => file.scrub((error) => (error === null ? resolve() : reject(error))));
   } finally {
     // The last connection to close merges the write-ahead log into the file.
     await new Promise<void>((resolve) => file.close(resolve));
