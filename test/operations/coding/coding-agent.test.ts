@@ -281,7 +281,9 @@ it('finds the same run after kill -9, and repeats no reply and no cost', { timeo
   await killed(request, 'first', () => existsSync(join(top, '.skein/runs/1/caller.json')));
   await killed(request, 'first', () => starts().length === 1);
   rmSync(at('gate'));
-  expect(await finish(request, 'first')).toMatchObject([{ state: 'landed', run: '1', costUsd: 0.5 }, 0.5, undefined]);
+  // If the first kill came before run 1 was recorded, that run is removed, and its number is not used again.
+  const [run] = readdirSync(join(top, '.skein/runs'));
+  expect(await finish(request, 'first')).toMatchObject([{ state: 'landed', run, costUsd: 0.5 }, 0.5, undefined]);
 
   const reply = { ...request, reply: { text: 'USE beta', by: 'reviewer' } };
   writeFileSync(
@@ -297,7 +299,7 @@ it('finds the same run after kill -9, and repeats no reply and no cost', { timeo
   expect([git(origin, 'show', 'work:notes'), starts().length, readdirSync(join(top, '.skein/runs'))]).toEqual([
     'one\nalpha\nbeta',
     3,
-    ['1'],
+    [run],
   ]);
 });
 
