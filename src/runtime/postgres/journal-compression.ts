@@ -14,8 +14,7 @@ const ZSTANDARD = 2;
 const HEAD_BYTES = 4;
 /** A short row has too little repetition of its own and needs a dictionary, which Node 22.18 offers only for DEFLATE. */
 const SHORT_BYTES_MAX = 8192;
-/** Output buffers are sized to the row, because they outlive the call: see `withoutBufferPool`. */
-const CHUNK_BYTES_MIN = 1024;
+const CHUNK_BYTES = { short: 2048, long: 128 * 1024 } as const;
 const ZSTANDARD_PARAMS = { [constants.ZSTD_c_compressionLevel]: 1, [constants.ZSTD_c_windowLog]: 24 };
 
 /** The field names that the rows of a fleet repeat. Stored rows refer to these bytes, so any change needs a new format number. */
@@ -53,13 +52,10 @@ export function compressRow({ inputs, writes }: RowContent): Buffer {
   const head = Buffer.allocUnsafe(HEAD_BYTES);
   head.writeUInt32LE(inputs.length);
   const content = Buffer.concat([head, inputs, writes]);
-  const chunkSize = Math.max(CHUNK_BYTES_MIN, content.length >> 3);
-  return withoutBufferPool(() =>
-    Buffer.concat(
-      content.length <= SHORT_BYTES_MAX
-        ? [Uint8Array.of(DEFLATE), deflateRawSync(content, { dictionary: DICTIONARY, memLevel: 5, chunkSize })]
-        : [Uint8Array.of(ZSTANDARD), zstdCompressSync(content, { params: ZSTANDARD_PARAMS, chunkSize })],
-    ),
+  return Buffer.concat(
+    content.length <= SHORT_BYTES_MAX
+      ? [Uint8Array.of(DEFLATE), deflateRawSync(content, { dictionary: DICTIONARY, memLevel: 5, chunkSize: CHUNK_BYTES.short })]
+      : [Uint8Array.of(ZSTANDARD), zstdCompressSync(content, { params: ZSTANDARD_PARAMS, chunkSize: CHUNK_BYTES.long })],
   );
 }
 
@@ -75,29 +71,13 @@ export function isCompressedRow(stored: Uint8Array): boolean {
 export function decompressRow(stored: Uint8Array): RowContent | null {
   if (!isCompressedRow(stored)) return null;
   try {
-    const chunkSize = Math.max(CHUNK_BYTES_MIN, stored.length * 2);
-    const content = withoutBufferPool(() =>
+    const content =
       stored[0] === DEFLATE
-        ? inflateRawSync(stored.subarray(1), { dictionary: DICTIONARY, chunkSize })
-        : zstdDecompressSync(stored.subarray(1), { chunkSize }),
-    );
+        ? inflateRawSync(stored.subarray(1), { dictionary: DICTIONARY, chunkSize: CHUNK_BYTES.short })
+        : zstdDecompressSync(stored.subarray(1), { chunkSize: CHUNK_BYTES.long });
     const end = HEAD_BYTES + content.readUInt32LE(0);
     return end > content.length ? null : { inputs: content.subarray(HEAD_BYTES, end), writes: content.subarray(end) };
   } catch {
     return null;
-  }
-}
-
-/**
- * A closed zlib stream keeps its output buffer until the next full garbage collection. A buffer from Node's pool would keep its whole
- * slab of 64 kB, and with a stream for each row, no slab of the process would be freed early.
- */
-function withoutBufferPool(run: () => Buffer): Buffer {
-  const { poolSize } = Buffer;
-  Buffer.poolSize = 0;
-  try {
-    return run();
-  } finally {
-    Buffer.poolSize = poolSize;
   }
 }
