@@ -27,6 +27,12 @@ function answer(member: number, round: number): boolean | Promise<boolean> {
   return turn === FAILING_ONE_IN ? new Promise(() => {}) : true;
 }
 
+/** Each connection stands for a device with its own disk, so they must not queue for this machine's. */
+function memoryStorage(): Member.KeyStorage {
+  const items = new Map<string, string>();
+  return { getItem: (name) => items.get(name), setItem: (name, value) => items.set(name, value) };
+}
+
 const ORDERS = {
   async join({ urls, token, first, sizes }: Joining): Promise<void> {
     const number = (name: string): number => Number(name.slice(1));
@@ -39,6 +45,7 @@ const ORDERS = {
           url: urls.map((_, i) => urls[(index + i) % urls.length]!),
           token,
           members,
+          key: memoryStorage(),
           actions: [SWITCH],
           prepare: (_payload, { member }) => number(member) - first,
           commit(_payload, slot) {

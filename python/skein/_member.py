@@ -38,7 +38,7 @@ class _BaseMember:
         on_error: OnError | None = None,
         ssl_context: ssl.SSLContext | None = None,
     ) -> None:
-        """`key` is the path of the file with the members' key, which is created on first use. Without it, the key is temporary.
+        """`key` is the path of the file with the members' key, which is created on first use. `actions` require it.
 
         The functions are `prepare(payload, ctx)`, `commit(payload, prepared, ctx)`, `abort(payload, prepared, ctx)` and
         `answer(payload, ctx)`. A plain one gets a thread for each call, and an `async def` one a task.
@@ -64,6 +64,8 @@ class _BaseMember:
                 raise TypeError(f"{name} must be a function")
         if bool(actions) != (commit is not None):
             raise ValueError("actions and commit require each other")
+        if actions and key is None:
+            raise ValueError("actions require key, a file path: commit ids are stored beside it, so that a restart repeats none")
         if bool(offers) != (answer is not None):
             raise ValueError("offers and answer require each other")
         if not timeout_ms >= 0:
@@ -128,7 +130,7 @@ class AsyncMember(_BaseMember):
 class Member(_BaseMember):
     """One or many members of a fleet's mesh, over a WebSocket to any node. A background thread keeps them connected.
 
-    with Member(url, token=token, members=["sensor-7"], actions=["edge.intent.switch.v1"], commit=switch) as member:
+    with Member(url, token=token, members=["a"], key="a.key", actions=["edge.intent.switch.v1"], commit=switch) as member:
         member.wait()
     """
 

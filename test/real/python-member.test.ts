@@ -38,7 +38,7 @@ function run(args, options = {}) {
 }
 
 function member(options, flags = []) {
-  const all = { members: ['a'], actions: [Switch.type], offers: [Ask.type], ...options };
+  const all = { members: ['a'], actions: [Switch.type], offers: [Ask.type], key: join(newHome(), 'a.key'), ...options };
   const { child, lines, ended } = run([...flags, PYTHON_MEMBER, JSON.stringify(all)]);
   const events = (name) => lines.map((line) => JSON.parse(line)).filter(({ event }) => event === name);
   const seen = (name, count = 1) => soon(() => (expect(events(name).length).toBeGreaterThanOrEqual(count), events(name).at(-1)));
@@ -134,7 +134,7 @@ describe.skipIf(python === undefined)('with websockets and cryptography, Python'
     const [first, second] = [await start(), await start()];
     const link = await startLink(first.url);
     const tokens = JSON.stringify([first.token, second.token]);
-    const options = { url: [link.url, second.url], members: ['a'], actions: [Switch.type] };
+    const options = { url: [link.url, second.url], members: ['a'], key: join(newHome(), 'a.key'), actions: [Switch.type] };
     const program = `import itertools, json, time, skein
 tokens = itertools.cycle(${tokens})
 def prepare(payload, ctx):
@@ -213,6 +213,7 @@ with skein.Member(**${JSON.stringify(options)}, token=lambda: next(tokens), prep
       [{ url: `${url}/elsewhere`, timeout_ms: 300 }, 'not-running', 'within 300 ms'],
       [{ url: url.replace('//', '//ann:pw@') }, 'ValueError', 'without a login'],
       [{ key: damaged }, 'invalid-data', 'damaged.key is damaged'],
+      [{ key: null }, 'ValueError', 'actions require key'],
       // Without site-packages, the package still loads.
       [{}, 'ImportError', 'run pip install websockets cryptography', ['-S']],
     ])

@@ -43,7 +43,13 @@ await join('node', ${JSON.stringify(this.#withKey(options))}, console.log);`;
     const load = `import { join } from './member.js';`;
     writeFileSync(
       join(site, 'worker.js'),
-      `${load} await join('worker', ${JSON.stringify(inWorker)}, (line) => postMessage(line));`,
+      `${load}
+const cache = await caches.open('skein');
+const key = {
+  getItem: async (name) => (await cache.match(name))?.text(),
+  setItem: (name, text) => cache.put(name, new Response(text)),
+};
+await join('worker', { ...${JSON.stringify(inWorker)}, key }, (line) => postMessage(line));`,
     );
     writeFileSync(
       join(site, 'index.html'),

@@ -1,6 +1,6 @@
 /**
  * The actions that a remote member was told to commit, each with its run. A fleet that was restored may run an id again, and the
- * member then refuses it. The log is stored beside the member's key, and is only in memory if that key is temporary.
+ * member then refuses it. The log is stored beside the member's key. A member without actions has no stored log.
  */
 import { errorMessage, InvalidDataError, StorageError } from '../../../core/kernel/errors.ts';
 import { type KeyStorage, openLogStorage, type StoredLog } from '../keys/key-storage.ts';

@@ -53,7 +53,7 @@ const RULES: OptionRules<ConnectMemberOptions> = {
  * @throws SkeinError with the code `unauthenticated`, `token-expired` or `forbidden` for the token, `name-taken`, `key-mismatch`, `key-revoked`, or `not-running`
  * if no node has admitted them within `timeoutMs`.
  * @example
- * const joined = await connectMember({ url, token, members: ['sensor-7'], actions: [Switch], commit: ({ version }) => use(version) });
+ * const joined = await connectMember({ url, token, members: ['sensor-7'], key: 'sensor.key', actions: [Switch], commit });
  */
 export async function connectMember<
   const A extends readonly MemberContract[] = readonly [],
@@ -63,6 +63,10 @@ export async function connectMember<
   checkOptions<ConnectMemberOptions>('connectMember', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as ConnectMemberOptions;
   checkDeclaration('connectMember', options);
+  if (options.commit !== undefined && options.key === undefined)
+    throw new InvalidOptionError(
+      'connectMember: actions require "key", a file path or an object like localStorage: the ids of commits are stored beside it, so that none is repeated after a restart',
+    );
   const member = new RemoteMember(options, [options.url].flat().map(endpointUrl), await SigningKey.open(options.key));
   await member.start(options.timeoutMs ?? JOIN_TIMEOUT_MS);
   return member;

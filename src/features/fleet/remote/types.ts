@@ -35,8 +35,8 @@ export interface ConnectMemberOptions<
   readonly members: readonly string[];
   /**
    * Where the members keep the key that they sign with: the path of a file, or an object like `localStorage`. Their names then
-   * belong to that key, and the ids of their commits are stored beside it. Default: a temporary key, which anyone with a token can
-   * replace while they are not connected.
+   * belong to that key, and the ids of their commits are stored beside it. Required with `actions`. Default: a temporary key, which
+   * anyone with a token can replace while they are not connected.
    */
   readonly key?: KeyStorage;
   /** Labels by which `act` and `gather` can choose them. */

@@ -1,15 +1,18 @@
 // Remote members, a client of the WebSocket protocol, and a network link that can be slowed, silenced and cut.
 import { on, once } from 'node:events';
 import { connect, createServer } from 'node:net';
+import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { connectMember } from '../../../../src/member.ts';
+import { newHome } from '../running-fleets.ts';
 
 /** A lease that no stall of the machine ends. */
 export const LONG_LEASE = { leaseMs: 60_000 };
 
 export async function remote(options) {
   const errors: string[] = [];
-  const joined = await connectMember({ onError: (error) => errors.push(error.code), ...options });
+  const key = options.actions === undefined ? undefined : join(newHome(), 'member.key');
+  const joined = await connectMember({ key, onError: (error) => errors.push(error.code), ...options });
   onTestFinished(() => joined.leave());
   return { joined, errors };
 }

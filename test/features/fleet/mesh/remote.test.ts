@@ -137,7 +137,7 @@ test.skipIf(!hasOpenssl)(
     const { tlsCa, tlsCert, tlsKey } = issue(newHome(), ['server']);
     const access = await accessWith({ publicUrl: 'https://localhost', httpsCert: tlsCert, httpsKey: tlsKey });
     const { app, url, token, joinedMembers } = await start({ access });
-    const options = { url, token, members: ['device'], actions: [Switch.type] };
+    const options = { url, token, members: ['device'], key: join(newHome(), 'device.key'), actions: [Switch.type] };
     await expect(connectMember({ ...options, commit() {}, timeoutMs: 500 })).rejects.toMatchObject({ code: 'not-running' });
 
     const program = `const now = Date.now;
@@ -380,7 +380,7 @@ test('tokens come from the library, the API and the CLI, and allow only what the
       { members: ['door2'] },
       { labels: { site: 'b' } },
       { labels: { x: 'y' } },
-      { actions: [Switch], commit() {} },
+      { actions: [Switch], commit() {}, key: join(newHome(), 'door.key') },
     ])
       await expect(connectMember({ ...offer, token, members: ['door'], ...more })).rejects.toMatchObject({ code: 'forbidden' });
   }
@@ -507,6 +507,7 @@ test.each([
   [{ members: ['a', 'a'] }, 'twice'],
   [{ offers: ['vote'] }, 'its type such as'],
   [{ answer: undefined }, 'require each other'],
+  [{ actions: [Switch.type], commit() {} }, 'actions require "key"'],
 ])('connectMember refuses %j before it asks for a token', async (wrong, message) => {
   const options = {
     url: 'http://127.0.0.1',
