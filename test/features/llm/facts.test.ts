@@ -4,6 +4,7 @@ import { simulateFleet } from 'skein/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SimulatedMemories } from '../../../src/features/fleet/testing/memories.ts';
 import { isRelevant } from '../../../src/features/run/agents/context/relevant-notes.ts';
+import { filesWith } from '../fleet/erasure.ts';
 import { opened } from '../fleet/running-fleets.ts';
 import { modelServer } from './model-server.ts';
 import { aiModel, PRICE } from './sdks.ts';
@@ -67,6 +68,22 @@ it("the model names the fact that a new one replaces, but only among the user's 
     'its text has 20000 characters, and the limit is 16384',
     'the conversation gives a later value for its subject',
   ]);
+});
+
+it.each([
+  [undefined, false],
+  [true, true],
+])('with recordPrompts: %s, whether the prompt with the known facts is stored is %s', async (recordPrompts, isStored) => {
+  const server = await modelServer(() => ({ text: '{"facts":[]}' }));
+  const instructions = 'These rules are only in the prompt';
+  const desk = agent('desk', { offers: [Say] }, ({ text }, ctx) =>
+    learnFacts(ctx, text, { model: aiModel(server.url), price: PRICE, instructions, recordPrompts }),
+  );
+  const app = await opened(fleet({ name: 'shop', agents: [desk] }));
+  await app.call(Say, { who: 'ann', text: 'Hello' });
+  await app.settled();
+  expect(JSON.stringify(server.requests[0])).toContain(instructions);
+  expect(filesWith(app.home, instructions).length > 0).toBe(isStored);
 });
 
 it('facts end each other in a simulation too', async () => {

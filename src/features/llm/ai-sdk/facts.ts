@@ -13,11 +13,13 @@ const QUERY_CHARS_MAX = 4000;
 const USER_SCOPE = /^instance\/~user\/\w+$/;
 
 /** The options of `learnFacts`. */
-export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'modelStep' | 'recordPrompts'> {
+export interface LearnFactsOptions extends Pick<DurableOptions, 'price' | 'modelStep'> {
   /** A model that supports structured output. */
   readonly model: LanguageModel;
   /** Replaces the description of what to extract, and must explain the fields `text`, `subject`, `value` and `since`. */
   readonly instructions?: string;
+  /** Whether the journal keeps the prompt, which quotes the user's private memories and which viewers can read. Default: false. */
+  readonly recordPrompts?: boolean;
 }
 
 /**
@@ -35,7 +37,7 @@ export async function learnFacts(
 ): Promise<readonly memory.LearnRequest[]> {
   checkArgument('learnFacts', 'conversation', conversation, typeof conversation === 'string' ? is.string : is.listOf(is.object));
   checkArgument('learnFacts', 'options', options, is.object);
-  const { model, instructions, ...durableOptions } = options;
+  const { model, instructions, recordPrompts = false, ...durableOptions } = options;
   const transcript = toTranscript(conversation);
   if (transcript.trim() === '') return [];
   const { time, user } = ctx.message;
@@ -44,7 +46,7 @@ export async function learnFacts(
   const related = await ctx.recall({ text: transcript.slice(-QUERY_CHARS_MAX).toWellFormed(), limit: KNOWN_MAX });
   const recalled = new Map([...related, ...(await ctx.recall({ limit: KNOWN_MAX }))].map((one) => [one.id, one]));
   const { facts, rejected } = await extractFacts({
-    settings: durable(ctx, { model }, { ...durableOptions, stream: false }),
+    settings: durable(ctx, { model }, { ...durableOptions, recordPrompts, stream: false }),
     conversation: transcript,
     // A user's fact replaces only memories of the scope that it goes into. Without a user, tags may mark a fact as someone else's.
     known: Array.from(recalled.values(), ({ id, scope, tags, text, subject, relation }) =>
