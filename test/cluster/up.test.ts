@@ -1,6 +1,8 @@
 import { rmSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { agent, connectFleet, defineContract, fleet, Type } from '../../src/index.ts';
+import { startLink } from '../features/fleet/mesh/remote-members.ts';
 import { TOKEN } from '../runtime/nats/server.ts';
 import { PASSWORD } from '../runtime/postgres/server.ts';
 import { hasCluster, useCluster } from './cluster.ts';
@@ -75,5 +77,25 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { tim
     await node.close();
     expect(await node.readiness()).toMatchObject({ status: 'not-ready' });
     await expect(shop.open({ home })).rejects.toThrow(/home of a cluster node/);
+  });
+});
+
+describe.skipIf(!hasCluster)('with PostgreSQL and NATS, an idle client', { timeout: 240_000 }, () => {
+  const servers = useCluster();
+
+  it('waits for NATS if its next request finds it down', async () => {
+    const cluster = await servers.create({ partitions: 1, leaseMs: 60_000 });
+    await cluster.open(fleet({ name: 'shop', agents: [agent('bill', { offers: [Order] }, ({ n }) => n)] }));
+    const [nats, link] = [new URL(cluster.nats), await startLink(cluster.nats)];
+    nats.port = new URL(link.url).port;
+    const connect = () => connectFleet({ store: cluster.store, nats: nats.href, home: cluster.directory, timeoutMs: 100_000 });
+    const client = await connect();
+    link.isDown = true;
+    await sleep(1500); // it disconnects after one idle second
+    const called = client.call(Order, { n: 1 }).catch((error) => error);
+    // A client that has never had an answer may have a wrong address, and says so at once.
+    await expect(connect()).rejects.toThrow('cannot connect to the NATS server');
+    link.isDown = false;
+    expect(await called).toBe(1);
   });
 });

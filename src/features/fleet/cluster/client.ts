@@ -61,7 +61,8 @@ export async function connectCluster(options: ConnectClusterOptions): Promise<Cl
         Messenger.connect(withNatsSecurity(nats, security), fleet, await openSeal(database, fleet.name, await cipher())))();
       messenger ??= await connecting.catch((error: Error) => {
         connecting = null;
-        throw noRoute(error.message);
+        // The key is read from the database, which may be restarting.
+        throw error instanceof SkeinError && error.retryable ? error : noRoute(error.message);
       });
       return messenger.send(node, envelope, signal);
     };

@@ -55,6 +55,7 @@ export class AnyNode {
   #node: string | null = null;
   /** The last node that did not answer. */
   #unresponsiveNode: string | null = null;
+  #hasBeenAnswered = false;
   #activeCalls = 0;
   #idleTimer: NodeJS.Timeout | undefined;
 
@@ -75,11 +76,14 @@ export class AnyNode {
         this.#unresponsiveNode = node;
         throw error;
       });
+      this.#hasBeenAnswered = true;
       if (!answer.ok || 'error' in answer) this.#node = null; // the node may be starting or stopping, so choose again next time
       return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
     } catch (error) {
       this.#node = null;
-      if (error instanceof SkeinError && error.retryable) return error.message;
+      if (!(error instanceof SkeinError)) throw error;
+      // An idle client connects to NATS again. Its settings have worked before, so a failure now is an outage.
+      if (error.retryable || (this.#hasBeenAnswered && error.code === 'unreachable')) return error.message;
       throw error;
     } finally {
       this.#release();
