@@ -207,6 +207,7 @@ it('runs thousands of items once each, across a restart', async ({ annotate }) =
 });
 
 it('records the model conversation of each item as a thread of its own', async () => {
-  const handler = (_, outer) => outer.map(['a', 'b'], byName, (_name, ctx) => new PromptLog(ctx).next('small', []).model.thread);
+  const handler = (_, outer) =>
+    outer.map(['a', 'b'], byName, (_name, ctx) => new PromptLog(ctx).next('small', [])(false).model.thread);
   expect(await simulate(handler)).toEqual([1, 2]);
 });
