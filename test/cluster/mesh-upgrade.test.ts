@@ -78,6 +78,13 @@ function oldClient(child) {
   return { act: method('act'), gather: method('gather') };
 }
 
+/** A client's gather runs through one node. If that node stops meanwhile, the calls are reported as lost, and the client repeats it. */
+async function gatherHalf(mesh) {
+  const first = await mesh.gather(Vote, {}, { quorum: 0.5 });
+  const isLost = !first.reached && first.failures.every(({ error }) => /the call was lost|is not up/.test(error));
+  return isLost && first.failures.length > 0 ? mesh.gather(Vote, {}, { quorum: 0.5 }) : first;
+}
+
 describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git history, a mesh', () => {
   const servers = useCluster();
 
@@ -129,8 +136,11 @@ describe.skipIf(!hasCluster || !hasRelease)('with PostgreSQL, NATS and the git h
       const keepActing = async ([version, mesh]) => {
         for (let round = 0; !progress.isDone; round++) {
           const id = `upgrading-${name}-${version}-${round}`;
-          const [acted, gathered] = await Promise.all([act(mesh, id, { quorum: 0.5 }), mesh.gather(Vote, {}, { quorum: 0.5 })]);
-          expect([acted.decision, gathered.reached], `${id}: ${acted.reason}`).toEqual(['commit', true]);
+          const [acted, gathered] = await Promise.all([act(mesh, id, { quorum: 0.5 }), gatherHalf(mesh)]);
+          expect([acted.decision, gathered.reached], `${id}: ${acted.reason}; ${JSON.stringify(gathered.failures)}`).toEqual([
+            'commit',
+            true,
+          ]);
           expect(commitsOf(id).length, id).toBeGreaterThanOrEqual(Math.max(4, acted.counts.committed));
         }
       };
