@@ -183,7 +183,7 @@ export const CATALOGUE: readonly (readonly [number: number, contract: Contract])
 
 /**
  * The hashes of earlier released versions of built-in contracts. A stored policy set may still name such a version. That remains
- * valid, because these contracts have since gained only optional fields and values.
+ * valid, because an upgrade of Skein needs no new review.
  */
 export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   'ba81fb82fb442c42f5e9d776982afc9ac310d0a459ae578ec9414bd8cf7dca95', // fleet.intent.request.v1, minor 0
@@ -202,6 +202,23 @@ export const RELEASED_VERSIONS: ReadonlySet<string> = new Set([
   '9112ba647e1d965dca4e324173cafc7e8a9f9f4a9b661dfc4bc71714b25192dc', // memory.event.context.v1, minor 0
   '54b8f45636ce6bb29c7fe5a9e42f2215b603badbe9ae6d430a877b362574288f', // memory.intent.revise.v1, minor 0
   'b210130ffce0f71d7a8adc5ea02312d6f3c8aef265be15846c561723171455f1', // memory.intent.recall.v1, minor 1
+  'c6f28f288e192de2a524eb94f647167e4dc4252b057c8650c437cdef93fb93a0', // mesh.intent.begin.v1, minor 0, of 0.1.0
+  'da42c97f67215e1a0b6b7f47a9315cae3b56d80396870dbcf36f4a7dd910354a', // mesh.intent.instruct.v1, minor 0, of 0.1.0
+  'c0dea05df8dc84ed474d8e5a0cccdf5c7b88da55b3e29020ab3afcda150feb98', // mesh.intent.prepare.v1, minor 0, of 0.1.0
+  '0a7183c5220a71f5e908ae0e46e9294cfd3db12e9ac3272c4a21d78a2fb7c332', // mesh.event.committed.v1, minor 0, of 0.1.0
+  'fbdde289b4c392a4cdc469d7704b3445fb69f0d64c90b6963d1ce93c53c85f67', // mesh.intent.turn.v1, minor 0, of 0.1.0
+  'a751f46d80f3b6402cdc911b8b740680da2b91b6520ae74b2f1a81988e6dfed0', // mesh.event.tally.v1, minor 0, of 0.1.0
+  'aa7ed67e9c15ea5691ecb7560069f7412868d15d32de226aac3101d3e61ac1d3', // mesh.event.result.v1, minor 0, of 0.1.0
+  'ca22219aa1a570e4353329696942e63569cfecf81537f89e74f9c05c21e52fd0', // mesh.intent.retime.v1, minor 0, of 0.1.0
+  '955d6f3acca1bdcaf8e038396d1d42da7580ddfacc0b23f6b3cc7262b7e8c9b1', // memory.event.recalled.v1, minor 0, of 0.1.0
+  '4cc8de2a19b82f97ceac128f34856d4e5b00886f995b3a48ed877d69c553ec25', // memory.intent.sync.v1, minor 0, of 0.1.0
+  'cc49d26c3847e14aeba6bd4a1d77839c997423a430b454ab70a3e16a09fbf87c', // work.intent.run.v1, minor 1, of 0.2.0
+  '39c662d36b8036f2c9ee6586656fc0500f697c85c1f7e6a205841cf90b59fc0a', // work.intent.resume.v1, minor 1, of 0.2.0
+  'ada14b44202da8e1c3fe6d7f5e1baedea62f54cc0131504a88aae21af177fc75', // work.event.task-found.v1, minor 1, of 0.2.0
+  'c5c2d750778f51b7fe4f5af5f2cc341a4f230e9b776550a46c63ec707ebca0bd', // work.intent.usage.v1, minor 0, of 0.2.0
+  '5915b84c6d46afd38d77861fec691459dbb5a4275237de4b7e355090f3f6f616', // work.intent.run.v1, minor 1, of 0.3.0
+  'b41eefa20c1747503496dce354fe485f2063e9c8105a17a7b676a6381df403be', // work.intent.resume.v1, minor 1, of 0.3.0
+  'b6133ee59effdd8295f19808210adaf313e5da32e776c9076f627344b381cf79', // work.event.task-found.v1, minor 1, of 0.3.0
 ]);
 
 /** Creates a registry with all built-in contracts, to which a fleet adds its own. */

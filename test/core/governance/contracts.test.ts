@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { Type } from 'typebox';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { openHost, policyFiles, policyState } from '../../../src/index.ts';
-import { catalogue, work } from '../../../src/core/contracts/index.ts';
+import { catalogue, RELEASED_VERSIONS, work } from '../../../src/core/contracts/index.ts';
 import { contractDocument } from '../../../src/core/governance/index.ts';
 import type { Actor } from '../../../src/core/ports/index.ts';
 import { type Contract, type ContractTerms, defineContract } from '../../../src/core/protocol/index.ts';
@@ -62,13 +62,34 @@ it('hosts and policies that know the released edition of a work contract accept 
     tipTree: _,
     standings: _standings,
     reply: _reply,
+    by: _by,
     ...properties
   } = (work.ResumeIntent.schema as ReturnType<typeof Type.Object>).properties;
-  const released = defineContract(work.ResumeIntent.type, Type.Object(properties, closed));
+  const { shownCostMax: _shown, ...limits } = properties.limits.properties;
+  const schema = Type.Object({ ...properties, limits: Type.Object(limits, closed) }, closed);
+  const released = defineContract(work.ResumeIntent.type, schema);
   expect(catalogue().meet([{ type: released.type, minor: 0, hash: released.hash, number: 103 }]).ok).toBe(true);
   await signs(released);
   expect(await opens(work.ResumeIntent)).toBe('open');
   expect(await opens(defineContract(released.type, Type.Object({}, closed)))).toContain('two reviewers have not signed');
+});
+
+it('a built-in contract that has changed since a release keeps its signed policies, and connects to the latest release', () => {
+  const current = new Map(
+    catalogue()
+      .list()
+      .map((contract) => [contract.type, contract]),
+  );
+  const lines = readFileSync(join(import.meta.dirname, 'released-contracts.txt'), 'utf8')
+    .trim()
+    .split('\n')
+    .slice(1);
+  const changed = lines.map((line) => line.split(' ')).filter(([type, , hash]) => !current.get(type).hash.startsWith(hash));
+  expect(changed).not.toEqual([]);
+  const unlisted = changed.filter(([, , hash]) => ![...RELEASED_VERSIONS].some((one) => one.startsWith(hash)));
+  expect(unlisted, 'add their hashes to RELEASED_VERSIONS').toEqual([]);
+  const sameMinor = changed.filter(([type, minor, , latest]) => latest !== undefined && current.get(type).minor <= Number(minor));
+  expect(sameMinor, 'raise their minor version, or hosts refuse each other').toEqual([]);
 });
 
 it('a policy that comes into force while a host is at work holds from its next effect on', async ({ annotate }) => {

@@ -63,14 +63,14 @@ export type Resume = Static<typeof Resume>;
 export const RunIntent: Contract<RunSpec> = builtInContract('work.intent.run.v1', RunSpec, {
   idempotency: 'run',
   orderingKey: 'run',
-  minor: 1,
+  minor: 2,
 });
 /** Running work finishes and lands; nothing new starts. */
 export const DrainIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.drain.v1', Control);
 /** Everything in flight is cancelled; the run can be resumed. */
 export const KillIntent: Contract<Static<typeof Control>> = builtInContract('work.intent.kill.v1', Control);
 /** Starts a new session with a fresh time limit. Interrupted tasks continue. */
-export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 1 });
+export const ResumeIntent: Contract<Static<typeof Resume>> = builtInContract('work.intent.resume.v1', Resume, { minor: 2 });
 
 const Hold = Type.Object({ run: Name, scopes: Type.Array(Type.String({ maxLength: 256 }), { maxItems: 1024 }) }, closed);
 /** The complete list of the run's halted scopes. Agents in these scopes start nothing, and the others continue. */
@@ -175,4 +175,4 @@ export type Outward = Static<typeof Outward>;
 export const OutwardIntent: Contract<Outward> = builtInContract('work.intent.outward.v1', Outward);
 
 /** A task that a probe found. It is validated first, because a probe may be a third-party program. */
-export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 1 });
+export const TaskFound: Contract<TaskSpec> = builtInContract('work.event.task-found.v1', TaskSpec, { minor: 2 });
