@@ -47,12 +47,17 @@ export interface PromptRecord {
 interface Prompt {
   readonly items: readonly unknown[];
   readonly chat: ChatPrompt | undefined;
+  /** Set once the prompt is recorded, for the next call to compare with. */
+  split?: SplitPrompt;
 }
 
 /** `context` has the instructions and the recalled memories, which change or move while `history` only grows. */
 interface SplitPrompt {
   readonly context: readonly ModelMessage[];
   readonly history: readonly ModelMessage[];
+  /** Each message of `history` as plain JSON, and as `sortedJson`. */
+  readonly plain: readonly string[];
+  readonly sorted: readonly string[];
 }
 
 export class PromptLog {
@@ -92,19 +97,21 @@ function recordPrompt(
   prompt: Prompt,
   previous: Prompt | undefined,
 ): { messages: ModelMessage[]; link: Required<ModelNote>['link'] } {
-  const { context, history } = split(prompt);
-  const last = previous && split(previous);
-  const { from, recorded } = endToRecord(history, last?.history, prompt.chat);
-  const contextHash = hashMessages(context);
-  const isKnown = last !== undefined && from > 0 && hashMessages(last.context) === contextHash;
-  const hashes = { before: hashMessages(history.slice(0, from)), after: hashMessages(history) };
+  const last = previous && (previous.split ?? split(previous));
+  const current = (prompt.split = split(prompt, last));
+  const { context, history, sorted } = current;
+  const { from, recorded } = endToRecord(current, last, prompt.chat);
+  const contextHash = hashMessages(context.map(sortedJson));
+  const isKnown = last !== undefined && from > 0 && hashMessages(last.context.map(sortedJson)) === contextHash;
+  const hashes = { before: hashMessages(sorted.slice(0, from)), after: hashMessages(sorted) };
   return {
     messages: limitPrompt(isKnown ? [] : context, recorded),
     link: { from, count: history.length, ...hashes, ...(context.length > 0 && { context: contextHash }) },
   };
 }
 
-function split({ items, chat }: Prompt): SplitPrompt {
+/** Sorting keys is slow, so it is skipped for the messages that `last` has too. */
+function split({ items, chat }: Prompt, last?: SplitPrompt): SplitPrompt {
   const [context, history]: [ModelMessage[], ModelMessage[]] = [[], []];
   for (const item of items) {
     const [role, parts] = [messageRole(item), modelParts(item)];
@@ -116,20 +123,24 @@ function split({ items, chat }: Prompt): SplitPrompt {
     else if (role === 'system') context.push({ role, parts, at: history.length });
     else history.push({ role, parts });
   }
-  return { context, history };
+  const plain = history.map((message) => JSON.stringify(message));
+  const sorted = history.map((message, i) =>
+    last !== undefined && last.plain[i] === plain[i] ? last.sorted[i]! : sortedJson(message),
+  );
+  return { context, history, plain, sorted };
 }
 
-/** `last` is the history of the log's previous call. The call that gave the last answer got everything before that answer. */
+/** `last` is the prompt of the log's previous call. The call that gave the last answer got everything before that answer. */
 function endToRecord(
-  history: readonly ModelMessage[],
-  last: readonly ModelMessage[] | undefined,
+  { history, sorted }: SplitPrompt,
+  last: SplitPrompt | undefined,
   chat: ChatPrompt | undefined,
 ): { readonly from: number; readonly recorded: readonly ModelMessage[] } {
   const copy = (from: number) => ({ from, recorded: history.slice(from) });
   const answerEnd = history.findLastIndex(({ role }) => role === 'assistant') + 1;
   let answerStart = answerEnd;
   while (history[answerStart - 1]?.role === 'assistant') answerStart -= 1;
-  const continued = last === undefined ? 0 : continuedLength(history, last);
+  const continued = last === undefined ? 0 : continuedLength(sorted, last.sorted);
   if (chat?.isOneUser === true) return copy(last !== undefined || chat.isRewritten ? continued : answerStart);
   const isOwnAnswer = continued > 0 && history.slice(continued, answerEnd).every(({ role }) => role !== 'user');
   if (isOwnAnswer || answerEnd === 0) return copy(continued);
@@ -139,15 +150,22 @@ function endToRecord(
 }
 
 /** The length of `last` if `history` adds to it, and otherwise 0. */
-function continuedLength(history: readonly ModelMessage[], last: readonly ModelMessage[]): number {
-  return last.length < history.length && hashMessages(history.slice(0, last.length)) === hashMessages(last) ? last.length : 0;
+function continuedLength(history: readonly string[], last: readonly string[]): number {
+  return last.length < history.length && last.every((text, i) => text === history[i]) ? last.length : 0;
 }
 
 /** Keys are sorted, because a stored history may have them in another order. */
-function hashMessages(messages: readonly ModelMessage[]): string {
+function sortedJson(message: ModelMessage): string {
   const sorted = (_: string, value: unknown): unknown =>
     isPlainObject(value) ? Object.fromEntries(Object.entries(value).toSorted(([a], [b]) => (a < b ? -1 : 1))) : value;
-  return createHash('sha256').update(JSON.stringify(messages, sorted)).digest('base64url').slice(0, 22);
+  return JSON.stringify(message, sorted);
+}
+
+function hashMessages(sorted: readonly string[]): string {
+  return createHash('sha256')
+    .update(`[${sorted.join(',')}]`)
+    .digest('base64url')
+    .slice(0, 22);
 }
 
 /** Texts are cut only if the messages exceed `PROMPT_CHARS_MAX` together. */
