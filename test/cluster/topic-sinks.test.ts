@@ -143,7 +143,9 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a sink', { timeout: 180_
       await until(async () => !(await copy('u1')));
       expect(await copy('u2')).toBe(true);
       gate.resolve();
-      expect([await late, (await erasure).messages, await copy('u1')]).toEqual([true, 1, true]);
+      expect([await late, (await erasure).messages]).toEqual([true, 1]);
+      // A node that has just started may repeat the erasure in the background.
+      await expect.poll(() => copy('u1'), { timeout: 60_000 }).toBe(true);
     },
   );
 

@@ -161,8 +161,9 @@ export function erasureTests(newPlace) {
     const client = await place.connect({ name: 'shop', queueWhenDown: true });
     for (let n = 0; n < 13; n++) await client.send(Tell, { who: n < 12 ? 'bob' : 'ann', text: n < 12 ? '' : 'Quixobar' });
     const app = await place.open(definition);
-    const behind = client.send(Tell, { who: 'ann', text: 'Quixobar' }).catch(({ code }) => code);
     await expect.poll(async () => (await client.status()).pressed, { timeout: 60_000 }).toBe(true);
+    const behind = client.send(Tell, { who: 'ann', text: 'Quixobar' }).catch(({ code }) => code);
+    for (let n = 0; n < 3; n++) await client.status(); // the send has arrived
     await app.forgetUser('ann');
     expect(await behind).toBe('cancelled');
     gate.resolve(null);
