@@ -78,6 +78,7 @@ export { connectSupervisor, type SupervisorClient } from './supervisor/client.ts
 export { cleanUp as cleanWardenRecord } from './supervisor/record.ts';
 export { detectSandbox, sandboxed } from './supervisor/sandbox.ts';
 export { namespaceRemedy, readRestrictions } from './supervisor/remedy.ts';
+export { retryChangedSetup } from './supervisor/setup-retry.ts';
 export { type CommandStream, commandStream, type TwoWayStream } from './command-stream.ts';
 export { formatPrometheus, type MetricSample, Metrics } from './metrics.ts';
 export { createStateDirectory, makePrivate } from './state-directory.ts';

@@ -1,8 +1,10 @@
 import { spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Sandbox } from '../../../src/runtime/embedded/exec.ts';
 import { type Probe, probe } from '../../../src/runtime/embedded/supervisor/probe.ts';
 import { detectSandbox, sandboxed } from '../../../src/runtime/embedded/supervisor/sandbox.ts';
@@ -58,6 +60,21 @@ describe.skipIf((await detectSandbox()).mode !== 'full')('a confined program (fu
     ['shares the network of the machine', () => ({ network: true })],
   ])('is told by its fault: "%s"', async ([reason, change]) => {
     expect(await probed(faulty(change))).toBe(reason);
+  });
+
+  it('passes although a socket of the machine disappears while the sandbox is set up', async () => {
+    const directory = mkdtempSync('/var/tmp/skein-socket-');
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const server = createServer().listen(join(directory, 'a.sock'));
+    await once(server, 'listening');
+    const plans = [];
+    const launcher = async (sandbox, cwd) => {
+      plans.push(await faulty(() => ({}))(sandbox, cwd));
+      server.close();
+      return plans.at(-1);
+    };
+    expect(await probed(launcher)).toBe('');
+    expect(plans[0].join(' ')).toContain(directory);
   });
 
   it('may not reach the real home through a layer', async () => {

@@ -18,6 +18,7 @@ import { killMarked, lowerPriority, MARKER, markCommand, signalGroup, signalMemb
 import { closeWriters, outputPipes } from './pipes.ts';
 import type { ProcessRecord } from './record.ts';
 import { sandboxed } from './sandbox.ts';
+import { SETUP_ATTEMPTS_MAX } from './setup-retry.ts';
 import type { HeldProcess } from './shell-pool.ts';
 import { CREDIT_BYTES, type ExecutionOutcome, FRAME, type StartRequest } from './wire.ts';
 
@@ -69,7 +70,6 @@ export interface Execution {
 // The shell script that holds a child. `read` waits for a newline from the supervisor, and fails if the pipe breaks first.
 export const WAIT_FOR_RELEASE: string = 'IFS= read -r go <&3 || exit 125; exec 3<&-; exec "$@"';
 const WAIT_FOR_RELEASE_IN_SANDBOX = 'IFS= read -r go <&3 || exit 125; exec "$@"'; // the sandbox closes fd 3 itself
-const SETUP_ATTEMPTS_MAX = 4; // a concurrent mount change fails a sandbox setup, but rarely three in a row
 const COMMAND_CHARACTERS_MAX = 500; // the command is stored in the record for display only
 // How long to read output after the group has ended. The pipes close sooner unless an escaped process keeps them open.
 const DRAIN_MS_MAX = 1_000;

@@ -10,6 +10,7 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Sandbox } from '../exec.ts';
 import { removeAll } from '../paths.ts';
+import { retryChangedSetup } from './setup-retry.ts';
 
 export interface Probe {
   readonly mode: 'full' | 'network only';
@@ -70,17 +71,11 @@ export async function probe({ mode, layers, parent, launcher }: Probe): Promise<
     ];
     const hidden = [at('out/secret'), at('out/secrets')];
     const sandbox = { mode, writable: [at('in')], readable: [at('out')], hidden, network: false, home: at('home') };
-    const argv = [
-      ...(await launcher(sandbox, at('in'))),
-      '/bin/sh',
-      '-c',
-      tests.join('\n'),
-      'probe',
-      base,
-      network,
-      process.execPath,
-    ];
-    const failure = await run(argv, at('in'));
+    const script = ['/bin/sh', '-c', tests.join('\n'), 'probe', base, network, process.execPath];
+    const { failure } = await retryChangedSetup(
+      () => launcher(sandbox, at('in')),
+      (prefix) => run([...prefix, ...script], at('in')),
+    );
     if (failure !== '' || mode !== 'full') return failure;
     if (!existsSync(at('in/written'))) return 'writes to the workspace are lost';
     return existsSync(at('home/written')) ? 'writes to HOME in the sandbox reach the real home directory' : '';
@@ -92,14 +87,15 @@ export async function probe({ mode, layers, parent, launcher }: Probe): Promise<
   }
 }
 
-function run([program, ...args]: readonly string[], cwd: string): Promise<string> {
+function run([program, ...args]: readonly string[], cwd: string): Promise<{ failure: string; mayRetry: boolean }> {
   const env = { PATH: `/usr/bin:/bin:${process.env.PATH ?? ''}` };
   return new Promise((resolve) => {
     // A backend signals readiness on fd 3, so that must be open.
     const argv = ['-c', 'exec "$@" 3>/dev/null', 'sh', program!, ...args];
     execFile('/bin/sh', argv, { cwd, env, timeout: PROBE_MS_MAX, killSignal: 'SIGKILL' }, (error, stdout, stderr) => {
       const ending = error?.killed === true ? `no result within ${PROBE_MS_MAX / 1000} s` : 'the self-test did not run';
-      resolve(stdout.trim() === 'held' ? '' : stdout.trim() || stderr.trim().split('\n')[0] || ending);
+      const failure = stdout.trim() === 'held' ? '' : stdout.trim() || stderr.trim().split('\n')[0] || ending;
+      resolve({ failure, mayRetry: stdout === '' && error?.killed !== true });
     });
   });
 }
