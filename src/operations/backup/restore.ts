@@ -63,6 +63,7 @@ import {
   type StateFile,
   partKind,
   listStateFiles,
+  MEMBER_COMMITS,
 } from './io/index.ts';
 import { BUNDLE, type BackupManifest, isValidManifest, KEYS } from './manifest.ts';
 import { hostId } from '../../platform/host-address.ts';
@@ -447,6 +448,7 @@ class Restore {
     this.#keepHalts();
     const erasuresUnknown = this.#keepErasures();
     this.#keepMemberKeys();
+    this.#keepMemberCommits();
     copyTombstones(this.#targetDirectory, this.#stagingDirectory);
     const id = `${this.#chain.links.at(-1)!.sha256}/${Date.now()}/${process.pid}`;
     await flushTree(this.#stagingDirectory);
@@ -558,6 +560,13 @@ class Restore {
       if (!path.endsWith('/member-keys.jsonl') || !existsSync(dirname(restored))) continue;
       writeFileSync(restored, Buffer.concat([restored, join(this.#targetDirectory, path)].map(wholeLines)), { mode: 0o600 });
     }
+  }
+
+  /** Carries over the ids of the actions that local members have committed, so that they do not commit them again. */
+  #keepMemberCommits(): void {
+    for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : [])
+      if (MEMBER_COMMITS.test(path))
+        writeFileSync(join(this.#stagingDirectory, path), readFileSync(join(this.#targetDirectory, path)), { mode: 0o600 });
   }
 
   /**

@@ -1,4 +1,5 @@
 /** The entry point of `joinMesh`. It validates the options and finds the fleet; `joined-process.ts` runs the members. */
+import { join } from 'node:path';
 import { checkOptions, is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/member-rules.ts';
@@ -38,12 +39,10 @@ export async function joinMesh<
   const options = { ...given, members: [...given.members] } as unknown as JoinMeshOptions;
   const { socket, timeoutMs = JOIN_TIMEOUT_MS } = options;
   checkDeclaration('joinMesh', options);
-  let locate = (): string | number => socket!;
-  if (socket === undefined) {
-    const home = stateDirectory('joinMesh', options.home);
-    const fleet = options.fleet ?? (await findFleet(home, undefined, timeoutMs)).name;
-    locate = () => findMemberSocket(home, fleet);
-  }
   const { JoinedProcess } = await import('./joined-process.ts');
-  return new JoinedProcess(options, locate).start(timeoutMs);
+  if (socket !== undefined) return new JoinedProcess(options, () => socket).start(timeoutMs);
+  const home = stateDirectory('joinMesh', options.home);
+  const fleet = options.fleet ?? (await findFleet(home, undefined, timeoutMs)).name;
+  const commitLog = { fleet, path: join(home, `members-${fleet}`) };
+  return new JoinedProcess(options, () => findMemberSocket(home, fleet), commitLog).start(timeoutMs);
 }

@@ -10,11 +10,12 @@ import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessage, SkeinError, TIMER_MS_MAX } from '../../../core/kernel/index.ts';
 import { guarded } from '../../flow/description.ts';
-import { type HostEffect, type HostInput, MemberHost } from '../../mesh/core/index.ts';
+import { type HostEffect, type HostInput, MemberHost, type SectorToHost } from '../../mesh/core/index.ts';
 import { systemClock } from './alarm.ts';
 import { Driver } from './driver.ts';
 import type { JoinedMesh, JoinMeshOptions } from './join-types.ts';
 import { JoinedAnswers } from './joined-answers.ts';
+import { type CommitLogPlace, JoinedCommits } from './joined-commits.ts';
 import { readLines, writeLine } from './lines.ts';
 import { offerLabels } from './member-info.ts';
 import { type ClientLine, FRAMES_VERSION, type NodeLine, reservedAmong, nameTakenMessage } from './member-lines.ts';
@@ -35,6 +36,7 @@ export class JoinedProcess {
   readonly #driver: Driver<HostInput, HostEffect>;
   readonly #runner: ActionRunner;
   readonly #answers: JoinedAnswers;
+  readonly #commits: JoinedCommits;
   readonly #onError: (error: Error) => void;
   /**
    * The vetoes that the node has sent: why a halt or a policy forbids a member to act. Keyed by `run` (the id of one execution of
@@ -65,8 +67,9 @@ export class JoinedProcess {
   #retry: NodeJS.Timeout | undefined;
   #leaving: Promise<void> | null = null;
 
-  constructor(options: JoinMeshOptions, locate: () => string | number) {
+  constructor(options: JoinMeshOptions, locate: () => string | number, commitLog?: CommitLogPlace) {
     const { clock = systemClock(), actions = [] } = options;
+    this.#commits = new JoinedCommits(actions.length > 0 ? commitLog : undefined);
     this.#options = options;
     this.#locate = locate;
     this.#onError =
@@ -79,13 +82,17 @@ export class JoinedProcess {
       clock,
       spinLimitMs: Infinity,
       spend: this.#reports.add,
-      checkVetoes: ({ run }) => (this.#vetoes.has(run) ? (member) => this.#vetoes.get(run)?.get(member) ?? null : null),
+      checkVetoes: ({ run }) => {
+        const [refusal, vetoes] = [this.#commits.refusal(run), this.#vetoes.get(run)];
+        return refusal === null && vetoes === undefined ? null : (member) => refusal ?? vetoes?.get(member) ?? null;
+      },
       report: (input) => this.#driver.handle(input),
       warn: (detail) => this.#onError(new Error(detail)),
     });
   }
 
   async start(timeoutMs: number): Promise<JoinedMesh> {
+    await this.#commits.load();
     const { promise } = this.#starting!;
     this.#giveUpAt = performance.now() + timeoutMs;
     const timer = setTimeout(() => this.#giveUp(), Math.min(timeoutMs + JOIN_MS, TIMER_MS_MAX));
@@ -148,8 +155,11 @@ export class JoinedProcess {
   }
 
   #receive(line: NodeLine): void {
-    if (line.type === 'frame') this.#driver.handle(line);
-    else if (line.type === 'welcome') this.#joinMembers(line.labels, line.reserved);
+    if (line.type === 'frame') {
+      const message = line.frame.message as SectorToHost | undefined;
+      if (message?.type === 'decide' && message.decision === 'commit') this.#commits.store(message.run);
+      this.#driver.handle(line);
+    } else if (line.type === 'welcome') this.#joinMembers(line.labels, line.reserved);
     else if (line.type === 'ask' && this.#leaving === null) this.#answers.ask(line);
     else if (line.type === 'cancel') this.#answers.cancel(line.call);
     else if (line.type === 'error') this.#fail(new SkeinError(line.code, `the node of the mesh says: ${line.message}`));
@@ -200,8 +210,13 @@ export class JoinedProcess {
     if (effect.type === 'send') {
       if (this.#isWelcomed) this.#send({ type: 'frame', frame: effect.frame });
     } else if ('operation' in effect) {
+      const { run } = effect.operation;
+      if (effect.type === 'commit') return this.#commits.whenStored(run, () => this.#runner.perform(effect));
+      if (effect.type === 'prepare') this.#commits.open(effect.operation);
       this.#runner.perform(effect);
-      if (effect.type === 'finished') this.#vetoes.delete(effect.operation.run);
+      if (effect.type !== 'finished') return;
+      this.#vetoes.delete(run);
+      this.#commits.close(run);
     } else {
       if (effect.type === 'name-taken') {
         for (const name of effect.names) this.#refusedNames.add(name);

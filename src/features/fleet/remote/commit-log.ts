@@ -1,6 +1,6 @@
 /**
- * The actions that a remote member was told to commit, each with its run. A fleet that was restored may run an id again, and the
- * member then refuses it. The log is stored beside the member's key. A member without actions has no stored log.
+ * The actions that a member was told to commit, each with its run. A fleet that was restored may run an id again, and the member
+ * then refuses it. A remote member stores the log beside its key, and a local one in the fleet's state directory.
  */
 import { errorMessage, InvalidDataError, StorageError } from '../../../core/kernel/errors.ts';
 import { type KeyStorage, openLogStorage, type StoredLog } from '../keys/key-storage.ts';
@@ -62,6 +62,10 @@ export class CommitLog {
     this.#runs.delete(action);
     if (this.#runs.set(action, run).size > KEPT) this.#runs.delete(this.#runs.keys().next().value!);
   }
+}
+
+export function repeatMessage(id: string): string {
+  return `it may have already committed ${id}`;
 }
 
 function hashes({ fleet, id, run }: Execution): readonly [action: string, run: string] {

@@ -6,7 +6,7 @@ import type { ActionContext } from '../../flow/actions.ts';
 import type { MemberKey } from '../keys/member-key.ts';
 import type { AnswerContext } from '../mesh/join-types.ts';
 import type { AskLine, ClientLine, NodeLine, ReportLine } from '../mesh/member-lines.ts';
-import type { CommitLog, Execution } from './commit-log.ts';
+import { type CommitLog, type Execution, repeatMessage } from './commit-log.ts';
 import { ActContext, type ActOperation, describeFailure, MemberContext, type Operation } from './context.ts';
 import type { LeaseClock } from './lease.ts';
 import type { PendingSpend } from './pending-spend.ts';
@@ -279,10 +279,6 @@ export class Work {
     this.#calls.delete(call);
     controller?.abort(new CancelledError(reason));
   }
-}
-
-function repeatMessage(id: string): string {
-  return `it may have already committed ${id}`;
 }
 
 function settle(result: unknown): Promise<Failure> {

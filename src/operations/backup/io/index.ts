@@ -16,5 +16,5 @@ export {
 } from './chain.ts';
 export { prepareRestoredDatabase, copyDatabase } from './database-copy.ts';
 export { type DatabaseChanges, type DiffDatabase, diffDatabase } from './database-rows.ts';
-export { type StateFile, partKind, listStateFiles } from './parts.ts';
+export { type StateFile, partKind, listStateFiles, MEMBER_COMMITS } from './parts.ts';
 export { type ArchiveSink, type ArchiveSource, type ArchiveStorage, FILE_STORAGE } from './storage.ts';

@@ -16,6 +16,9 @@ import { join, relative } from 'node:path';
  */
 export type PartKind = 'store' | 'database' | 'file' | 'blob' | 'secret' | 'soft';
 
+/** The logs of the actions that local members of a fleet's mesh have committed. */
+export const MEMBER_COMMITS: RegExp = /^members-[^/]+\.commits(?:\.old)?$/;
+
 /** The first pattern that matches a path gives its kind. */
 const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['store', /^(?:runs\/[1-9]\d{0,8}|hosts\/[0-9a-f]{12}|mesh\/\d{1,9})\/store\.db$/],
@@ -42,6 +45,7 @@ const PARTS: readonly (readonly [PartKind, RegExp])[] = [
   ['soft', /^hosts\/[0-9a-f]{12}\/search\.db$/], // derived from the journal
   ['soft', /^usage-limits\/|^mesh-conversation-[0-9a-f]{8}\.json$/], // valid for minutes
   ['soft', /\/socket-directory$|^members-[^/]+\.path$/], // belong to a running host
+  ['soft', MEMBER_COMMITS], // only the ids of later commits matter, and a restore keeps the local ones
   [
     'soft',
     /^(?:\.gitignore$|runs\/for-|restoring(?:\.db|\.plan)?$|run\/|logs\/|cluster\/|hosts\/[0-9a-f]{12}\/requests\/|drills\/|checkouts\/|backup-\d+\/|mesh\/processes\.jsonl$|memory\/[^/]+\.(?:index|vectors)$)/,

@@ -1,4 +1,4 @@
-import { readFileSync, statSync } from 'node:fs';
+import { mkdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
@@ -58,6 +58,38 @@ test('joined members answer gathers, join again after a restart, and leave', asy
   });
   await voters.leave();
   await expect.poll(() => namesOf(again), PATIENT).toEqual(['idle']);
+});
+
+test.each(['keeps running', 'is restarted'])('a member that %s does not repeat an action after a restore', async (how) => {
+  const first = await opened(edge);
+  const { home } = first;
+  const backup = join(newHome(), 'edge.backup');
+  expect((await command(home, 'backup', backup)).code).toBe(0);
+  const commits = [];
+  const options = { members: ['a'], actions: [Switch], commit: ({ version }) => commits.push(version) };
+  const members = await joined(first, options);
+  await first.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
+  expect((await command(home, 'backup', `${backup}.later`)).code).toBe(0);
+  if (how === 'is restarted') await members.leave();
+  await first.close();
+  expect((await command(home, 'restore', backup, '--replace')).code).toBe(0);
+  const restored = await opened(edge, { home });
+  if (how === 'is restarted') await joined(restored, options);
+  await expect.poll(() => namesOf(restored), PATIENT).toContain('a');
+  const repeat = await restored.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'once' });
+  expect(repeat.members).toMatchObject([{ outcome: 'aborted', reason: 'it may have already committed once' }]);
+  await restored.mesh.act(Switch, { version: 2 }, SAFE);
+  expect(commits).toEqual([1, 2]);
+});
+
+test('a member that cannot store the id of an action aborts it', async () => {
+  const app = await opened(edge);
+  const calls = [];
+  await joined(app, { members: ['a'], actions: [Switch], commit: () => calls.push('commit'), abort: () => calls.push('abort') });
+  mkdirSync(join(app.home, 'members-edge.commits'));
+  const { members } = await app.mesh.act(Switch, { version: 1 }, SAFE);
+  expect(members).toMatchObject([{ outcome: 'aborted', reason: expect.stringContaining("cannot store the action's id") }]);
+  expect(calls).toEqual(['abort']);
 });
 
 test('a joined process that spins and then dies takes down only its own members', async ({ annotate }) => {

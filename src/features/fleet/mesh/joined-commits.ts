@@ -1,0 +1,68 @@
+/** Keeps the members of `joinMesh` from committing an action again for a fleet that has forgotten it, as after a restore. */
+import { errorMessage } from '../../../core/kernel/index.ts';
+import type { HostOperation } from '../../mesh/core/index.ts';
+import { CommitLog, type Execution, repeatMessage } from '../remote/commit-log.ts';
+
+/** Where the log is: the name of its fleet, and the path of its files without their extension. */
+export interface CommitLogPlace {
+  readonly fleet: string;
+  readonly path: string;
+}
+
+interface OpenRun {
+  readonly execution: Execution;
+  /** Why no member may take part, or null. */
+  refusal: string | null;
+  /** The write of the id. It is undefined before the decision to commit, and null once it has ended. It never rejects. */
+  writing?: Promise<void> | null;
+}
+
+export class JoinedCommits {
+  readonly #fleet: string;
+  readonly #log: CommitLog;
+  readonly #runs = new Map<string, OpenRun>();
+
+  /** Without a place, the ids are kept in memory only. */
+  constructor(place: CommitLogPlace | undefined) {
+    this.#fleet = place?.fleet ?? '';
+    this.#log = new CommitLog(place?.path);
+  }
+
+  load(): Promise<void> {
+    return this.#log.reload();
+  }
+
+  /** Called before members prepare. */
+  open({ id, run }: HostOperation): void {
+    if (this.#runs.has(run)) return;
+    const execution = { fleet: this.#fleet, id, run };
+    this.#runs.set(run, { execution, refusal: this.#log.isRepeat(execution) ? repeatMessage(id) : null });
+  }
+
+  refusal(run: string): string | null {
+    return this.#runs.get(run)?.refusal ?? null;
+  }
+
+  /** Starts to store the id. Call it when the decision to commit arrives, so that the write is over by the target time. */
+  store(run: string): void {
+    const open = this.#runs.get(run);
+    if (open === undefined || open.writing !== undefined) return;
+    // An earlier connection may have got a decision since this one prepared.
+    if (this.#log.isRepeat(open.execution)) open.refusal = repeatMessage(open.execution.id);
+    const written = open.refusal === null ? this.#log.add(open.execution) : null;
+    open.writing =
+      written?.catch((error: unknown) => void (open.refusal = errorMessage(error))).finally(() => (open.writing = null)) ?? null;
+  }
+
+  /** Calls `commit` once the id is stored or the run is refused, unless the run has ended meanwhile. */
+  whenStored(run: string, commit: () => void): void {
+    this.store(run);
+    const writing = this.#runs.get(run)?.writing ?? null;
+    if (writing === null) commit();
+    else void writing.then(() => this.#runs.has(run) && commit());
+  }
+
+  close(run: string): void {
+    this.#runs.delete(run);
+  }
+}
