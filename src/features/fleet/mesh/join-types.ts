@@ -22,6 +22,11 @@ export interface JoinMeshOptions<A extends Contracts = Contracts, F extends Cont
   readonly labels?: Readonly<Record<string, string>>;
   /** The contracts of the actions that they take part in. Requires `commit`. */
   readonly actions?: A;
+  /**
+   * The directory in which they store the ids of their commits, so that they refuse a repeat after the fleet was restored. With
+   * `false` they keep no ids, and commit whatever the fleet runs. Default: the state directory.
+   */
+  readonly commitLog?: string | false;
   /** The contracts that they answer in a gather. Requires `answer`. */
   readonly offers?: F;
   /** Answers a request for one of the `offers`. */

@@ -1,5 +1,5 @@
 /** The entry point of `joinMesh`. It validates the options and finds the fleet; `joined-process.ts` runs the members. */
-import { join } from 'node:path';
+import { resolve } from 'node:path';
 import { checkOptions, is, type OptionRules } from '../../../core/kernel/index.ts';
 import { aContract, type Contract } from '../../../core/protocol/index.ts';
 import { anAction } from '../../flow/member-rules.ts';
@@ -16,6 +16,7 @@ const RULES: OptionRules<JoinMeshOptions> = {
   members: is.required(someMemberNames),
   labels: anyLabels,
   actions: is.listOf(anAction),
+  commitLog: is.rule('the path of a directory, or false', (value) => value === false || is.path(value, 'commitLog') === null),
   offers: is.listOf(aContract),
   ...JOIN_RULES,
   clock: is.function,
@@ -37,12 +38,13 @@ export async function joinMesh<
 >(given: JoinMeshOptions<A, F, P>): Promise<JoinedMesh> {
   checkOptions<JoinMeshOptions>('joinMesh', given, RULES);
   const options = { ...given, members: [...given.members] } as unknown as JoinMeshOptions;
-  const { socket, timeoutMs = JOIN_TIMEOUT_MS } = options;
+  const { commitLog, socket, timeoutMs = JOIN_TIMEOUT_MS } = options;
   checkDeclaration('joinMesh', options);
   const { JoinedProcess } = await import('./joined-process.ts');
   if (socket !== undefined) return new JoinedProcess(options, () => socket).start(timeoutMs);
   const home = stateDirectory('joinMesh', options.home);
   const fleet = options.fleet ?? (await findFleet(home, undefined, timeoutMs)).name;
-  const commitLog = { fleet, path: join(home, `members-${fleet}`) };
-  return new JoinedProcess(options, () => findMemberSocket(home, fleet), commitLog).start(timeoutMs);
+  const place =
+    commitLog === false ? undefined : { fleet, directory: resolve(commitLog ?? home), create: commitLog !== undefined };
+  return new JoinedProcess(options, () => findMemberSocket(home, fleet), place).start(timeoutMs);
 }

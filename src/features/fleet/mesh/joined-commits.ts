@@ -1,12 +1,15 @@
 /** Keeps the members of `joinMesh` from committing an action again for a fleet that has forgotten it, as after a restore. */
-import { errorMessage } from '../../../core/kernel/index.ts';
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { errorMessage, StorageError } from '../../../core/kernel/index.ts';
 import type { HostOperation } from '../../mesh/core/index.ts';
 import { CommitLog, type Execution, repeatMessage } from '../remote/commit-log.ts';
 
-/** Where the log is: the name of its fleet, and the path of its files without their extension. */
 export interface CommitLogPlace {
   readonly fleet: string;
-  readonly path: string;
+  readonly directory: string;
+  /** Whether to create the directory. Only the fleet creates its state directory. */
+  readonly create: boolean;
 }
 
 interface OpenRun {
@@ -18,24 +21,34 @@ interface OpenRun {
 }
 
 export class JoinedCommits {
-  readonly #fleet: string;
+  readonly #place: CommitLogPlace | undefined;
   readonly #log: CommitLog;
   readonly #runs = new Map<string, OpenRun>();
 
   /** Without a place, the ids are kept in memory only. */
   constructor(place: CommitLogPlace | undefined) {
-    this.#fleet = place?.fleet ?? '';
-    this.#log = new CommitLog(place?.path);
+    this.#place = place;
+    this.#log = new CommitLog(place && join(place.directory, `members-${place.fleet}`));
   }
 
-  load(): Promise<void> {
-    return this.#log.reload();
+  async load(): Promise<void> {
+    if (this.#place === undefined) return;
+    const { directory, create } = this.#place;
+    try {
+      if (create) await mkdir(directory, { recursive: true, mode: 0o700 });
+      await this.#log.reload();
+    } catch (cause) {
+      const advice = 'Set commitLog to another directory, or to false';
+      throw new StorageError(`joinMesh: cannot open the commit log in ${directory}: ${errorMessage(cause)}. ${advice}`, {
+        cause,
+      });
+    }
   }
 
   /** Called before members prepare. */
   open({ id, run }: HostOperation): void {
     if (this.#runs.has(run)) return;
-    const execution = { fleet: this.#fleet, id, run };
+    const execution = { fleet: this.#place?.fleet ?? '', id, run };
     this.#runs.set(run, { execution, refusal: this.#log.isRepeat(execution) ? repeatMessage(id) : null });
   }
 

@@ -36,7 +36,7 @@ export class JoinedProcess {
   readonly #driver: Driver<HostInput, HostEffect>;
   readonly #runner: ActionRunner;
   readonly #answers: JoinedAnswers;
-  readonly #commits: JoinedCommits;
+  readonly #commits: JoinedCommits | null;
   readonly #onError: (error: Error) => void;
   /**
    * The vetoes that the node has sent: why a halt or a policy forbids a member to act. Keyed by `run` (the id of one execution of
@@ -69,7 +69,7 @@ export class JoinedProcess {
 
   constructor(options: JoinMeshOptions, locate: () => string | number, commitLog?: CommitLogPlace) {
     const { clock = systemClock(), actions = [] } = options;
-    this.#commits = new JoinedCommits(actions.length > 0 ? commitLog : undefined);
+    this.#commits = options.commitLog === false || actions.length === 0 ? null : new JoinedCommits(commitLog);
     this.#options = options;
     this.#locate = locate;
     this.#onError =
@@ -83,7 +83,7 @@ export class JoinedProcess {
       spinLimitMs: Infinity,
       spend: this.#reports.add,
       checkVetoes: ({ run }) => {
-        const [refusal, vetoes] = [this.#commits.refusal(run), this.#vetoes.get(run)];
+        const [refusal, vetoes] = [this.#commits?.refusal(run) ?? null, this.#vetoes.get(run)];
         return refusal === null && vetoes === undefined ? null : (member) => refusal ?? vetoes?.get(member) ?? null;
       },
       report: (input) => this.#driver.handle(input),
@@ -92,7 +92,7 @@ export class JoinedProcess {
   }
 
   async start(timeoutMs: number): Promise<JoinedMesh> {
-    await this.#commits.load();
+    await this.#commits?.load();
     const { promise } = this.#starting!;
     this.#giveUpAt = performance.now() + timeoutMs;
     const timer = setTimeout(() => this.#giveUp(), Math.min(timeoutMs + JOIN_MS, TIMER_MS_MAX));
@@ -157,7 +157,7 @@ export class JoinedProcess {
   #receive(line: NodeLine): void {
     if (line.type === 'frame') {
       const message = line.frame.message as SectorToHost | undefined;
-      if (message?.type === 'decide' && message.decision === 'commit') this.#commits.store(message.run);
+      if (message?.type === 'decide' && message.decision === 'commit') this.#commits?.store(message.run);
       this.#driver.handle(line);
     } else if (line.type === 'welcome') this.#joinMembers(line.labels, line.reserved);
     else if (line.type === 'ask' && this.#leaving === null) this.#answers.ask(line);
@@ -211,12 +211,13 @@ export class JoinedProcess {
       if (this.#isWelcomed) this.#send({ type: 'frame', frame: effect.frame });
     } else if ('operation' in effect) {
       const { run } = effect.operation;
-      if (effect.type === 'commit') return this.#commits.whenStored(run, () => this.#runner.perform(effect));
-      if (effect.type === 'prepare') this.#commits.open(effect.operation);
+      if (effect.type === 'commit' && this.#commits !== null)
+        return this.#commits.whenStored(run, () => this.#runner.perform(effect));
+      if (effect.type === 'prepare') this.#commits?.open(effect.operation);
       this.#runner.perform(effect);
       if (effect.type !== 'finished') return;
       this.#vetoes.delete(run);
-      this.#commits.close(run);
+      this.#commits?.close(run);
     } else {
       if (effect.type === 'name-taken') {
         for (const name of effect.names) this.#refusedNames.add(name);

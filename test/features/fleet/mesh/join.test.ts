@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { joinMesh } from '../../../../src/features/fleet/index.ts';
@@ -80,6 +80,51 @@ test.each(['keeps running', 'is restarted'])('a member that %s does not repeat a
   expect(repeat.members).toMatchObject([{ outcome: 'aborted', reason: 'it may have already committed once' }]);
   await restored.mesh.act(Switch, { version: 2 }, SAFE);
   expect(commits).toEqual([1, 2]);
+});
+
+test('a member with its own commitLog does not repeat an action for a fleet in another state directory', async () => {
+  const commits = [];
+  const commitLog = join(newHome(), 'not', 'there', 'yet');
+  const options = { members: ['a'], actions: [Switch], commitLog, commit: ({ version }) => commits.push(version) };
+  const results = [];
+  for (const version of [1, 2]) {
+    const app = await opened(edge);
+    const members = await joined(app, options);
+    results.push(...(await app.mesh.act(Switch, { version }, { ...SAFE, idempotencyKey: 'once' })).members);
+    await members.leave();
+    await app.close();
+    expect(existsSync(join(app.home, 'members-edge.commits'))).toBe(false);
+  }
+  expect(results[1]).toMatchObject({ outcome: 'aborted', reason: 'it may have already committed once' });
+  expect(commits).toEqual([1]);
+});
+
+test('with commitLog: false, a member needs no storage and commits a key that the fleet has forgotten', async () => {
+  const first = await opened(edge);
+  const { home } = first;
+  const backup = join(newHome(), 'edge.backup');
+  expect((await command(home, 'backup', backup)).code).toBe(0);
+  mkdirSync(join(home, 'members-edge.commits'));
+  const commits = [];
+  await joined(first, { members: ['a'], actions: [Switch], commitLog: false, commit: ({ version }) => commits.push(version) });
+  await first.mesh.act(Switch, { version: 1 }, { ...SAFE, idempotencyKey: 'daily' });
+  await first.close();
+  expect((await command(home, 'restore', backup, '--replace')).code).toBe(0);
+  const restored = await opened(edge, { home });
+  await expect.poll(() => namesOf(restored), PATIENT).toContain('a');
+  await restored.mesh.act(Switch, { version: 2 }, { ...SAFE, idempotencyKey: 'daily' });
+  expect(commits).toEqual([1, 2]);
+});
+
+test('a commitLog that cannot be used is refused at the start', async () => {
+  const app = await opened(edge);
+  const options = { members: ['a'], actions: [Switch], commit() {} };
+  for (const commitLog of [true, '', 1])
+    await expect(joined(app, { ...options, commitLog })).rejects.toThrow(/commitLog.*the path of a directory, or false/);
+  const commitLog = join(app.home, 'file');
+  writeFileSync(commitLog, '');
+  await expect(joined(app, { ...options, commitLog })).rejects.toThrow(`cannot open the commit log in ${commitLog}`);
+  expect(await namesOf(app)).toEqual(['idle']);
 });
 
 test('a member that cannot store the id of an action aborts it', async () => {
