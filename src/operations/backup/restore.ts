@@ -8,7 +8,6 @@
  * reaches, and get new keys unless the original's keys are restored too (design/decisions/130-restored-homes.md).
  */
 import {
-  appendFileSync,
   existsSync,
   lstatSync,
   mkdirSync,
@@ -63,8 +62,8 @@ import {
   type StateFile,
   partKind,
   listStateFiles,
-  MEMBER_COMMITS,
 } from './io/index.ts';
+import { carryOverRecords } from './carry-over.ts';
 import { BUNDLE, type BackupManifest, isValidManifest, KEYS } from './manifest.ts';
 import { hostId } from '../../platform/host-address.ts';
 import { Halts, openHome } from '../../platform/halt/halts.ts';
@@ -446,9 +445,8 @@ class Restore {
   async prepare(): Promise<{ readonly id: string; readonly erasuresUnknown: readonly string[] }> {
     await this.#restoreGitObjects();
     this.#keepHalts();
-    const erasuresUnknown = this.#keepErasures();
-    this.#keepMemberKeys();
-    this.#keepMemberCommits();
+    const erasuresUnknown = this.#fleetsWithoutLocalState();
+    carryOverRecords(this.#targetDirectory, this.#stagingDirectory);
     copyTombstones(this.#targetDirectory, this.#stagingDirectory);
     const id = `${this.#chain.links.at(-1)!.sha256}/${Date.now()}/${process.pid}`;
     await flushTree(this.#stagingDirectory);
@@ -536,37 +534,11 @@ class Restore {
     }
   }
 
-  /**
-   * Carries over the local erasure logs, so that a user who was erased since the backup is erased again. Returns the fleets of the
-   * backup that the state directory does not have.
-   */
-  #keepErasures(): readonly string[] {
-    for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : [])
-      if (path.endsWith('/erasures.jsonl') && existsSync(dirname(join(this.#stagingDirectory, path))))
-        appendFileSync(join(this.#stagingDirectory, path), readFileSync(join(this.#targetDirectory, path)), { mode: 0o600 });
+  /** The fleets of the backup that the state directory does not have. Their erasures since the backup are unknown. */
+  #fleetsWithoutLocalState(): readonly string[] {
     return this.#manifest.ledgers
       .flatMap(({ name }) => /^host\/flow\/(.+)$/.exec(name)?.[1] ?? [])
       .filter((fleet) => !existsSync(join(this.#targetDirectory, 'hosts', hostId('flow', fleet), 'store.db')));
-  }
-
-  /** Appends the local registries of members' keys, so that a key that was rotated or revoked since the backup stays so. */
-  #keepMemberKeys(): void {
-    const wholeLines = (file: string): Buffer => {
-      const content = existsSync(file) ? readFileSync(file) : Buffer.alloc(0);
-      return content.subarray(0, content.lastIndexOf('\n') + 1);
-    };
-    for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : []) {
-      const restored = join(this.#stagingDirectory, path);
-      if (!path.endsWith('/member-keys.jsonl') || !existsSync(dirname(restored))) continue;
-      writeFileSync(restored, Buffer.concat([restored, join(this.#targetDirectory, path)].map(wholeLines)), { mode: 0o600 });
-    }
-  }
-
-  /** Carries over the ids of the actions that local members have committed, so that they do not commit them again. */
-  #keepMemberCommits(): void {
-    for (const { path } of existsSync(this.#targetDirectory) ? listStateFiles(this.#targetDirectory) : [])
-      if (MEMBER_COMMITS.test(path))
-        writeFileSync(join(this.#stagingDirectory, path), readFileSync(join(this.#targetDirectory, path)), { mode: 0o600 });
   }
 
   /**
