@@ -24,6 +24,7 @@ import type { Commands } from './command.ts';
 import { SERVICE } from './fleet.ts';
 
 const NEWEST = 'The default is the newest run.';
+const NEWEST_WITH_TASK = 'The default is the newest run that has the task.';
 
 /** The type of `--keep` and `--days` in `skein runs prune`. */
 const RETENTION = { prune: integer(0, 999_999, /^\d{1,6}$/) };
@@ -348,7 +349,7 @@ export const REVIEW: Commands = {
     argumentsMax: 2,
     summary: "Answer a task's agent, or tell it what to change",
     description: [
-      `Continues the agent's session with your message, whatever state the task is in. A task that has landed continues as a follow-up task. Edits in the checkout of \`skein open\` are handed in too, and need no message. ${NEWEST}`,
+      `Continues the agent's session with your message, whatever state the task is in. A task that has landed continues as a follow-up task. Edits in the checkout of \`skein open\` are handed in too, and need no message. ${NEWEST_WITH_TASK}`,
       'If the run has ended, it continues in this process under its own limits, and ends like `skein resume`. Other tasks that are not done are not retried.',
     ],
     flags: {
@@ -368,7 +369,7 @@ export const REVIEW: Commands = {
     argumentsMax: 2,
     summary: "Get a checkout of a task's work to edit",
     description: [
-      `Prints the path of a git worktree with the task's latest change. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST}`,
+      `Prints the path of a git worktree with the task's latest change. \`skein reply\` hands in your edits, which are screened and checked like an agent's. ${NEWEST_WITH_TASK}`,
     ],
     flags: {},
     examples: [['skein open 12 parser', 'Look at the work of one task']],
