@@ -16,8 +16,12 @@ it('halts a flow, which continues after the resume', async () => {
     reason: 'unexpected spending',
     answers: [{ who: 'host ticker', acknowledged: true, left: [] }],
   });
-  const [count] = JSON.parse((await project.run('skein flow')).stdout).flows[0].agents;
-  expect(count).toMatchObject({ running: 0 });
+  // A halted agent tries to start a message from time to time, which counts as running until the halt refuses it.
+  let count;
+  do [count] = JSON.parse((await project.run('skein flow')).stdout).flows[0].agents;
+  while (count.running > 0);
+  const later = JSON.parse((await project.run('skein flow')).stdout).flows[0];
+  expect(later).toMatchObject({ halt: 'halted', agents: [{ done: count.done }] });
 
   const resumed = await project.run('skein explain halt/1 && skein resume halt/1 --yes');
   expect(resumed.code, resumed.stdout + resumed.stderr).toBe(0);
