@@ -8,6 +8,7 @@ import { PASSWORD } from '../runtime/postgres/server.ts';
 import { hasCluster, useCluster } from './cluster.ts';
 
 const Order = defineContract('order', Type.Object({ n: Type.Number() }));
+const Lookup = defineContract('lookup', Type.Object({ n: Type.Number() }), { result: Type.Number() });
 const SOURCE = `
 import { agent, defineContract, fleet, Type } from 'skein';
 const Order = defineContract('order', Type.Object({ n: Type.Number() }));
@@ -60,6 +61,61 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, skein up --store', { tim
     await client.subscribe({ name: 'test', signal: all.signal }, ({ n }) => billed.add(n).size === 5 && all.abort());
     expect(billed).toEqual(new Set([1, 2, 3, 4, 5]));
     expect(a.output + b.output + again.output).not.toMatch(new RegExp(`${PASSWORD}|${TOKEN}`));
+  });
+
+  it('holds a message for a new agent until its partition has the new code', async () => {
+    const cluster = await servers.create({ partitions: 2 });
+    const bill = agent('bill', { offers: [Order] }, ({ n }) => n);
+    const vault = agent('vault', { offers: [Lookup] }, ({ n }) => n * 2);
+    const old = await cluster.open(fleet({ name: 'shop', agents: [bill] }));
+    const client = await connectFleet({ store: cluster.store, nats: cluster.nats, home: cluster.directory });
+    await cluster.open(fleet({ name: 'shop', agents: [bill, vault] }));
+    const calls = Promise.all([1, 2, 3, 4].map((n) => client.call(Lookup, { n })));
+    await Promise.race([calls, sleep(1000)]);
+    await old.close();
+    expect(await calls).toEqual([2, 4, 6, 8]);
+  });
+
+  it('reaches contracts that only the newest node has', async () => {
+    const cluster = await servers.create();
+    const { store, nats } = cluster;
+    const placement = { region: 'eu' };
+    const Found = defineContract('found', Type.Object({ n: Type.Number() }));
+    const bill = agent('bill', { offers: [Order] }, ({ n }) => n);
+    const vault = agent('vault', { offers: [Lookup], outputs: [Found], placement }, ({ n }, ctx) => {
+      ctx.emit(Found, { n });
+      return n * 2;
+    });
+    const old = fleet({ name: 'shop', agents: [bill] });
+    await cluster.open(old);
+    // A client keeps to the node that answered it first, so these start from the old code.
+    const connect = (more = {}) => connectFleet({ store, nats, home: cluster.directory, name: 'shop', ...more });
+    const [caller, queueing, subscriber] = await Promise.all([connect(), connect({ queueWhenDown: true }), connect()]);
+    await queueing.status();
+    await cluster.open(old);
+    await cluster.open(fleet({ name: 'shop', agents: [bill, vault] }), { labels: { region: 'eu' } });
+
+    expect(await caller.call(Lookup, { n: 1 })).toBe(2);
+    expect(await queueing.result((await queueing.send(Lookup, { n: 2 })).id)).toBe(4);
+    const address = ['--store', store, '--nats', nats];
+    for (const more of [['--wait'], ['--wait'], ['--queue', '--fleet', 'shop']]) {
+      const sent = await cluster.skein(['send', 'lookup', '{"n":3}', '--key', 'k', ...address, ...more]);
+      expect(sent.code, sent.stdout + sent.stderr).toBe(0);
+      expect(await caller.result(JSON.parse(sent.stdout).id)).toBe(6);
+    }
+    const [found, all] = [[], new AbortController()];
+    await subscriber.subscribe(
+      { name: 'test', contracts: [Found], signal: all.signal },
+      ({ n }) => found.push(n) === 3 && all.abort(),
+    );
+    expect(found.toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
+    const printed = await cluster.skein(['subscribe', 'other', 'found', '--no-follow', ...address]);
+    expect(printed.stdout.trim().split('\n'), printed.stderr).toHaveLength(3);
+
+    const unknown = await cluster.skein(['send', 'nothing', ...address]);
+    expect(unknown.code).toBe(2);
+    expect(unknown.stdout + unknown.stderr).toContain(Lookup.type);
+    await expect(caller.send(Found, { n: 1 })).rejects.toThrow('is not an input of the fleet shop');
   });
 
   it('does not mix an embedded fleet and a node in one home', async () => {

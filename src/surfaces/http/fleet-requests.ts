@@ -85,10 +85,7 @@ export async function resolveContractType(
 ): Promise<string> {
   const find = (summary: FleetSummary): ReturnType<typeof typeNamed> =>
     typeNamed(typeOrName, summary[list] ?? [], `${LIST_LABELS[list]} of the fleet ${summary.name}`);
-  const known = find(fleet.fleet);
-  // `fleet.fleet` describes the fleet as it was when the connection was made. If the name is not in it, fetch a new description,
-  // because the nodes of a cluster may have been upgraded since then.
-  const found = known.ok ? known : find(await fleet.request({ op: 'describe' }));
+  const found = find(await fleet.summary((summary) => find(summary).ok));
   if (found.ok) return found.value;
   throw new ApiError(422, 'unknown-contract', found.problem.what, found.problem);
 }

@@ -33,7 +33,7 @@ import { subscribe, type SubscribeOptions, type Subscriber } from '../subscripti
 import { remoteUsers, tokenMethods } from '../users/methods.ts';
 import type { UserTokenMethods } from '../users/token-types.ts';
 import type { UserMethods } from '../users/types.ts';
-import type { FleetSummary, SendRequest } from './wire.ts';
+import type { SendRequest } from './wire.ts';
 
 const RECONNECT_MS = 30_000;
 
@@ -222,7 +222,9 @@ export function createFleetClient(
     },
     status: () => connection.request({ op: 'status' }),
     async subscribe(callOptions, subscriber) {
-      const { outputs } = queueing === undefined ? connection.fleet : await connection.request<FleetSummary>({ op: 'describe' });
+      const given: unknown = callOptions?.contracts; // `subscribe` validates the options
+      const wanted = Array.isArray(given) ? given.filter(isContract) : [];
+      const { outputs } = await connection.summary((summary) => wanted.every(({ type }) => summary.outputs.includes(type)));
       return subscribe(connection.outputLog(outputs), callOptions, subscriber);
     },
   };

@@ -140,6 +140,14 @@ export class FleetConnection {
     }
   }
 
+  /**
+   * Returns the summary from the time of connecting if `isSufficient` accepts it, and otherwise a current one that covers all
+   * nodes. The two differ when the fleet's code has changed since, or has changed on only some nodes.
+   */
+  async summary(isSufficient: (summary: FleetSummary) => boolean): Promise<FleetSummary> {
+    return isSufficient(this.fleet) ? this.fleet : this.request({ op: 'describe', allNodes: true });
+  }
+
   outputLog(types: readonly string[] = this.fleet.outputs): OutputLog {
     return {
       types,

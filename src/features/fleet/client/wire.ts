@@ -47,7 +47,9 @@ export type FleetRequest =
   | AnswerRequest
   | FlagRequest
   | GatherWireRequest
-  | { readonly op: 'describe' | 'contracts' | 'status' | 'approvals' }
+  /** With `allNodes`, a client of a cluster combines the answers of all live nodes. A node itself ignores the field. */
+  | { readonly op: 'describe'; readonly allNodes?: true }
+  | { readonly op: 'contracts' | 'status' | 'approvals' }
   | { readonly op: 'results'; readonly ids: readonly string[]; readonly wait: boolean }
   | SendRequest
   | { readonly op: 'result'; readonly id: string }

@@ -1,6 +1,6 @@
 /**
  * Connects `connectFleet` and the CLI to a cluster from outside. Any node can answer for the whole fleet, so requests go to one
- * live node and fail over to another.
+ * live node and fail over to another. The exception is a contract that only some nodes have, as during a rolling upgrade.
  */
 import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -71,14 +71,16 @@ export class AnyNode {
     try {
       const link = await this.#acquire();
       const node = (this.#node ??= await this.#choose(link));
-      const timeoutMs = Math.min(ANSWER_MS_MAX, Math.max(ANSWER_MS_MIN, link.fleet.leaseMs));
-      const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs }).catch((error: unknown) => {
-        this.#unresponsiveNode = node;
-        throw error;
-      });
-      this.#hasBeenAnswered = true;
-      if (!answer.ok || 'error' in answer) this.#node = null; // the node may be starting or stopping, so choose again next time
-      return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
+      const answer = await this.#ask(link, node, request);
+      if (typeof answer === 'string') return answer;
+      if (request.op === 'describe' && request.allNodes === true && 'value' in answer)
+        return { value: combine(answer.value as FleetSummary, await describeNodes(link)) };
+      if (request.op !== 'send' || !('error' in answer) || answer.error.code !== 'invalid-option') return answer;
+      // Nothing was sent. If that is because the node's code lacks the contract, use a node that has it.
+      const accepting = (await describeNodes(link)).filter(({ accepts }) => includesContract(accepts, request.type));
+      if (accepting.length === 0 || accepting.some((summary) => summary.node === node)) return answer;
+      this.#node = accepting[randomInt(accepting.length)]!.node;
+      return await this.#ask(link, this.#node, request);
     } catch (error) {
       this.#node = null;
       if (!(error instanceof SkeinError)) throw error;
@@ -111,6 +113,17 @@ export class AnyNode {
     const link = this.#link;
     this.#link = null;
     await link?.then((one) => one.close()).catch(() => {});
+  }
+
+  async #ask(link: ClusterLink, node: string, request: FleetRequest): Promise<FleetAnswer | string> {
+    const answer = await askNode(link, node, request).catch((error: unknown) => {
+      this.#unresponsiveNode = node;
+      throw error;
+    });
+    this.#hasBeenAnswered = true;
+    // The node may be starting or stopping, so choose again next time.
+    if (typeof answer === 'string' || 'error' in answer) this.#node = null;
+    return answer;
   }
 
   #acquire(): Promise<ClusterLink> {
@@ -153,4 +166,34 @@ export class AnyNode {
     const candidates = reachable.length > 0 ? reachable : up;
     return (localNode ?? candidates[randomInt(candidates.length)]!).name;
   }
+}
+
+async function askNode(link: ClusterLink, node: string, request: FleetRequest): Promise<FleetAnswer | string> {
+  const timeoutMs = Math.min(ANSWER_MS_MAX, Math.max(ANSWER_MS_MIN, link.fleet.leaseMs));
+  const answer = await link.ask({ node }, { verb: 'fleet', request }, { timeoutMs });
+  return answer.ok ? (answer as unknown as FleetAnswer) : `the node ${node} is starting or stopping`;
+}
+
+/** The summaries of the live nodes that answer. */
+async function describeNodes(link: ClusterLink): Promise<readonly (FleetSummary & { readonly node: string })[]> {
+  const up = (await link.nodes()).filter(({ state }) => state === 'up');
+  const answers = await Promise.allSettled(up.map(({ name }) => askNode(link, name, { op: 'describe' })));
+  return answers.flatMap((answer, index) =>
+    answer.status === 'fulfilled' && typeof answer.value !== 'string' && 'value' in answer.value
+      ? [{ ...(answer.value.value as FleetSummary), node: up[index]!.name }]
+      : [],
+  );
+}
+
+/** Adds the contracts of `others` to a summary. */
+function combine(summary: FleetSummary, others: readonly FleetSummary[]): FleetSummary {
+  const union = (list: 'accepts' | 'actions' | 'outputs'): string[] => [
+    ...new Set([summary, ...others].flatMap((one) => one[list] ?? [])),
+  ];
+  return { ...summary, accepts: union('accepts'), actions: union('actions'), outputs: union('outputs') };
+}
+
+/** `name` is a contract's type or, from `skein send --queue`, its short name. */
+function includesContract(types: readonly string[], name: string): boolean {
+  return types.some((type) => type === name || type.split('.')[2] === name);
 }

@@ -2,6 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { isId } from '../../../../core/kernel/index.ts';
 import type { ClientReceipt } from '../../../../features/fleet/backlog/client.ts';
+import type { FleetSummary } from '../../../../features/fleet/client/wire.ts';
 import { unwrap } from '../../../../platform/problem.ts';
 import { type Parsed, usage } from '../../../shared/flags.ts';
 import { emit, type ExitCode, type Surface } from '../../../shared/surface.ts';
@@ -18,11 +19,13 @@ export async function sendCommand(flags: Parsed, surface: Surface): Promise<Exit
     contractName === undefined ? usage('skein send needs a contract', 'skein help send') : await jsonArgument(text),
   );
   return withFleet('send', flags, surface, async (connection, json, queueing) => {
-    const { name: fleet, accepts } = connection.fleet;
+    const { name: fleet } = connection.fleet;
+    const find = ({ accepts }: FleetSummary): ReturnType<typeof typeNamed> =>
+      typeNamed(contractName!, accepts, `an input of the fleet ${fleet}`);
     // With `--queue` the fleet may be down, so the contract name is passed on for the fleet to resolve.
     const type =
       queueing === null
-        ? typeNamed(contractName!, accepts, `an input of the fleet ${fleet}`)
+        ? find(await connection.summary((summary) => find(summary).ok))
         : ({ ok: true, value: contractName! } as const);
     if (!type.ok) return type.problem;
     const user = flagUser(flags);

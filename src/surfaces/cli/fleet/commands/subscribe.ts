@@ -18,10 +18,11 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
       'skein help subscribe',
     );
   return withFleet('subscribe', flags, surface, async (connection) => {
-    const { name: fleet, outputs } = connection.fleet;
+    const role = `an output of the fleet ${connection.fleet.name}`;
+    const { outputs } = await connection.summary((summary) => words.every((word) => typeNamed(word, summary.outputs, role).ok));
     const types: string[] = [];
     for (const word of words) {
-      const type = typeNamed(word, outputs, `an output of the fleet ${fleet}`);
+      const type = typeNamed(word, outputs, role);
       if (!type.ok) return type.problem;
       types.push(type.value);
     }
@@ -32,7 +33,7 @@ export async function subscribeCommand(flags: Parsed, surface: Surface): Promise
     });
     const options = { name, follow: !flags.on('no-follow'), signal: stop.signal, ...(from === null ? {} : { from }) } as const;
     try {
-      await consume(connection.outputLog(), options, words.length > 0 ? types : null, ({ number, message }) => {
+      await consume(connection.outputLog(outputs), options, words.length > 0 ? types : null, ({ number, message }) => {
         const { id, type, time, correlation, data } = message;
         return writeLine({ number, id, type, time: new Date(time).toISOString(), correlation, data });
       });
