@@ -50,8 +50,13 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a takeover', { timeout: 
     const results = Promise.allSettled(ids.map((id) => client.result(id))).finally(() => (isDone = true));
     await first.ended;
     const restart = async () => {
-      const node = await cluster.up(file, { node: 'a' }).catch((error) => expect(error.message).toMatch(/has ended/));
-      await Promise.race([node?.ended, results]);
+      try {
+        const node = await cluster.up(file, { node: 'a' });
+        await Promise.race([node.ended, results]);
+      } catch (error) {
+        // The message can kill the node before it reports that it has started.
+        expect(error.message).toMatch(/has ended/);
+      }
     };
     await until(async () => (await restart(), isDone));
     expect((await results).map(({ value, reason }) => value ?? reason.code)).toEqual(['message-failed', 1, 2, 3]);
