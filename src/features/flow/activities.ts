@@ -42,6 +42,7 @@ import type { FlowServices, RunIo, SuspendedRun } from './run-services.ts';
 import { LetterUpkeep } from './letter-upkeep.ts';
 import { StreamWriters } from './stream-writer.ts';
 import { RunTrace } from './tracing.ts';
+import type { UserBlobs } from './user-blobs.ts';
 
 const BATCH_REQUESTS_MAX = 256;
 const BATCH_CHARS_MAX = 400_000;
@@ -69,6 +70,7 @@ interface Batch {
 interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'extendContext' | 'replayRules'> {
   /** The budget of the whole flow. */
   readonly budget: Budget | undefined;
+  readonly blobsFor: UserBlobs['storeFor'];
   readonly confirmReservation?: ((agent: FlowAgent) => Promise<boolean>) | undefined;
   /** In a cluster: whether this node still holds the partition's lease. */
   readonly isHeld?: (() => boolean) | undefined;
@@ -85,7 +87,7 @@ interface Hooks extends Pick<FlowServices, 'holds' | 'findRecipient' | 'extendCo
 
 type SharedServices = Omit<
   FlowServices,
-  'plan' | 'link' | 'writers' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep'
+  'plan' | 'blobs' | 'link' | 'writers' | 'runtime' | 'isCancelled' | 'trace' | 'unstored' | 'suspended' | 'keep'
 >;
 
 type Listener = (index: number, entry: StepEntry) => void;
@@ -97,6 +99,7 @@ export class FlowActivities {
    */
   readonly signalContracts: Map<string, Contract> = new Map();
   readonly #port: FlowPort;
+  readonly #blobsFor: Hooks['blobsFor'];
   readonly #isolate: Hooks['isolate'];
   readonly #isHeld: Hooks['isHeld'];
   /** The state of each agent's canary, by agent name. */
@@ -150,7 +153,6 @@ export class FlowActivities {
         ),
       replayRules: hooks.replayRules,
       extendContext: hooks.extendContext,
-      blobs: port.blobs,
       readState: async (owner) => (await readAll(port, STATE_TABLE, statePrefix(owner))).map(({ value }) => value as StatePart),
       findUncallable: (contract) =>
         findAmbiguity(contract.type, offerers.get(contract.type)) ?? findUncallable(contract, offered.get(contract.type)),
@@ -159,6 +161,7 @@ export class FlowActivities {
     this.#port = port;
     this.#writers = new StreamWriters(port, (key, write, chars, onSend) => this.#send({ key, run: 0, ...write }, chars, onSend));
     this.#letters = new LetterUpkeep(port, (request) => this.#send({ key: '', run: 0, ...request }, 0), hooks.mayOffload);
+    this.#blobsFor = hooks.blobsFor;
     this.#isolate = hooks.isolate;
     this.#isHeld = hooks.isHeld;
     this.table = Object.fromEntries(
@@ -259,8 +262,13 @@ export class FlowActivities {
       };
       const flow: FlowServices = {
         plan,
+        blobs: this.#blobsFor(payload.message.user, io.signal),
         link,
-        writers: { find: () => this.#writers.find(key), open: () => this.#writers.open(key), run: thisRun },
+        writers: {
+          find: () => this.#writers.find(key),
+          open: () => this.#writers.open(key, this.#blobsFor(payload.message.user)),
+          run: thisRun,
+        },
         runtime,
         trace,
         isCancelled: () => this.#cancelled.has(key) && payload.compensating === undefined,

@@ -18,6 +18,8 @@ export class Admission {
   /** The number of sends that were admitted, but may not have reached their queue yet. */
   #inFlight = 0;
   #isPolling = false;
+  /** How many times a query has left callers waiting. */
+  #timesFull = 0;
   /** Wakes `#poll` early. A duplicate or rejected input frees its capacity without causing a commit. */
   #wake: (() => void) | null = null;
 
@@ -26,11 +28,12 @@ export class Admission {
     this.#nextCommit = nextCommit;
   }
 
-  /** Calls `send` as soon as there is capacity. */
-  admit<T>(send: () => Promise<T>): Promise<T> {
-    if (this.#credit > 0) return this.#enter(send);
+  /** Calls `send` as soon as there is capacity. `hasWaited` tells it whether it had to wait at a full queue. */
+  admit<T>(send: (hasWaited: boolean) => Promise<T>): Promise<T> {
+    if (this.#credit > 0) return this.#enter(send, false);
+    const timesFull = this.#timesFull;
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ enter: () => resolve(this.#enter(send)), reject });
+      this.#waiting.push({ enter: () => resolve(this.#enter(send, this.#timesFull > timesFull)), reject });
       if (!this.#isPolling) void this.#poll();
     });
   }
@@ -40,11 +43,11 @@ export class Admission {
     for (const { reject } of this.#waiting.splice(0)) reject(error);
   }
 
-  async #enter<T>(send: () => Promise<T>): Promise<T> {
+  async #enter<T>(send: (hasWaited: boolean) => Promise<T>, hasWaited: boolean): Promise<T> {
     this.#credit -= 1;
     this.#inFlight += 1;
     try {
-      return await send();
+      return await send(hasWaited);
     } finally {
       this.#inFlight -= 1;
       this.#wake?.();
@@ -64,8 +67,9 @@ export class Admission {
         // oxlint-disable-next-line no-await-in-loop -- polling
         this.#credit = Math.min(CREDIT_MAX, await this.#capacity()) - inFlight;
         for (const { enter } of this.#waiting.splice(0, Math.max(0, this.#credit))) enter();
-        // oxlint-disable-next-line no-await-in-loop -- polling
-        if (this.#waiting.length > 0) await changed;
+        if (this.#waiting.length === 0) break;
+        this.#timesFull += 1;
+        await changed; // oxlint-disable-line no-await-in-loop -- polling
       }
     } catch (error) {
       this.reject(error);
@@ -78,8 +82,6 @@ export class Admission {
 export interface WaitingSend {
   /** Set once its user is erased. It must then go no further. */
   withdrawal: CancelledError | null;
-  /** The hash of the blob that has its payload. */
-  blob?: string | undefined;
   /** Set once it has left for the actor, and can no longer be withdrawn. */
   hasEntered?: true;
 }
@@ -108,15 +110,14 @@ export class WaitingSends {
   }
 
   /**
-   * Withdraws the sends of the user with this hash, before it returns. Resolves with their blobs, once the sends that had already
-   * entered are stored.
+   * Withdraws the sends of the user with this hash, before it returns. Resolves once the sends that had already entered are
+   * stored.
    */
-  async withdraw(user: string): Promise<string[]> {
+  async withdraw(user: string): Promise<void> {
     const own = [...this.#sends.keys()].filter((one) => userHash(one.user) === user);
     const waiting = own.filter(({ send }) => send.hasEntered !== true);
     for (const { send, reject } of waiting)
       reject((send.withdrawal ??= new CancelledError('the message was cancelled, because its user was erased while it waited')));
     await Promise.allSettled(own.flatMap(({ send, outcome }) => (send.hasEntered === true ? [outcome] : [])));
-    return waiting.flatMap(({ send }) => send.blob ?? []);
   }
 }

@@ -55,17 +55,25 @@ import { matchesSignal } from './core/waits.ts';
 import { errorFrom } from './failures.ts';
 import type { Receipt, RetryOptions } from './flow.ts';
 import type { Input } from './input.ts';
-import { calledId, warnOfConflict } from './key-conflict.ts';
 import type { MessageAccess } from './message-access.ts';
 import { withMessageId } from './message-methods.ts';
 import { readParts, searchAttribute } from './message-parts.ts';
 import { aName } from './operations.ts';
 import { acceptPayload, loadPayload, staysInline, storePayload } from './payloads.ts';
 import { type FlowPort, readAll } from './port.ts';
-import { acceptSendOptions, aMessageId, deriveMessageId, type OnBehalf, type SendOptions } from './send-options.ts';
+import {
+  acceptSendOptions,
+  aMessageId,
+  deriveMessageId,
+  type OnBehalf,
+  type SendOptions,
+  calledId,
+  warnOfConflict,
+} from './send-options.ts';
 import { StreamTails } from './stream-tails.ts';
 import { traceSend } from './tracing.ts';
 import { type ChooseAddress, requireUser, UserAddresses, userOfInput } from './user-addresses.ts';
+import { UserBlobs } from './user-blobs.ts';
 import { decodeValue, encodeValue } from './values.ts';
 import { type Charge, ChargeIntent } from './core/budgets.ts';
 
@@ -165,6 +173,7 @@ export class FlowClient {
     decide: (decision, correlation) => this.guard(() => this.#decide(decision, correlation as Id)),
   };
   readonly waitingSends: WaitingSends = new WaitingSends();
+  readonly userBlobs: UserBlobs;
   readonly #tails: StreamTails;
   readonly #port: FlowPort;
   /** The contracts that may be sent, by type. */
@@ -184,6 +193,7 @@ export class FlowClient {
   #nextCommit: PromiseWithResolvers<void> | null = null;
   /** These queues keep sends and outputs in order while an earlier one is still writing or reading a blob. */
   readonly #sends = new SerialQueue();
+  readonly #admitted = new SerialQueue();
   readonly #outputs = new SerialQueue();
   #isStopping = false;
   #end: Error | null = null;
@@ -206,6 +216,7 @@ export class FlowClient {
       hasUsers: this.#hasUsers && cluster === undefined,
     };
     this.#port = port;
+    this.userBlobs = new UserBlobs(port);
     this.#tails = new StreamTails(port);
     this.#inputs = inputContracts(plan);
     this.#signalContracts = signalContracts;
@@ -289,7 +300,7 @@ export class FlowClient {
       const commonKey = key === undefined ? key : boundedKey(`${id}/${key}`);
       const user = key === undefined ? undefined : sender();
       const prepare = async (): Promise<[Json, string | undefined]> => {
-        const payload = await storePayload(this.#port.blobs, value, what);
+        const payload = staysInline(value) ? value : await storePayload(this.userBlobs.storeFor(sender()), value, what);
         return [payload, user === undefined ? commonKey : await this.#addresses.signalKey(id, commonKey!, user, name, payload)];
       };
       const canSendAtOnce = staysInline(value) && this.#sends.isIdle && user === undefined;
@@ -551,12 +562,12 @@ export class FlowClient {
     const subject = options === undefined ? (to === undefined ? '' : ADDRESSED_PREFIX + to) : encodeInputOptions(options);
     if (choice instanceof Promise) choice.catch(noop);
     const canSendAtOnce = staysInline(value, contract) && this.#sends.isIdle && !(choice instanceof Promise);
-    const prepare = (): Promise<[Json, ChooseAddress]> =>
+    const store = (): Promise<Json> =>
       send.withdrawal === null
-        ? Promise.all([storePayload(this.#port.blobs, value, type, contract), choice])
+        ? storePayload(this.userBlobs.storeFor(userOfInput(contract, input)), value, type, contract)
         : Promise.reject(send.withdrawal);
+    const prepare = (): Promise<[Json, ChooseAddress]> => Promise.all([store(), choice]);
     const [stored, choose] = canSendAtOnce ? [value, choice] : await this.#sends.add(prepare);
-    send.blob = referencedBlob(stored)?.sha256;
     const { id, idempotencyKey, parts } = choose(stored);
     const sendOptions = { id, idempotencyKey, causation, traceparent, subject, session: personSession(input.person) };
     const checksum = parts?.find((part) => part.checksum !== undefined)?.checksum;
@@ -573,7 +584,12 @@ export class FlowClient {
           : this.#port.say(contracts.TakeAnyIntent, { type, data: stored }, sendOptions),
       );
     };
-    const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(say));
+    // Nothing refers to the blob of a waiting send, so an erasure or a pruning may have removed it. Store it again.
+    const enter = (hasWaited: boolean): Promise<unknown> => {
+      const mayLackBlob = hasWaited && referencedBlob(stored) !== null;
+      return mayLackBlob || !this.#admitted.isIdle ? this.#admitted.add<unknown>(mayLackBlob ? store : noop).then(say) : say();
+    };
+    const answer = await (contract.wrapsOutput === true ? say() : this.#admission.admit(enter));
     const refused = (answer as { readonly refused?: string } | null)?.refused;
     if (refused !== undefined) throw new InvalidDataError(refused);
     if (typeof answer !== 'string') return { id };

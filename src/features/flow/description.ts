@@ -206,6 +206,7 @@ export function describeFlow(options: FlowDefinition & FlowInternals, address: s
         budget,
         confirmReservation: confirm && confirmReservation,
         holds,
+        blobsFor: (user, signal) => client.userBlobs.storeFor(user, signal),
         findRecipient: namesUsers(plan)
           ? (id, sender) =>
               findRecipient(

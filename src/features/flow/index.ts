@@ -116,7 +116,6 @@ export {
   requireInputContract,
   idempotencyKeyForName,
 } from './client.ts';
-export { calledId, warnOfConflict } from './key-conflict.ts';
 export { ambiguousId, findByChosenId, findRecipient, type IdLookup, signalSender } from './chosen-ids.ts';
 export { notUpgraded, requireUser, userOfInput } from './user-addresses.ts';
 export { type WaitingSend, WaitingSends } from './admission.ts';
@@ -136,6 +135,8 @@ export {
   type SendOptions,
   type DeliveryOptions,
   toSendOptions,
+  calledId,
+  warnOfConflict,
 } from './send-options.ts';
 export { type Meter, metered, meters, type NodeUpkeep } from './meter.ts';
 export { readState } from './state-text.ts';

@@ -10,6 +10,7 @@ import {
   is,
   type OptionRule,
   sha256Hex,
+  SkeinError,
 } from '../../core/kernel/index.ts';
 import { activeTrace } from '../../platform/tracing/spans.ts';
 import { NO_TRACE, parseTrace, type TraceContext } from '../../core/ports/trace-context.ts';
@@ -177,5 +178,23 @@ function inputOptions(
   if (length <= NAME_UNITS_MAX) return options;
   throw new InvalidOptionError(
     `${owner}: the options have ${length} characters as JSON, and the limit is ${NAME_UNITS_MAX}: let the handler set some attributes with ctx.setAttributes()`,
+  );
+}
+
+/** Warns that a flow has ignored an input, because the message `first` has its idempotency key and different data. */
+export function warnOfConflict(type: string, first: string): void {
+  process.emitWarning(`a ${type} was ignored: message ${first} has its idempotency key, but different data`, 'SkeinWarning');
+}
+
+/** Returns the id of the message whose result a `call` waits for. Throws for a conflict, since that result answers another request. */
+export function calledId(
+  type: string,
+  { id, conflict }: { readonly id: Id; readonly conflict?: boolean },
+  options: string | SendOptions | undefined,
+): Id {
+  if (conflict !== true || (typeof options === 'object' && options.onConflict === 'first')) return id;
+  throw new SkeinError(
+    'idempotency-conflict',
+    `a ${type} was not sent: message ${id} has its id or idempotency key, but different data`,
   );
 }

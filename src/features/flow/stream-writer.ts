@@ -5,6 +5,7 @@
  * chunks were lost.
  */
 import { backoffMs } from '../../core/structures/retry.ts';
+import type { Blobs } from '../../runtime/embedded/index.ts';
 import type { Attributes, StreamWrite } from './core/index.ts';
 import { staysInline, storePayload } from './payloads.ts';
 import type { FlowPort } from './port.ts';
@@ -51,8 +52,8 @@ export class StreamWriters {
     return this.#byItem.get(item);
   }
 
-  open(item: string): StreamWriter {
-    const writer = this.#byItem.get(item) ?? new StreamWriter(item, this);
+  open(item: string, blobs: Blobs = this.port.blobs): StreamWriter {
+    const writer = this.#byItem.get(item) ?? new StreamWriter(item, this, blobs);
     if (this.#isClosed) writer.close();
     else this.#byItem.set(item, writer);
     return writer;
@@ -74,6 +75,7 @@ export class StreamWriter {
   readonly unstored: Set<number> = new Set();
   readonly #item: string;
   readonly #writers: StreamWriters;
+  readonly #blobs: Blobs;
   readonly #queue: Published[] = [];
   #chars = 0;
   #batches = 0;
@@ -83,8 +85,9 @@ export class StreamWriter {
   #isUrgent = false;
   #isClosed = false;
 
-  constructor(item: string, writers: StreamWriters) {
+  constructor(item: string, writers: StreamWriters, blobs: Blobs) {
     this.#item = item;
+    this.#blobs = blobs;
     this.#writers = writers;
   }
 
@@ -184,7 +187,7 @@ export class StreamWriter {
     for (let failures = 0; !this.#isClosed; failures++) {
       try {
         // oxlint-disable-next-line no-await-in-loop -- until it succeeds
-        const stored = staysInline(text) ? text : await storePayload(port.blobs, text, 'a chunk');
+        const stored = staysInline(text) ? text : await storePayload(this.#blobs, text, 'a chunk');
         const chars = Math.min(text.length, BATCH_CHARS_MAX) + (status?.length ?? 0);
         // oxlint-disable-next-line no-await-in-loop -- until it succeeds
         return await send(this.#item, entries.length === 0 ? write : { ...write, batch: stored }, chars, () => notifySent(batch));

@@ -1,4 +1,5 @@
 // Erasing, exporting and proving, for any place of a fleet.
+import { once } from 'node:events';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
@@ -148,6 +149,70 @@ export function erasureTests(newPlace) {
     await app.settled();
     expect(seen).toEqual([...notes, 'later']);
     expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
+  it('an erasure removes the large values that are being stored when it begins', async () => {
+    const [place, gate] = [await newPlace(), Promise.withResolvers()];
+    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, () => gate.promise);
+    const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
+    const ofBob = Array.from({ length: 20 }, (_, n) => app.send(Tell, { who: 'bob', text: `${n}` }));
+    await expect.poll(async () => (await app.status()).pressed, { timeout: 60_000 }).toBe(true);
+    const ofAnn = Array.from({ length: 40 }, (_, n) =>
+      app.send(Tell, { who: 'ann', text: `Quixobar ${n} ${LARGE}` }).catch(({ code }) => code),
+    );
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await Promise.all(ofAnn)).toEqual(Array(40).fill('cancelled'));
+    gate.resolve(null);
+    await Promise.all(ofBob);
+    await app.settled();
+    expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
+  it.each(['result', 'step', 'late step', 'chunk', 'state'])(
+    'an erasure removes a large %s of a handler that it stops',
+    async (how) => {
+      const [place, started, erased] = [await newPlace(), Promise.withResolvers(), Promise.withResolvers()];
+      // A late step has timed out before the erasure, and returns after it.
+      const limits = how === 'late step' ? { timeoutMs: 1000, maxAttempts: 1 } : {};
+      const late = agent('late', { inputs: [Tell], state: '', ...limits }, async (data, ctx) => {
+        const produce = async () => {
+          started.resolve(null);
+          await (how === 'late step' ? erased.promise : once(ctx.signal, 'abort'));
+          return data.text + LARGE;
+        };
+        const value = await (how.endsWith('step') ? ctx.step('think', produce) : produce());
+        if (how === 'chunk') await ctx.write(value);
+        if (how === 'state') ctx.setState(value);
+        return how === 'result' ? value : null;
+      });
+      const app = await place.open(fleet({ name: 'shop', agents: [late] }));
+      await app.send(Tell, { who: 'ann', text: 'Quixobar' });
+      await (how === 'late step' ? app.settled() : started.promise);
+      expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+      erased.resolve(null);
+      await sleep(300); // nothing signals that a write did not happen
+      await app.settled();
+      expect(await place.holders('Quixobar')).toEqual([]);
+    },
+  );
+
+  it("an erasure keeps another user's waiting send that has the same large value", async () => {
+    const [place, gate, seen] = [await newPlace(), Promise.withResolvers(), []];
+    const slow = agent('slow', { inputs: [Tell], order: 'all', waitingMax: 8 }, async (data) => {
+      await gate.promise;
+      seen.push(data.text.length);
+    });
+    const app = await place.open(fleet({ name: 'shop', agents: [slow] }));
+    const tell = (who, note) => app.send(Tell, { who, text: note }).catch(({ code }) => code);
+    const notes = [...Array(20).fill('small'), `Zanzubar ${LARGE}`, 'last'];
+    const sent = [...notes.slice(0, -1).map((note) => tell('bob', note)), tell('ann', notes[20]), tell('bob', 'last')];
+    await expect.poll(async () => (await app.status()).pressed, { timeout: 60_000 }).toBe(true);
+    await expect.poll(async () => (await place.holders('Zanzubar')).length, { timeout: 60_000 }).toBeGreaterThan(0);
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    gate.resolve(null);
+    await Promise.all(sent);
+    await app.settled();
+    expect(seen).toEqual(notes.map(({ length }) => length));
   });
 
   it('an erasure cancels the sends of its user that wait in or behind the backlog', async () => {

@@ -26,7 +26,7 @@ export interface ServedBacklog {
   /** Starts moving queued messages into the fleet. Call it once the fleet accepts messages. */
   start(): Promise<void>;
   /** Withdraws the sends of the user with this hash that wait behind the backlog. */
-  withdraw(user: string): Promise<string[]>;
+  withdraw(user: string): Promise<void>;
 }
 
 export function serveBacklog(

@@ -13,9 +13,16 @@ import { aContract, type Contract, isContract } from '../../../core/protocol/ind
 import { type FlowStatus, namedUser } from '../../flow/core/index.ts';
 import type { ApprovalRequest } from '../../flow/approval-store.ts';
 import type { MessageId, Receipt, ResultOptions, UserMethodName } from '../../flow/flow.ts';
-import { calledId, warnOfConflict } from '../../flow/key-conflict.ts';
 import { type MessageMethods, messageMethods } from '../../flow/message-methods.ts';
-import { acceptSendOptions, aMessageId, type OnBehalf, type SendOptions, toSendOptions } from '../../flow/send-options.ts';
+import {
+  acceptSendOptions,
+  aMessageId,
+  type OnBehalf,
+  type SendOptions,
+  toSendOptions,
+  calledId,
+  warnOfConflict,
+} from '../../flow/send-options.ts';
 import { requireUser } from '../../flow/user-addresses.ts';
 import { userView } from '../../flow/user-view.ts';
 import { encodeValue } from '../../flow/values.ts';

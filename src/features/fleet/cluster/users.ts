@@ -22,7 +22,7 @@ const NODE_TIMEOUT_MS = 120_000;
 export function startUsers(
   node: ClusterNode,
   definition: FleetDefinition,
-  { users: partitions, otherFleets, withdraw }: Partitions,
+  { users: partitions, otherFleets, withdraw, collectForErasure }: Partitions,
   { memories, backlogs, senders = [] }: Pick<NodeData, 'memories' | 'senders'> & Pick<Holders, 'backlogs'>,
 ): NodePlugin & { readonly methods: UserService; start(): Promise<void> } {
   const { home } = node;
@@ -51,7 +51,14 @@ export function startUsers(
     fields: userFields(definition),
     isCluster: true,
   });
-  const own = { home, fleet: definition.name, directory, memories, senders: [...senders, { withdraw }] };
+  const own = {
+    home,
+    fleet: definition.name,
+    directory,
+    memories,
+    senders: [...senders, { withdraw }],
+    userBlobs: [{ collectForErasure }],
+  };
   /** Erases the memories that a restore has brought back. An id stays pending if only another region's replica has it. */
   const forgetPending = async (): Promise<string[]> => {
     const ids = await readPendingMemories(node.database, definition.name);

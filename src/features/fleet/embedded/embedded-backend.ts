@@ -83,8 +83,9 @@ export async function embeddedBackend(context: BackendContext): Promise<FleetBac
           {
             name: `the memory of ${name}`,
             ask: async (task) => {
-              const senders = [await backlog, (await host.client).waitingSends];
-              return askOwnNode({ home, fleet: name, shard, directory, memories: [memory], senders }, task);
+              const client = await host.client;
+              const running = { senders: [await backlog, client.waitingSends], userBlobs: [client.userBlobs] };
+              return askOwnNode({ home, fleet: name, shard, directory, memories: [memory], ...running }, task);
             },
           },
         ],

@@ -33,12 +33,11 @@ import {
   stateOwner,
 } from '../../flow/core/index.ts';
 import type { Flow, FlowOutput, OnBehalf, Receipt, ResultOptions, RetryOptions, SendOptions } from '../../flow/index.ts';
-import { calledId, warnOfConflict } from '../../flow/key-conflict.ts';
 import { messageMethods, withMessageId } from '../../flow/message-methods.ts';
 import { aName } from '../../flow/operations.ts';
 import { acceptPayload } from '../../flow/payloads.ts';
 import { newId, resultWithin } from '../../flow/real-time.ts';
-import { aMessageId, deriveMessageId } from '../../flow/send-options.ts';
+import { aMessageId, deriveMessageId, calledId, warnOfConflict } from '../../flow/send-options.ts';
 import { openSigner } from '../../flow/signer.ts';
 import { notUpgraded } from '../../flow/user-addresses.ts';
 import { encodeValue } from '../../flow/values.ts';
@@ -146,7 +145,7 @@ export class FleetRouter {
   }
 
   /** Withdraws the inputs of the user with this hash that this node has yet to deliver. */
-  withdraw(user: string): Promise<string[]> {
+  withdraw(user: string): Promise<void> {
     return this.#sender.withdraw(user);
   }
 

@@ -99,7 +99,7 @@ export class Sender {
   }
 
   /** Withdraws the inputs of the user with this hash. A batch that has one of them is sent again without it. */
-  withdraw(user: string): Promise<string[]> {
+  withdraw(user: string): Promise<void> {
     const withdrawn = this.#waiting.withdraw(user);
     for (const [batch, retries] of this.#inFlight) if (batch.some(isWithdrawn)) retries.abort();
     return withdrawn;

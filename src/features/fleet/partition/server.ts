@@ -79,8 +79,12 @@ export class PartitionServer {
   }
 
   /** Withdraws the inputs of the user with this hash that wait for capacity here. */
-  withdraw(user: string): Promise<string[]> {
+  withdraw(user: string): Promise<void> {
     return this.#served.client.waitingSends.withdraw(user);
+  }
+
+  collectForErasure(user: string): Promise<string[]> {
+    return this.#served.client.userBlobs.collectForErasure(user);
   }
 
   close(): void {

@@ -80,8 +80,10 @@ export interface Partitions {
   /** The partitions, as targets for tasks on one end user's data, such as erasure. */
   readonly users: () => Holders['partitions'];
   readonly otherFleets: Holders['others'];
-  /** Withdraws the sends of the user with this hash that wait on this node. Resolves with the hashes of their blobs. */
-  readonly withdraw: (user: string) => Promise<string[]>;
+  /** Withdraws the sends of the user with this hash that wait on this node. */
+  readonly withdraw: (user: string) => Promise<void>;
+  /** Resolves with the blobs that this node's partitions have recently stored for the user with this hash. */
+  readonly collectForErasure: (user: string) => Promise<string[]>;
   /** Call it once the hosts are closed. */
   close(): Promise<void>;
 }
@@ -240,10 +242,11 @@ export async function startPartitions(
         name: `the partition ${partitionHost(fleet, number)}`,
         ask: (task) => runJob((job) => link.request(number, { op: 'user', task, ...job })),
       })),
-    withdraw: async (user) =>
-      (
-        await Promise.all([router, ...Array.from(openPartitions, ({ server }) => server)].map((one) => one.withdraw(user)))
-      ).flat(),
+    async withdraw(user) {
+      await Promise.all([router, ...Array.from(openPartitions, ({ server }) => server)].map((one) => one.withdraw(user)));
+    },
+    collectForErasure: async (user) =>
+      (await Promise.all(Array.from(openPartitions, ({ server }) => server.collectForErasure(user)))).flat(),
     otherFleets: {
       offering: async (type) => ({ fleets: await tables.findOfferers(type), shards: [] }),
       ask: (name, task) => askRemoteFleet((request) => calls.requestBriefly(name, request), task),

@@ -79,8 +79,11 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   await requests.all(nodes, { do: 'note', erasure, phase: 'begin' });
   const queued = await findBackloggedMessages(holders, erasure.user);
   for (const [backlog, rows] of queued) await backlog.erase(rows);
-  const withdrawnBlobs = await withdrawSends(requests, holders, erasure);
+  await withdrawSends(requests, holders, erasure);
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
+  // A node of an earlier release answers null.
+  const recentBlobs = await requests.all<string[] | null, NodeTask>(nodes, { do: 'note', erasure, phase: 'blobs' });
+  const stoppedAt = Date.now();
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
   const others = await eraseInCalledFleets(holders, subject, by, via ?? []);
@@ -99,10 +102,10 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   ]);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
-  const blobs = [...new Set([...withdrawnBlobs, ...erased.flatMap((one) => one.blobs)])];
+  const blobs = [...new Set([...recentBlobs.flatMap((one) => one ?? []), ...erased.flatMap((one) => one.blobs)])];
   const outcome =
     open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
-  await requests.all(partitions, { do: 'finish', subject, blobs, outcome, by });
+  await requests.all(partitions, { do: 'finish', subject, blobs, stoppedAt, outcome, by });
   const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
   return {
     messages: subject.message.length + [...queued.values()].flat().length,
@@ -214,16 +217,13 @@ export async function completeErasures(partitions: Holders['partitions']): Promi
 }
 
 /**
- * Cancels the user's sends that wait at a full queue, and returns the hashes of their blobs. It must precede `stopWork`, which
- * makes room in the queues. A cluster needs a second round for the sends that were between two nodes during the first.
+ * Cancels the user's sends that wait at a full queue. It must precede `stopWork`, which makes room in the queues. A cluster needs a
+ * second round for the sends that were between two nodes during the first.
  */
-async function withdrawSends(requests: HolderRequests, { nodes, isCluster }: Holders, erasure: ErasureNote): Promise<string[]> {
-  // A node of an earlier release answers null.
-  const round = async (): Promise<string[]> =>
-    (await requests.all<string[] | null, NodeTask>(nodes, { do: 'note', erasure, phase: 'withdraw' })).flatMap(
-      (one) => one ?? [],
-    );
-  return [...(await round()), ...(isCluster ? await round() : [])];
+async function withdrawSends(requests: HolderRequests, { nodes, isCluster }: Holders, erasure: ErasureNote): Promise<void> {
+  const task = { do: 'note', erasure, phase: 'withdraw' } as const;
+  await requests.all(nodes, task);
+  if (isCluster) await requests.all(nodes, task);
 }
 
 /**

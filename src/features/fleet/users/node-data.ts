@@ -39,7 +39,9 @@ export interface NodeData extends ShardPlace {
   readonly directory: string;
   readonly memories: readonly UserMemory[];
   /** The places in which sends wait. Absent while the fleet is down. */
-  readonly senders?: readonly { withdraw(user: string): Promise<string[]> }[];
+  readonly senders?: readonly { withdraw(user: string): Promise<void> }[];
+  /** The recent blobs of users, for each open partition. */
+  readonly userBlobs?: readonly { collectForErasure(user: string): Promise<string[]> }[];
 }
 
 export interface NodeErased {
@@ -56,7 +58,9 @@ export async function performNodeTask(node: NodeData, task: NodeTask): Promise<u
   if (task.do === 'export') return inEachMemory(node, (users) => users.read(task.user, learned));
   if (task.phase === 'end') return endErasure(node.directory, task.erasure);
   if (task.phase === 'withdraw')
-    return (await Promise.all((node.senders ?? []).map((one) => one.withdraw(task.erasure.user)))).flat();
+    return void (await Promise.all((node.senders ?? []).map((one) => one.withdraw(task.erasure.user))));
+  if (task.phase === 'blobs')
+    return (await Promise.all((node.userBlobs ?? []).map((one) => one.collectForErasure(task.erasure.user)))).flat();
   noteErasures(node.directory, [task.erasure]);
   if (task.phase === 'begin') await beginErasure(node.directory, task.erasure);
   if (learned.length > 0) await inEachMemory(node, async (users) => [await users.link(task.erasure.user, learned)]);

@@ -194,9 +194,9 @@ class PartitionEraser {
    * The last phase. The user's links are removed last, and only if the outcome is `erased`, because a repeated erasure needs them
    * to find what remains. The outcome `open` means that the erasure must be repeated, so it is not marked as done.
    */
-  async finish({ blobs, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
+  async finish({ blobs, stoppedAt, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
     const { user, at, message, cause, state, agent } = this.#subject;
-    await this.#store.sweepBlobs(blobs, at);
+    await this.#store.sweepBlobs(blobs, stoppedAt ?? at);
     await this.#remove(await this.#blobMarks());
     // Purge the deleted data from the store's files.
     await this.#store.scrub();

@@ -128,6 +128,8 @@ export type PartitionTask =
       readonly do: 'finish';
       readonly subject: Subject;
       readonly blobs: readonly string[];
+      /** When the user's work had stopped. A blob that was stored later is kept. An earlier release leaves it out. */
+      readonly stoppedAt?: number;
       /**
        * `left` means that some data could not be erased and must be reported again next time. `open` means that the erasure has
        * to be repeated.
@@ -168,12 +170,12 @@ export interface OtherFleets {
 
 /** `learned` has the ids of the memories that the user's messages stored, as far as the history shows. */
 export type NodeTask =
-  /** The phase `withdraw` cancels the user's sends that wait on the node, and returns the hashes of their blobs. */
+  /** The phase `withdraw` cancels the user's sends that wait on the node. `blobs` returns the hashes of their recent blobs. */
   | {
       readonly do: 'note';
       readonly erasure: ErasureNote;
       readonly learned?: readonly string[];
-      readonly phase?: 'begin' | 'withdraw' | 'end';
+      readonly phase?: 'begin' | 'withdraw' | 'blobs' | 'end';
     }
   | { readonly do: 'erase'; readonly subject: Subject }
   | ({ readonly do: 'amend' } & Amendment)
