@@ -81,8 +81,10 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
   for (const [backlog, rows] of queued) await backlog.erase(rows);
   await withdrawSends(requests, holders, erasure);
   const { subject: stopped, open } = await stopWork(requests, partitions, erasure, isRunning ? STOP_MS : 0);
-  // A node of an earlier release answers null.
-  const recentBlobs = await requests.all<string[] | null, NodeTask>(nodes, { do: 'note', erasure, phase: 'blobs' });
+  // A step that is still running must be able to store its result, or its compensation would be lost. So the repeated erasure
+  // collects the blobs. A node of an earlier release answers null.
+  const collect = { do: 'note', erasure, phase: 'blobs' } as const;
+  const recentBlobs = open.length > 0 ? [] : await requests.all<string[] | null, NodeTask>(nodes, collect);
   const stoppedAt = Date.now();
   const { subject, gaps } = await addTraces(requests, partitions, stopped);
   // The called fleets come first, because they may still answer this fleet's shard.
