@@ -1,6 +1,6 @@
 // Erasing, exporting and proving, for any place of a fleet.
 import { once } from 'node:events';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -80,7 +80,10 @@ export function filesWith(home, mark) {
     if (name !== 'store.db') return [];
     const copy = join(newHome(), 'copy');
     writeFileSync(copy, bytes);
-    const database = new DatabaseSync(copy);
+    // A store that has a write-ahead log is consistent only with it. Opening any other store would create one.
+    const database = existsSync(`${path}-wal`)
+      ? new DatabaseSync(path, { readOnly: true, timeout: 10_000 })
+      : new DatabaseSync(copy);
     const hasBlocks = database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'archive'").get() !== undefined;
     const blocks = hasBlocks ? database.prepare('SELECT data FROM archive').all() : [];
     database.close();
