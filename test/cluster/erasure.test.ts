@@ -1,6 +1,10 @@
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { userHash } from '../../src/core/protocol/user-key.ts';
+import { agent, fleet } from '../../src/fleet.ts';
+import { postgresBlobs } from '../../src/runtime/postgres/blobs.ts';
 import {
   cli,
   erasureTests,
@@ -19,6 +23,7 @@ import { hasCluster, useCluster } from './cluster.ts';
 
 const APPLY = 'skein forget --apply';
 const PATIENTLY = { interval: 1000, timeout: 90_000 };
+const LARGE = 'x'.repeat(200_000);
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a cluster', { timeout: 180_000 }, () => {
   const servers = useCluster();
@@ -91,6 +96,63 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
     await database.query('DROP RULE kept ON skein.blob');
     expect((await app.forgetUser('ann')).unreached).toEqual([]);
     expect(await place.holders('Quixobar')).toEqual([]);
+  });
+
+  it('an erasure removes the large values that a killed node stored but never committed', async () => {
+    const place = await newPlace();
+    const [started, go] = ['started', 'go'].map((name) => join(newHome(), name));
+    const wait = `const fs = await import('node:fs');
+      fs.writeFileSync(${JSON.stringify(started)}, '');
+      while (!fs.existsSync(${JSON.stringify(go)})) await new Promise((resolve) => setTimeout(resolve, 20));
+      return text + 'x'.repeat(200_000);`;
+    const kill = await place.up(SOURCE.replace("if (how === 'recall')", `${wait} $&`));
+    const { database } = await place.cluster.link();
+    await (await place.connect({ name: 'shop' })).send(Tell, { who: 'ann', text: 'Quixobar' });
+    await expect.poll(() => existsSync(started), PATIENTLY).toBe(true);
+    // With commits failing, the node stores the result and gets no further.
+    await database.query('ALTER TABLE skein.journal ADD CONSTRAINT broken CHECK (false) NOT VALID');
+    writeFileSync(go, '');
+    await expect.poll(() => place.holders('Quixobar'), PATIENTLY).toContain('blob');
+    await kill();
+    await database.query('ALTER TABLE skein.journal DROP CONSTRAINT broken');
+    // Bob has a blob that is about to be committed, and a committed one that Ann stored too.
+    await postgresBlobs(database, 'shop', AbortSignal.abort()).put('Zanzubar', userHash('bob'));
+    const app = await place.open(shop());
+    await app.call(Tell, { who: 'bob', text: `Commonbar ${LARGE}` });
+    await app.settled();
+    await database.query(
+      "INSERT INTO skein.blob_user SELECT owner, sha256, $1 FROM skein.blob WHERE position('Commonbar' IN content) > 0",
+      [userHash('ann')],
+    );
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect([await place.holders('Zanzubar'), await place.holders('Commonbar')]).toEqual([
+      ['blob'],
+      expect.arrayContaining(['blob']),
+    ]);
+    expect(await database.query('SELECT DISTINCT user_hash FROM skein.blob_user')).toEqual([{ user_hash: userHash('bob') }]);
+    await expectVerified(place);
+  });
+
+  it('a handler whose partition has moved stores nothing after an erasure', async () => {
+    const [place, erased, started, moved] = [await newPlace(), Promise.withResolvers(), [], []];
+    const desk = (think) =>
+      fleet({ name: 'shop', agents: [agent('desk', { inputs: [Tell] }, (data, ctx) => ctx.step('think', () => think(data)))] });
+    const first = await place.open(desk(({ who }) => (started.push(who), erased.promise.then(() => `Quixobar ${who} ${LARGE}`))));
+    onTestFinished(() => erased.resolve(null));
+    for (let n = 0; n < 8; n++) await first.send(Tell, { who: `user${n}`, text: '' });
+    await expect.poll(() => started, PATIENTLY).toHaveLength(8);
+    const second = await place.open(
+      desk(({ who }) => moved.push(who)),
+      { node: 'b' },
+    );
+    await expect.poll(() => moved.length, PATIENTLY).toBeGreaterThan(0);
+    expect(await second.forgetUser(moved[0])).toMatchObject({ unreached: [] });
+    erased.resolve(null);
+    await second.settled();
+    await sleep(300); // nothing signals that a write did not happen
+    expect(await place.holders('Quixobar')).toContain('blob');
+    expect(await place.holders(`Quixobar ${moved[0]}`)).toEqual([]);
   });
 
   it('a user is erased again after the database is restored', async () => {

@@ -226,6 +226,8 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, the history of a cluster
 
     const moved = await cluster.skein(['migrate', 'shop', '--home', place.home, '--json'], { SKEIN_STORE: cluster.store });
     expect(moved.stderr + moved.stdout).toContain('"blobs": 1');
+    // An erasure removes an unreferenced blob of unknown origin only if it is old.
+    expect(await count(first, "skein.blob WHERE used_at < now() - interval '1 hour'")).toBe(1);
     expect((await importFleet(place)).copied).toBeNull();
     await expect(shop().open({ home: place.home })).rejects.toThrow(/was moved to PostgreSQL at .*--store/);
 

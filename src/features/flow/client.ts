@@ -415,6 +415,7 @@ export class FlowClient {
 
   end(error: Error): void {
     this.#end ??= error;
+    this.userBlobs.end(this.#end);
     for (const reject of this.#pending.keys()) reject(this.#end);
     this.#pending.clear();
   }

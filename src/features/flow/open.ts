@@ -120,7 +120,7 @@ export async function openFlowWith<O extends readonly Contract[]>(
       onStorageFailure: (error) => void withHost(async (open) => open.reportStorageFailure?.(error)).catch(() => {}),
       newId,
       traceSource: { name: fleet ?? name, partition: internals.partition?.number },
-      blobs: { put: (content) => blobs!.put(content), get: (ref) => blobs!.get(ref) },
+      blobs: { put: (content, user) => blobs!.put(content, user), get: (ref) => blobs!.get(ref) },
     },
     approvals.holds,
   );

@@ -2,6 +2,9 @@
  * Remembers which blobs were recently stored for each end user. An erasure finds a blob through the records that refer to it, but
  * nothing refers to the blob of a send that was withdrawn or refused, or of a handler whose outcome was discarded. Once such a blob
  * has the minimum age for garbage collection, any erasure removes it, so it is forgotten here.
+ *
+ * This list ends with the flow. So a cluster also records the user in the database, and an embedded erasure removes every
+ * unreferenced blob of an earlier process.
  */
 import { CancelledError } from '../../core/kernel/index.ts';
 import { userHash } from '../../core/protocol/user-key.ts';
@@ -25,6 +28,7 @@ export class UserBlobs {
   /** By the hash of a user's id: the value of `#erasureCount` at their last erasure. */
   readonly #lastErasure = new Map<string, number>();
   #erasureCount = 0;
+  #end: Error | null = null;
 
   constructor(port: Pick<FlowPort, 'blobs' | 'now'>) {
     this.#port = port;
@@ -41,10 +45,11 @@ export class UserBlobs {
     return {
       get: (ref) => blobs.get(ref),
       put: (content) => {
+        if (this.#end !== null) return Promise.reject(this.#end);
         const hash = userHash(user);
         if (signal?.aborted === true && (this.#lastErasure.get(hash) ?? 0) > erasuresBefore)
           return Promise.reject(new CancelledError('the message was cancelled, because its user was erased'));
-        const storing = blobs.put(content);
+        const storing = blobs.put(content, hash);
         this.#remember(hash, storing);
         return storing;
       },
@@ -56,6 +61,11 @@ export class UserBlobs {
     this.#lastErasure.set(user, ++this.#erasureCount);
     const own = [...this.#recent].filter((one) => one.user === user);
     return (await Promise.all(own.map(({ sha256 }) => sha256))).filter((sha256) => sha256 !== null);
+  }
+
+  /** Rejects all further writes for users. The flow's next owner could not stop them when it erases a user. */
+  end(error: Error): void {
+    this.#end = error;
   }
 
   #remember(user: string, storing: ReturnType<Blobs['put']>): void {

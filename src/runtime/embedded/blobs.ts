@@ -13,8 +13,11 @@ import { DataKey, loadDataKey } from './store/encryption.ts';
 
 /** Content-addressed storage for values that are too large for a record. */
 export interface Blobs {
-  /** Resolves once the blob is durable. On failure, rejects with a `StorageError` and leaves no partial file. */
-  put(content: Uint8Array | string): Promise<BlobRef>;
+  /**
+   * Resolves once the blob is durable. On failure, rejects with a `StorageError` and leaves no partial file. `user` is the hash of
+   * the end user whose data it is. A store that several processes share records it, so that an erasure can find the blob.
+   */
+  put(content: Uint8Array | string, user?: string): Promise<BlobRef>;
   /** Rejects with a `StorageError` whose code is `blob-missing` or `blob-damaged`, or `storage` if reading failed. */
   get(ref: BlobRef): Promise<Buffer>;
 }

@@ -6,6 +6,13 @@ import type { Blobs } from '../embedded/index.ts';
 import type { Database } from './database.ts';
 import { retryDuringOutage } from './outage.ts';
 
+/** Updates `used_at`, so that garbage collection sees the recent use. */
+const PUT = 'INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT (owner, sha256) DO UPDATE SET used_at = now()';
+/** One statement, so that a crash cannot leave a blob without its user. */
+const PUT_FOR_USER = `WITH stored AS (${PUT} RETURNING owner, sha256)
+  INSERT INTO skein.blob_user SELECT owner, sha256, $4 FROM stored
+  ON CONFLICT (owner, sha256, user_hash) DO UPDATE SET used_at = now()`;
+
 /** Returns the blobs of one `owner`, such as a fleet. Calls wait for an unavailable database until `giveUp` is aborted. */
 export function postgresBlobs(database: Database, owner: string, giveUp: AbortSignal, cipher?: StoreCipher | null): Blobs {
   const query = <Row>(text: string, ...values: unknown[]): Promise<Row[]> =>
@@ -13,15 +20,11 @@ export function postgresBlobs(database: Database, owner: string, giveUp: AbortSi
       throw new StorageError(`a blob of ${owner} cannot be stored or read: ${errorMessage(cause)}`, { cause });
     });
   return {
-    async put(content) {
+    async put(content, user) {
       const bytes = Buffer.from(content);
       const sha256 = hash('sha256', bytes);
-      // Update `used_at`, so that garbage collection sees the recent use.
-      await query(
-        'INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT (owner, sha256) DO UPDATE SET used_at = now()',
-        sha256,
-        cipher?.encryptBytes(bytes) ?? bytes,
-      );
+      const stored = cipher?.encryptBytes(bytes) ?? bytes;
+      await (user === undefined ? query(PUT, sha256, stored) : query(PUT_FOR_USER, sha256, stored, user));
       return { sha256, bytes: bytes.length };
     },
     async get({ sha256 }) {

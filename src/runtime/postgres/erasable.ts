@@ -14,6 +14,8 @@ import { postgresSearch } from './search-tables.ts';
 import { compressRow, isCompressedRow } from './journal-compression.ts';
 
 const PAGE_ROWS = 5000;
+/** The links to the blobs that were stored for a user more than `$3` ms ago. It is an age because the database's clock may differ. */
+const USER_BLOBS = `FROM skein.blob_user WHERE owner = $1 AND user_hash = $2 AND used_at < now() - $3 * interval '1 millisecond'`;
 
 /** `owner` is the name of the fleet. Its partitions in one database share their blobs, which are stored under that name. */
 export async function postgresErasable(
@@ -51,8 +53,15 @@ export async function postgresErasable(
       for (const one of parts) await database.transaction((transaction) => eraseRow(transaction, host, one)); // oxlint-disable-line no-await-in-loop -- one connection
     },
     unindex: (ids) => postgresSearch(database, host).erase(ids),
-    async sweepBlobs(names, since) {
+    async sweepBlobs(erased, since, user) {
+      const ofUser = <Row>(verb: string): Promise<Row[]> =>
+        user === undefined
+          ? Promise.resolve([])
+          : database.query<Row>(`${verb} ${USER_BLOBS}`, [owner, user, Date.now() - since]);
+      const names = [...erased, ...(await ofUser<{ sha256: string }>('SELECT sha256')).map(({ sha256 }) => sha256)];
       await sweepBlobs(database, { fleet: owner, before: since, erased: { names, since }, keys: { cipher: async () => cipher } });
+      // The remaining links are to blobs that others use too.
+      await ofUser('DELETE');
     },
     scrub: async () => {}, // Skein cannot scrub the server's own files
   };

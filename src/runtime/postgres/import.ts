@@ -202,6 +202,8 @@ async function copyBlobs(transaction: Queryable, directory: string, owner: strin
     const content = readFileSync(join(directory, file));
     if (hash('sha256', content) !== head + tail)
       throw new StoreError('corrupt', `blob ${join(directory, file)} is corrupt: restore it from a backup`);
-    await transaction.query('INSERT INTO skein.blob VALUES ($1, $2, $3) ON CONFLICT DO NOTHING', [owner, head + tail, content]);
+    // No handler is about to commit this blob. So it counts as old, and the next erasure removes it if nothing refers to it.
+    const insert = "INSERT INTO skein.blob VALUES ($1, $2, $3, 'epoch') ON CONFLICT DO NOTHING";
+    await transaction.query(insert, [owner, head + tail, content]);
   }
 }

@@ -37,7 +37,21 @@ const STEPS = [
   )`,
 ];
 
+/**
+ * Links a blob to each end user for whom it was stored, by the hash of their id. It is a separate component, so that nodes of an
+ * earlier release can still open the store. The foreign key also removes the links of the blobs that those nodes delete.
+ */
+const BLOB_USER_STEPS = [
+  `CREATE TABLE skein.blob_user (
+    owner text NOT NULL, sha256 text NOT NULL, user_hash text NOT NULL, used_at timestamptz NOT NULL DEFAULT now(),
+    PRIMARY KEY (owner, sha256, user_hash),
+    FOREIGN KEY (owner, sha256) REFERENCES skein.blob ON DELETE CASCADE
+  );
+  CREATE INDEX ON skein.blob_user (owner, user_hash)`,
+];
+
 export async function migrateStore(database: Database, within?: Queryable): Promise<void> {
   await migrate(database, 'store', STEPS, within);
   await migrateLetterOrder(database, within);
+  await migrate(database, 'blob-users', BLOB_USER_STEPS, within);
 }

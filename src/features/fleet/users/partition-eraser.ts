@@ -196,7 +196,8 @@ class PartitionEraser {
    */
   async finish({ blobs, stoppedAt, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
     const { user, at, message, cause, state, agent } = this.#subject;
-    await this.#store.sweepBlobs(blobs, stoppedAt ?? at);
+    // A step that is still running may be about to commit one of the user's blobs.
+    await this.#store.sweepBlobs(blobs, stoppedAt ?? at, outcome === 'open' ? undefined : user);
     await this.#remove(await this.#blobMarks());
     // Purge the deleted data from the store's files.
     await this.#store.scrub();

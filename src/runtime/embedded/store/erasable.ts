@@ -59,9 +59,9 @@ export interface ErasableStore {
   unindex(ids: readonly string[]): Promise<void>;
   /**
    * Deletes unreferenced blobs. An ordinary blob must also be old enough. A blob whose hash is in `erased` is deleted however new
-   * it is, unless it was stored again after the time `since`.
+   * it is, unless it was stored again after the time `since`. So is a blob that the store has recorded for `user`.
    */
-  sweepBlobs(erased: readonly string[], since: number): Promise<void>;
+  sweepBlobs(erased: readonly string[], since: number, user?: string): Promise<void>;
   /** Resolves once the deleted data is gone from all of the store's files. */
   scrub(): Promise<void>;
 }

@@ -66,8 +66,8 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
     ...backend,
     blobs: {
       get: (ref) => backend.blobs.get(ref),
-      async put(content) {
-        const ref = await backend.blobs.put(content);
+      async put(content, user) {
+        const ref = await backend.blobs.put(content, user);
         await cacheBlob(ref, content);
         return ref;
       },
@@ -75,10 +75,10 @@ export function withBlobCache(backend: HostBackend, directory: string, closed: A
     /** When an erasure deletes blobs, delete their local copies first. */
     async erasable(realm, host) {
       const erasable = await backend.erasable(realm, host);
-      const sweepBlobs: typeof erasable.sweepBlobs = (erased, since) => {
+      const sweepBlobs: typeof erasable.sweepBlobs = (erased, since, user) => {
         const copies = erased.filter((sha256) => cached.delete(sha256));
         sweeping = Promise.all([sweeping, ...copies.map((sha256) => rm(blobPath(directory, sha256), { force: true }))]);
-        return sweeping.then(() => erasable.sweepBlobs(erased, since));
+        return sweeping.then(() => erasable.sweepBlobs(erased, since, user));
       };
       return { ...erasable, sweepBlobs };
     },
