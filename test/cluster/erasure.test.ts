@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { userHash } from '../../src/core/protocol/user-key.ts';
-import { agent, fleet } from '../../src/fleet.ts';
+import { agent, defineContract, fleet, Type } from '../../src/fleet.ts';
 import { postgresBlobs } from '../../src/runtime/postgres/blobs.ts';
 import {
   cli,
@@ -130,8 +130,45 @@ describe.skipIf(!hasCluster)('with PostgreSQL and NATS, erasure and proofs in a 
       ['blob'],
       expect.arrayContaining(['blob']),
     ]);
-    expect(await database.query('SELECT DISTINCT user_hash FROM skein.blob_user')).toEqual([{ user_hash: userHash('bob') }]);
+    expect(await database.query("SELECT DISTINCT user_hash FROM skein.blob_user WHERE user_hash <> ''")).toEqual([
+      { user_hash: userHash('bob') },
+    ]);
     await expectVerified(place);
+  });
+
+  it('an erasure reports an uncommitted large value of unknown origin until it can remove it', async () => {
+    const place = await newPlace();
+    const app = await place.open(shop());
+    for (const who of ['ann', 'bob']) await app.call(Tell, { who, text: `${who} Commonbar ${LARGE}` });
+    await app.settled();
+    const { database } = await place.cluster.link();
+    // As if an earlier release had stored these. Their references show whose they are.
+    await database.query('DELETE FROM skein.blob_user');
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    await postgresBlobs(database, 'shop', AbortSignal.abort()).put('Quixobar');
+    const unreached = [expect.stringContaining('erase the user again in an hour')];
+    expect(await cli(place, 'forget', '--user', 'ann')).toMatchObject({ code: 1, unreached });
+    expect(await place.holders('Quixobar')).toEqual(['blob']);
+    await database.query("UPDATE skein.blob SET used_at = now() - interval '61 minutes'");
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await place.holders('Quixobar')).toEqual([]);
+    expect(await place.holders('bob Commonbar')).toContain('blob');
+    await expectVerified(place);
+  });
+
+  it("an erasure neither reports nor removes an uncommitted large value that is no user's", async () => {
+    const [place, stored, done] = [await newPlace(), Promise.withResolvers(), Promise.withResolvers()];
+    const Job = defineContract('job', Type.Object({}));
+    const work = (_, ctx) => ctx.step('work', () => (stored.resolve(null), done.promise.then(() => `Zanzubar ${LARGE}`)));
+    const agents = [agent('desk', { inputs: [Tell] }, () => null), agent('worker', { inputs: [Job] }, work)];
+    const app = await place.open(fleet({ name: 'shop', agents }));
+    const { id } = await app.send(Job, {});
+    await stored.promise;
+    await app.cancel(id);
+    done.resolve(null);
+    await expect.poll(() => place.holders('Zanzubar'), PATIENTLY).toEqual(['blob']);
+    expect(await app.forgetUser('ann')).toMatchObject({ unreached: [] });
+    expect(await place.holders('Zanzubar')).toEqual(['blob']);
   });
 
   it('a handler whose partition has moved stores nothing after an erasure', async () => {

@@ -4,6 +4,7 @@ import { watchEvictions } from '../../src/features/fleet/cluster/evicted-letters
 import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.ts';
 import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
+import { eraseUser } from '../../src/features/fleet/users/erase.ts';
 import {
   countLettersByAudience,
   migrate,
@@ -18,6 +19,15 @@ import { hasCluster, until, useCluster } from './cluster.ts';
 
 const REFUSED = /the node old runs an earlier version of Skein than the fleet shop .*: upgrade Skein on this node/;
 const enabled = ({ view }) => FEATURES.filter((feature) => everyNodeSupports(view, feature));
+
+it.each([
+  ['an earlier', null, [expect.stringContaining('repeat this after the upgrade')]],
+  ['the current', [], []],
+])('an erasure reports whether a node of %s release may still store blobs', async (_, blobs, unreached) => {
+  const ask = async (task) => (task.do === 'erase' ? { memories: [], unreached: [] } : task.phase === 'blobs' ? blobs : null);
+  const holders = { partitions: [], nodes: [{ name: 'a', ask }], backlogs: [], fields: { tell: 'who' }, isCluster: true };
+  expect(await eraseUser(holders, { user: 'ann', at: 1 }, { by: 'test', isRunning: true })).toMatchObject({ unreached });
+});
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { timeout: 120_000 }, () => {
   const servers = useCluster();

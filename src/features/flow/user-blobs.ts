@@ -12,6 +12,9 @@ import type { Blobs } from '../../runtime/embedded/index.ts';
 import { LIVE_BLOB_AGE_MS_MIN } from '../../runtime/embedded/store/retention.ts';
 import type { FlowPort } from './port.ts';
 
+/** Tells the store that a blob is no user's, so that an erasure need not report it. */
+const NO_USER = '';
+
 interface RecentBlob {
   /** The hash of the user's id. */
   readonly user: string;
@@ -40,7 +43,7 @@ export class UserBlobs {
    */
   storeFor(user: string | undefined, signal?: AbortSignal): Blobs {
     const { blobs } = this.#port;
-    if (user === undefined) return blobs;
+    if (user === undefined) return { get: (ref) => blobs.get(ref), put: (content) => blobs.put(content, NO_USER) };
     const erasuresBefore = this.#erasureCount;
     return {
       get: (ref) => blobs.get(ref),

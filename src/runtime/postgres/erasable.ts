@@ -4,6 +4,7 @@ import { asBuffer } from '../embedded/crypto/stream-key.ts';
 import type { ErasableStore } from '../embedded/store/erasable.ts';
 import { type ErasedParts, withoutParts } from '../embedded/store/journal-parts.ts';
 import type { JournalRow } from '../embedded/store/journal-rows.ts';
+import { LIVE_BLOB_AGE_MS_MIN } from '../embedded/store/retention.ts';
 import { postgresBlobs } from './blobs.ts';
 import type { Database, Queryable } from './database.ts';
 import { type Block, journalBlock, ledgerBlock } from './history-index.ts';
@@ -16,6 +17,10 @@ import { compressRow, isCompressedRow } from './journal-compression.ts';
 const PAGE_ROWS = 5000;
 /** The links to the blobs that were stored for a user more than `$3` ms ago. It is an age because the database's clock may differ. */
 const USER_BLOBS = `FROM skein.blob_user WHERE owner = $1 AND user_hash = $2 AND used_at < now() - $3 * interval '1 millisecond'`;
+/** The blobs of unknown origin that a sweep keeps because they are recent. `$2` is the time of the erasure. */
+const UNATTRIBUTED_BLOBS = `SELECT sha256 FROM skein.blob WHERE owner = $1
+  AND used_at >= least(to_timestamp($2::float8 / 1000), now() - interval '${LIVE_BLOB_AGE_MS_MIN} milliseconds')
+  AND NOT EXISTS (SELECT 1 FROM skein.blob_user link WHERE (link.owner, link.sha256) = (blob.owner, blob.sha256))`;
 
 /** `owner` is the name of the fleet. Its partitions in one database share their blobs, which are stored under that name. */
 export async function postgresErasable(
@@ -59,9 +64,16 @@ export async function postgresErasable(
           ? Promise.resolve([])
           : database.query<Row>(`${verb} ${USER_BLOBS}`, [owner, user, Date.now() - since]);
       const names = [...erased, ...(await ofUser<{ sha256: string }>('SELECT sha256')).map(({ sha256 }) => sha256)];
-      await sweepBlobs(database, { fleet: owner, before: since, erased: { names, since }, keys: { cipher: async () => cipher } });
+      // Listed before the sweep, so that a blob that becomes old meanwhile is either deleted or counted.
+      const unattributed = await database.query<{ sha256: string }>(UNATTRIBUTED_BLOBS, [owner, since]);
+      const fleet = { fleet: owner, keys: { cipher: async () => cipher } };
+      await sweepBlobs(database, { ...fleet, before: since, erased: { names, since } });
       // The remaining links are to blobs that others use too.
       await ofUser('DELETE');
+      if (unattributed.length === 0) return 0;
+      // A dry run counts those that nothing refers to.
+      const candidates = { names: unattributed.map(({ sha256 }) => sha256), since: Date.now() };
+      return (await sweepBlobs(database, { ...fleet, before: 0, erased: candidates, assume: new Map() })).blobs;
     },
     scrub: async () => {}, // Skein cannot scrub the server's own files
   };

@@ -47,6 +47,7 @@ const DATABASE_OUT_OF_REACH =
   "PostgreSQL's write-ahead log and dead rows, until it recycles and vacuums them, and the directories of former nodes and of a migrated fleet";
 
 const CALLED_ELSEWHERE = 'their messages called another fleet or shard, which keeps its own copy';
+const EARLIER_NODE = 'a node runs an earlier version, which may still store large values for them: repeat this after the upgrade';
 
 export interface EraseOptions {
   /** Who requested the erasure, for the ledger. */
@@ -103,11 +104,14 @@ async function runPhases(holders: Holders, erasure: ErasureNote, options: EraseO
     }),
   ]);
   const left = [...new Set([...erased, ...nodeResults, others].flatMap(({ unreached }) => unreached)), ...gaps];
+  if (recentBlobs.some((one) => one == null)) left.push(EARLIER_NODE);
   const waiting = open.length === 0 ? [] : [openNote(open, isRunning)];
   const blobs = [...new Set([...recentBlobs.flatMap((one) => one ?? []), ...erased.flatMap((one) => one.blobs)])];
   const outcome =
     open.length > 0 || requests.hasFailed(partitions) ? 'open' : left.length + requests.problems.length > 0 ? 'left' : 'erased';
-  await requests.all(partitions, { do: 'finish', subject, blobs, stoppedAt, outcome, by });
+  const finish = { do: 'finish', subject, blobs, stoppedAt, outcome, by } as const;
+  const finished = await requests.all<string[] | null, PartitionTask>(partitions, finish);
+  left.push(...new Set(finished.flatMap((notes) => notes ?? [])));
   const total = (field: 'records' | 'journaled' | 'entries'): number => erased.reduce((sum, one) => sum + one[field], 0);
   return {
     messages: subject.message.length + [...queued.values()].flat().length,

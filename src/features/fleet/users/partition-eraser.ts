@@ -46,6 +46,8 @@ const PARTS_PER_ENTRY = 50_000;
 const MARK = 'erasure/';
 const BLOB_MARK = 'blob/';
 const STATE_POLLS = 50;
+const UNATTRIBUTED =
+  'a large value of an unknown user was stored but not committed, and may be theirs: erase the user again in an hour';
 /** The tables in which a record means that its message has not ended. */
 const RUNNING_TABLES: ReadonlySet<string> = new Set(['item', 'activity', 'outbox', 'outbound']);
 
@@ -192,16 +194,18 @@ class PartitionEraser {
 
   /**
    * The last phase. The user's links are removed last, and only if the outcome is `erased`, because a repeated erasure needs them
-   * to find what remains. The outcome `open` means that the erasure must be repeated, so it is not marked as done.
+   * to find what remains. The outcome `open` means that the erasure must be repeated, so it is not marked as done. Returns
+   * notes about blobs that remain.
    */
-  async finish({ blobs, stoppedAt, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<void> {
+  async finish({ blobs, stoppedAt, outcome, by }: Extract<PartitionTask, { do: 'finish' }>): Promise<string[]> {
     const { user, at, message, cause, state, agent } = this.#subject;
     // A step that is still running may be about to commit one of the user's blobs.
-    await this.#store.sweepBlobs(blobs, stoppedAt ?? at, outcome === 'open' ? undefined : user);
+    const unattributed = await this.#store.sweepBlobs(blobs, stoppedAt ?? at, outcome === 'open' ? undefined : user);
+    const isComplete = outcome === 'erased' && unattributed === 0;
     await this.#remove(await this.#blobMarks());
     // Purge the deleted data from the store's files.
     await this.#store.scrub();
-    if (outcome === 'erased') {
+    if (isComplete) {
       const erasedIds = new Set([...message, ...cause, ...agent]);
       const links = await Array.fromAsync(scanRecords(this.#store, [FLOW_ACTOR, USER_TABLE], userPrefix(user)));
       // A link's key has its kind and then its id in the third and fourth segments. If the user has sent a message since the
@@ -217,9 +221,10 @@ class PartitionEraser {
     if (this.#subject.common === true) await this.#mark([`common-${erasureMark(this.#subject)}`]);
     const entry = {
       kind: 'decision',
-      body: { forgot: user, messages: message.length, complete: outcome === 'erased', by },
+      body: { forgot: user, messages: message.length, complete: isComplete, by },
     } as const;
     await this.#writer.apply({ do: 'erase', user, entry, ...(outcome !== 'open' && { mark: erasureMark(this.#subject) }) });
+    return unattributed === 0 ? [] : [UNATTRIBUTED];
   }
 
   async #eraseRecords(): Promise<number> {

@@ -60,8 +60,10 @@ export interface ErasableStore {
   /**
    * Deletes unreferenced blobs. An ordinary blob must also be old enough. A blob whose hash is in `erased` is deleted however new
    * it is, unless it was stored again after the time `since`. So is a blob that the store has recorded for `user`.
+   *
+   * Returns the number of unreferenced blobs that are too recent to delete and may be the user's, because their origin is unknown.
    */
-  sweepBlobs(erased: readonly string[], since: number, user?: string): Promise<void>;
+  sweepBlobs(erased: readonly string[], since: number, user?: string): Promise<number>;
   /** Resolves once the deleted data is gone from all of the store's files. */
   scrub(): Promise<void>;
 }
@@ -113,6 +115,7 @@ export function sqliteErasable(path: string, store: Pick<SqliteStore, 'scrub' | 
       const before = Math.max(store.openedAt, Date.now() - LIVE_BLOB_AGE_MS_MIN);
       if (existsSync(join(dirname(path), 'blobs')))
         await onPruneThread({ kind: 'blobs', path, before, erased: { names, since }, assume: null });
+      return 0; // this process knows the user of every blob that it has stored
     },
     scrub: () => new Promise((resolve, reject) => store.scrub((error) => (error === null ? resolve() : reject(error)))),
   };
