@@ -5,6 +5,8 @@ import { enableFeatures } from '../../src/features/fleet/cluster/feature-switch.
 import { everyNodeSupports, FEATURES, removeNode, writeNode } from '../../src/features/fleet/cluster/roster.ts';
 import { ensureFleetSettings } from '../../src/features/fleet/cluster/settings.ts';
 import { eraseUser } from '../../src/features/fleet/users/erase.ts';
+import { Jobs } from '../../src/features/fleet/users/jobs.ts';
+import { remoteUsers } from '../../src/features/fleet/users/methods.ts';
 import {
   countLettersByAudience,
   migrate,
@@ -27,6 +29,15 @@ it.each([
   const ask = async (task) => (task.do === 'erase' ? { memories: [], unreached: [] } : task.phase === 'blobs' ? blobs : null);
   const holders = { partitions: [], nodes: [{ name: 'a', ask }], backlogs: [], fields: { tell: 'who' }, isCluster: true };
   expect(await eraseUser(holders, { user: 'ann', at: 1 }, { by: 'test', isRunning: true })).toMatchObject({ unreached });
+});
+
+it.each([
+  ['an earlier', { unreached: [] }, [expect.stringContaining('repeat this after the upgrade')]],
+  ['the current', { unreached: [], commonMemories: [] }, []],
+])('a client reports whether an erasure by %s release must be repeated', async (_, result, unreached) => {
+  const jobs = new Jobs();
+  const users = remoteUsers((request) => jobs.answer(request, async () => result));
+  expect(await users.forgetUser('ann')).toEqual({ commonMemories: [], unreached });
 });
 
 describe.skipIf(!hasCluster)('with PostgreSQL and NATS, a rolling upgrade', { timeout: 120_000 }, () => {

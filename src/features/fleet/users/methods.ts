@@ -28,6 +28,8 @@ export type ServedUsers = Pick<UserMethods, 'exportUser'> & {
 type ForgetOptions = ForgetUserOptions & OnBehalf;
 
 const COMMON_UNSUPPORTED = 'the fleet runs an earlier release, which cannot erase common memories: upgrade it and repeat this';
+const EARLIER_RELEASE =
+  'an earlier release ran the erasure, and misses signals and uncommitted large values: repeat this after the upgrade';
 
 /** `ids.map(app.forgetUser)` passes an index in place of the options. */
 function checkedOptions(options: ForgetOptions | number = {}): ForgetOptions {
@@ -112,9 +114,9 @@ export function remoteUsers(request: (asked: UserRequest) => Promise<unknown>): 
         user,
         options,
       );
-      // A fleet of an earlier release ignores `common`, and its result lacks `commonMemories`.
-      const isIgnored = options.common === true && erasure.commonMemories === undefined;
-      return { commonMemories: [], ...erasure, unreached: [...erasure.unreached, ...(isIgnored ? [COMMON_UNSUPPORTED] : [])] };
+      // The result of an earlier release lacks `commonMemories`. That release ignores `common`, and does not report what it misses.
+      const gaps = erasure.commonMemories === undefined ? [options.common === true ? COMMON_UNSUPPORTED : EARLIER_RELEASE] : [];
+      return { commonMemories: [], ...erasure, unreached: [...erasure.unreached, ...gaps] };
     },
     exportUser: (user) => ask<UserExport>('export-user', 'exportUser', user),
   };
