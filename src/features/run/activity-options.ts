@@ -3,6 +3,7 @@ import type { work } from '../../core/contracts/index.ts';
 import type { ActivityFunction, Places, PureThread } from '../../runtime/embedded/index.ts';
 import type { AskMemory } from './agents/io/activity-dependencies.ts';
 import type { Meter } from './agents/io/index.ts';
+import type { CheckRules } from './checks/io/index.ts';
 import type { Services } from './goals/io/index.ts';
 import type { RunNews } from './types.ts';
 
@@ -32,4 +33,13 @@ export interface WorkTableOptions {
   readonly onUsage?: OnUsage;
   /** Answers an agent's requests to the shared memory. Without it, agents have no memory tools. */
   readonly askMemory?: AskMemory;
+  readonly singleCheck?: SingleCheck;
+}
+
+/** The settings of `skein check`, which checks one change outside a run. */
+export interface SingleCheck extends Pick<CheckRules, 'onBase' | 'onProgress'> {
+  /** If true, no result is taken from the cache. */
+  readonly isRerun: boolean;
+  /** Where the output of an unusable check is kept, since the directory of the run is not. */
+  readonly logDirectory: string;
 }

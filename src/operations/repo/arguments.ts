@@ -104,7 +104,9 @@ const checkOptions = is.shape({
   access: is.shape({ read: is.listOf(is.path), files: is.listOf(is.path), services: is.listOf(line) }),
   sandbox: is.boolean,
   signal: is.rule('an AbortSignal', (value) => value instanceof AbortSignal),
+  rerun: is.boolean,
   onStage: is.function,
+  onVerdict: is.function,
 });
 
 /** The rules for each method, in the order of its parameters. */

@@ -4,12 +4,11 @@ import { join } from 'node:path';
 import { NO_TIME_LIMIT_MS } from '../../core/kernel/duration.ts';
 import { checkChange } from '../../features/run/change-check/check-change.ts';
 import { resolveChange } from '../../features/run/change-check/resolve-change.ts';
-import type { CheckOptions, CheckReport } from '../../features/run/change-check/types.ts';
+import type { CheckJob, CheckOptions, CheckReport } from '../../features/run/change-check/types.ts';
 import { readUserReproduction } from '../../features/run/change-check/user-reproduction.ts';
 import { buildRunRequest, type Overrides, resolveSettings, type SkeinFile } from '../../features/run/config/index.ts';
 import { parseSkeinText } from '../../features/run/config/read.ts';
 import { catchProblem } from '../../features/run/delivery/reply-to-task.ts';
-import { prepare } from '../../features/run/plan/prepare.ts';
 import type { RunRequest } from '../../features/run/types.ts';
 import { locateRepository, readCommit, readTree } from '../../features/run/workspace/io/index.ts';
 import { failure, ProblemError, refuse, unwrap } from '../../platform/problem.ts';
@@ -36,14 +35,16 @@ async function checkIn({ io }: Site, top: string, options: CheckOptions): Promis
   const file = text === null ? {} : await parseBaseConfig(text, head);
   const onDisk = await readFile(join(top, CONFIG_FILE), 'utf8').catch(() => text);
   const isSame = onDisk?.replaceAll('\r', '') === text?.replaceAll('\r', '');
-  const configNotes = isSame ? [] : [`the ${CONFIG_FILE} in your working tree was not used: settings come from the base commit`];
+  const notes = isSame ? [] : [`the ${CONFIG_FILE} in your working tree was not used: settings come from the base commit`];
 
-  const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });
   const asked = toRunRequest(top, options, file);
-  const isDefaultDepth = asked.evidence === undefined && (asked.require ?? 'none') === 'none' && reproduction.length === 0;
-  const request = { ...asked, evidence: asked.evidence ?? 'full' };
-  const { spec, notes } = unwrap(await prepare(io, { top, head, headTree, branch: null, notes: configNotes }, request));
-  return checkChange({ spec, notes, range, reproduction, options, isDefaultDepth });
+  const request: RunRequest = reproduction.length > 0 ? { ...asked, evidence: asked.evidence ?? 'full' } : asked;
+  const prepare: CheckJob['prepare'] = async () => {
+    const { prepare: prepareRun } = await import('../../features/run/plan/prepare.ts');
+    const { tree: headTree } = await readCommit(io, head, { cwd: top, asUser: true });
+    return unwrap(await prepareRun(io, { top, head, headTree, branch: null, notes }, request));
+  };
+  return checkChange({ request, notes, range, reproduction, options, prepare });
 }
 
 async function parseBaseConfig(text: string, commit: string): Promise<SkeinFile> {

@@ -57,6 +57,10 @@ export const EvidenceJson = Type.Object(
       'The results of injecting small faults into the changed lines.',
       Type.Optional(trials(Type.Object({ path: Text, line: Count, change: Text }, closed))),
     ),
+    otherChecks: described(
+      'The test checks against which some hunk or mutant was not tried, because their directory does not hold its file.',
+      Type.Optional(Type.Array(Text)),
+    ),
     notMeasured: described(
       'The measurements that are absent or incomplete, and why.',
       Type.Array(Type.Object({ what: Type.Enum(['lines', 'hunks', 'mutants']), why: Text }, closed)),

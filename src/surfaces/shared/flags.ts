@@ -296,7 +296,7 @@ export const RUN: Flags = {
 export const CHECK_SETTINGS: Flags = {
   check: RUN.check!,
   require: { ...RUN.require!, help: 'Hold the change unless it is `verified` or `confirmed`' },
-  evidence: { ...RUN.evidence!, default: 'full' },
+  evidence: { ...RUN.evidence!, default: 'quick, or full with --reproduction or --require' },
   allow: { ...RUN.allow!, help: 'Pass this kind of change without review; `skein help review` lists the kinds' },
   hold: RUN.hold!,
   'pass-env': { ...RUN['pass-env']!, help: 'Pass this environment variable to the checks' },

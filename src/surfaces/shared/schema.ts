@@ -50,6 +50,17 @@ const Verdict = Type.Object(
   closed,
 );
 
+const UnusableCheck = Type.Object(
+  {
+    check: Text,
+    cause: Text,
+    remedy: Text,
+    output: described('The end of its output.', Type.Optional(Text)),
+    log: described('The path of its log.', Type.Optional(Text)),
+  },
+  closed,
+);
+
 const Violation = Type.Object({ rule: Text, detail: Text }, closed);
 
 /** One attempt of an agent at a task. `fence` serves as its number, and `tier` is its level of escalation. */
@@ -346,10 +357,7 @@ export const RunSummary = Type.Object(
             unstable: described('Results that differed between two executions on the same tree.', Type.Array(Text)),
             serial: Type.Boolean(),
             notes: Type.Array(Text),
-            unusable: described(
-              'Checks that cannot judge a change.',
-              Type.Optional(Type.Array(Type.Object({ check: Text, cause: Text, remedy: Text }, closed))),
-            ),
+            unusable: described('Checks that cannot judge a change.', Type.Optional(Type.Array(UnusableCheck))),
           },
           closed,
         ),
@@ -692,6 +700,7 @@ export const CheckDocument = Type.Object(
     violations: described('Why the change is rejected.', Type.Array(Violation)),
     failure: described('The violations with the output of the failing checks; empty unless the change is rejected.', Text),
     needsReview: described('Why the change is held.', Reasons),
+    unusable: described('Checks that cannot judge the change.', Type.Optional(Type.Array(UnusableCheck))),
     allowed: described('The reasons for review that `allow` covers.', Reasons),
     flagged: described('The screening flags that `hold` does not list.', Reasons),
     verifiedBy: described('Tests that fail without the change and pass with it.', Type.Array(Text)),

@@ -57,6 +57,8 @@ export interface TestStrength {
   /** Each hunk is reverted on its own. */
   readonly hunks?: Trials<LineRange>;
   readonly mutants?: Trials<SurvivingMutant>;
+  /** The test checks against which some fault was not tried, because their directory does not hold its file. At most 10. */
+  readonly otherChecks?: readonly string[];
   /** `why` is a short clause, such as `the time budget ran out`. At most 6 entries. */
   readonly notMeasured: readonly { readonly what: 'lines' | 'hunks' | 'mutants'; readonly why: string }[];
 }
@@ -152,11 +154,9 @@ export interface Evidence extends Measurements {
 export interface EvidenceRequest {
   readonly parent: string;
   /**
-   * How much time `TestStrength` may take. `quick` is twice the time of one run of the checks, `full` tries every fault within a
-   * generous limit, and `off` measures nothing.
+   * What `TestStrength` measures. `quick` is the changed lines, and hunks only where lines cannot be had. `full` tries every fault
+   * within a generous limit, and `off` measures nothing.
    */
   readonly depth: 'off' | 'quick' | 'full';
-  /** True if the user did not ask for this depth. Outside the full sandbox, mutants run only if the user asked for `full`. */
-  readonly isDefaultDepth?: boolean;
   readonly reproduction?: Reproduction;
 }

@@ -55,6 +55,9 @@ export interface UnusableCheck {
   readonly cause: string;
   /** One sentence: the command or setting that fixes it. */
   readonly remedy: string;
+  /** The last lines of the check's output, and the path of a file with the rest. */
+  readonly output?: string;
+  readonly log?: string;
 }
 
 /**
@@ -174,6 +177,11 @@ export interface CheckPayload {
   readonly unusable?: readonly string[];
   /** What to measure about the batch's last change, if it passes. */
   readonly evidence?: EvidenceRequest;
+  /**
+   * Set for a `single` change whose baseline has not been taken, so that `baseline` is an empty list. The checks then run on this
+   * tree after the change, and only where their results leave a question open or `isNeeded` is set.
+   */
+  readonly baseOnDemand?: { readonly tree: string; readonly isNeeded: boolean };
 }
 export interface CheckResult {
   readonly verdicts: readonly VerdictSummary[];
@@ -186,6 +194,8 @@ export interface CheckResult {
    * `allow:` setting has not been applied yet.
    */
   readonly review?: readonly ReviewReason[];
+  /** The first checks that cannot judge the change, with their diagnosis. */
+  readonly unusable?: readonly UnusableCheck[];
   /** The explanation, if the checks could not run because changed dependencies could not be installed offline. */
   readonly untested?: string;
   /**
@@ -208,6 +218,8 @@ export interface CheckResult {
    * payload's `baseline`.
    */
   readonly next?: { readonly blob: BlobRef; readonly unusable: readonly string[] };
+  /** The baseline, if the payload has `baseOnDemand`. A check that did not have to run there has its verdict with the change. */
+  readonly base?: BaselineResult;
 }
 
 /**

@@ -12,19 +12,18 @@ import type { Problem } from '../../../platform/types.ts';
 import { isHaltPending } from '../../../runtime/embedded/halt/pending.ts';
 import {
   ActivityError,
-  type ActivityIo,
   createStateDirectory,
   direct,
   InterruptedError,
   type Places,
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
-import { haltScopes } from '../halt-scopes.ts';
-import { openUnrecordedRun, removeOrphanedRuns, removeUnrecordedRun, type UnrecordedRun } from '../unrecorded-run.ts';
-import { repositoryAt, withRepository } from '../workspace/io/index.ts';
-import { type CheckJob, judgeChange } from './judge-change.ts';
-import { createPrivateRepository } from './private-repository.ts';
-import type { CheckReport } from './types.ts';
+import { createUnrecordedRun, removeOrphanedRuns, removeUnrecordedRun } from '../unrecorded-run-files.ts';
+import { readCommit } from '../workspace/io/repository/commits.ts';
+import { repositoryAt, withRepository } from '../workspace/io/repository/git.ts';
+import { createPrivateRepository, snapshotWorkingTree } from './private-repository.ts';
+import { openReportCache } from './report-cache.ts';
+import type { CheckJob, CheckReport } from './types.ts';
 
 const RUN_PREFIX = 'check-';
 const HALT_POLL_MS = 200;
@@ -32,33 +31,41 @@ const INTERRUPTED: Problem = { kind: 'policy', what: 'the check was interrupted'
 
 /** Throws `ProblemError` if the check is halted or interrupted, or if nothing can judge the change. */
 export async function checkChange(job: CheckJob): Promise<CheckReport> {
-  const { repository, limits, passEnv, access } = job.spec;
+  const repository = job.request.cwd;
   const shared = repositoryPlaces(repository);
   const places = repositoryPlaces(repository, process.env, join(dirname(shared.verdicts), 'check'));
   const run = `${RUN_PREFIX}${randomBytes(4).toString('hex')}`;
-  const readHalt = haltReader(shared, haltScopes(job.spec, []));
+  const readHalt = haltReader(shared);
   const halted = await readHalt();
   if (halted !== null) throw new ProblemError(halted);
 
   const stop = new AbortController();
   const signal = AbortSignal.any([stop.signal, ...(job.options.signal === undefined ? [] : [job.options.signal])]);
   const watching = waitForHalt(readHalt, signal).finally(() => stop.abort());
-  let host: UnrecordedRun | null = null;
   try {
     createStateDirectory(places.home);
     await removeOrphanedRuns(repository, RUN_PREFIX, places);
-    const { table, io } = (host = await openUnrecordedRun(repository, run, { limits, passEnv, access, places }));
-    const user = await repositoryAt({ exec: direct }, repository);
-    const own = createPrivateRepository(user, join(places.workspaces(run), 'repository.git'));
-    // Checkouts borrow the private objects, which a check that runs git must be able to read.
-    const exec: ActivityIo['exec'] = (argv, { sandbox, ...options }) =>
-      io.exec(
-        argv,
-        sandbox ? { ...options, sandbox: { ...sandbox, readable: [...(sandbox.readable ?? []), own.objects] } } : options,
-      );
-    const site = { table, places, run, io: { ...io, exec, signal, idempotencyKey: run } };
-    const report = await withRepository(own, () => judgeChange(site, job));
+    await createUnrecordedRun(run, places);
+    const io = { exec: direct, signal };
+    const own = createPrivateRepository(await repositoryAt(io, repository), join(places.workspaces(run), 'repository.git'));
+    const { commit } = job.range.change;
+    const change =
+      commit === null
+        ? await snapshotWorkingTree(io, own)
+        : { tree: (await readCommit(io, commit, { cwd: repository, asUser: true })).tree, nested: [] };
+    const cache = await openReportCache(places, job, change);
+    const cached = await cache.get();
+    signal.throwIfAborted();
+    if (cached !== null) return cached;
+
+    // The activities take longer to load than a cached report takes to find.
+    const { judgeChange } = await import('./judge-change.ts');
+    const prepared = await job.prepare();
+    const report = await withRepository(own, () =>
+      judgeChange({ places, run, objects: own.objects, signal }, job, prepared, change),
+    );
     signal.throwIfAborted(); // a program that was stopped may have looked like a failure
+    await cache.put(report);
     return report;
   } catch (error) {
     if (signal.aborted) throw new ProblemError((await watching) ?? INTERRUPTED);
@@ -67,15 +74,14 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   } finally {
     stop.abort();
     await watching;
-    await host?.close();
     await removeUnrecordedRun(repository, run, places);
   }
 }
 
 /** The halt record is polled, because registering in it like a run would create or modify `.skein`. */
-function haltReader(places: Places, scopes: readonly string[]): () => Promise<Problem | null> {
+function haltReader(places: Places): () => Promise<Problem | null> {
   const halts = new Halts(places);
-  return async () => (existsSync(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal(scopes) : null);
+  return async () => (existsSync(places.haltRecord) || isHaltPending(places.haltRecord) ? halts.refusal([]) : null);
 }
 
 /** Resolves with the first halt, or with null once `signal` aborts. */

@@ -8,6 +8,7 @@ import { missingReproduction } from '../verdict/core/completion.ts';
 import { toTipBaseline } from '../verdict/core/tip-baseline.ts';
 import { type ReproductionFile, storeReproductionFiles } from '../verdict/reproduction/reproduction-files.ts';
 import { buildCommit, listTreeFiles, runtimeGit, writeCommit } from '../workspace/io/index.ts';
+import { isBaseNeeded } from './base-need.ts';
 
 /** The id of the task that stands for the change. */
 export const TASK = 'change';
@@ -20,7 +21,6 @@ export interface CheckSite {
   readonly spec: Prepared['spec'];
   readonly task: work.TaskSpec;
   readonly installOnline: boolean;
-  readonly isDefaultDepth: boolean;
 }
 
 interface Version {
@@ -28,6 +28,13 @@ interface Version {
   readonly tree: string;
 }
 type Baseline = Version & { readonly result: work.BaselineResult };
+type Change = Version & { readonly altersChecks?: boolean };
+type Evidence = Omit<work.EvidenceRequest, 'parent'>;
+
+interface UserReproduction {
+  readonly files: readonly ReproductionFile[];
+  readonly command: string | null;
+}
 
 export async function commitOn({ io, places, run, spec }: CheckSite, parent: string, tree: string): Promise<Version> {
   const { objects } = await runtimeGit(io, places, { run, repository: spec.repository });
@@ -35,34 +42,59 @@ export async function commitOn({ io, places, run, spec }: CheckSite, parent: str
   return { commit, tree };
 }
 
-export async function runBaseline({ table, io, run, spec }: CheckSite, base: Version): Promise<Baseline> {
+async function runBaseline({ table, io, run, spec }: CheckSite, base: Version): Promise<Baseline> {
   const { repository, checks, setup, sandbox, limits } = spec;
   const payload = { ...base, run, repository, checks, setup, sandbox, budget: limits.wallTime };
   return { ...base, result: await table['work.baseline'](payload, io) };
 }
 
+export interface CheckedChange {
+  readonly base: work.BaselineResult;
+  readonly result: work.CheckResult;
+}
+
 /**
- * Checks the change and gathers its evidence. In a run, the files of a reproduction are in neither the base nor the change. Here
- * they may be in both, so the change is checked a second time without them in two cases:
+ * Checks the change and gathers its evidence. `onFinalCheck` is called before a check whose result will stand if it has no
+ * violations, with the baseline if that is known already.
+ *
+ * In a run, the files of a reproduction are in neither the base nor the change. Here they may be in both, so the change is checked
+ * a second time without them in two cases:
  * - The change has them and fails the checks. If only the reproduction is to blame, the change is held and not rejected.
  * - The base has some version of them and fails its checks. Their failures would otherwise count as known, and reproduce nothing.
  */
 export async function runChecksWithEvidence(
   site: CheckSite,
-  base: Baseline,
   taken: work.TakeResult,
-  { files, command }: { readonly files: readonly ReproductionFile[]; readonly command: string | null },
+  given: UserReproduction,
+  onFinalCheck: (base: work.BaselineResult | null) => void,
+): Promise<CheckedChange> {
+  const version = { commit: site.spec.base, tree: site.spec.baseTree };
+  if (given.files.length > 0) {
+    const base = await runBaseline(site, version);
+    return { base: base.result, result: await checkWithReproduction(site, base, taken, given, () => onFinalCheck(base.result)) };
+  }
+  const baseOnDemand = { tree: version.tree, isNeeded: await isBaseNeeded(site, taken) };
+  const payload = checkPayload(site, version.commit, taken, { depth: site.spec.evidence?.depth ?? 'quick' }, true);
+  onFinalCheck(null);
+  const result = await site.table['work.check']({ ...payload, baseline: await site.io.blobs.put('[]'), baseOnDemand }, site.io);
+  return { base: result.base!, result };
+}
+
+async function checkWithReproduction(
+  site: CheckSite,
+  base: Baseline,
+  change: work.TakeResult,
+  { files, command }: UserReproduction,
+  onFinalCheck: () => void,
 ): Promise<work.CheckResult> {
   const { io, places, run, spec } = site;
   const depth = spec.evidence?.depth ?? 'quick';
-  const change = { commit: taken.commit, tree: taken.tree, altersChecks: taken.altersChecks === true };
-  if (files.length === 0) return runChecks(site, base, change, { depth });
-
   const reproduction = { ...(await storeReproductionFiles(io.blobs, files)), author: 'user', command, expect: null };
   const target = { run, repository: spec.repository };
   const baseFiles = await listTreeFiles(io, await runtimeGit(io, places, target), base.tree);
   const inBase = files.map(({ path }) => path).filter((path) => baseFiles.has(path));
   const known = toTipBaseline(base.result).failing.length === 0 ? [] : inBase;
+  if (known.length === 0) onFinalCheck();
   const whole = await runChecks(site, base, change, known.length === 0 ? { depth, reproduction } : { depth: 'off' });
 
   const trees = await TreeEditor.open(io, places, target);
@@ -87,16 +119,25 @@ export async function runChecksWithEvidence(
   return { ...whole, measured, verifiedBy: whole.verifiedBy ?? plain.verifiedBy ?? [] };
 }
 
-function runChecks(
-  { table, io, run, spec, task, installOnline, isDefaultDepth }: CheckSite,
-  base: Baseline,
-  { commit, tree, altersChecks }: Version & { readonly altersChecks: boolean },
-  evidence: Omit<work.EvidenceRequest, 'parent'>,
-): Promise<work.CheckResult> {
-  const { repository, checks, setup, sandbox } = spec;
+function runChecks(site: CheckSite, base: Baseline, change: Change, evidence: Evidence): Promise<work.CheckResult> {
   const { blob, failing, unusable } = toTipBaseline(base.result);
-  const asked = task.given && failing.length > 0 ? { asked: { title: task.title, text: task.text } } : {};
-  const payload: work.CheckPayload = {
+  const { unstable, serial } = base.result;
+  const payload = checkPayload(site, base.commit, change, evidence, failing.length > 0);
+  const baseline = { baseline: blob, unstable, serial, unusable: unusable.map(({ check }) => check) };
+  return site.table['work.check']({ ...payload, ...baseline }, site.io);
+}
+
+/** If tests may fail at the base (`mayFail`), the payload has the text of the task, which may name them. */
+function checkPayload(
+  { run, spec, task, installOnline }: CheckSite,
+  parent: string,
+  { commit, tree, altersChecks = false }: Change,
+  evidence: Evidence,
+  mayFail: boolean,
+): Omit<work.CheckPayload, 'baseline'> {
+  const { repository, checks, setup, sandbox } = spec;
+  const asked = task.given && mayFail ? { asked: { title: task.title, text: task.text } } : {};
+  return {
     run,
     repository,
     task: TASK,
@@ -109,12 +150,9 @@ function runChecks(
     setup,
     sandbox,
     installOnline,
-    baseline: blob,
-    unstable: base.result.unstable,
-    serial: base.result.serial,
-    unusable: unusable.map(({ check }) => check),
-    single: { parent: base.commit, claims: [], altersChecks, ...asked },
-    evidence: { ...evidence, isDefaultDepth, parent: base.commit },
+    unstable: [],
+    serial: false,
+    single: { parent, claims: [], altersChecks, ...asked },
+    evidence: { ...evidence, parent },
   };
-  return table['work.check'](payload, io);
 }

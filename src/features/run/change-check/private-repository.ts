@@ -24,14 +24,17 @@ function linkFiles(from: string, to: string): void {
   }
 }
 
+export interface Snapshot {
+  readonly tree: string;
+  /** The untracked folders that are left out because they are repositories. */
+  readonly nested: readonly string[];
+}
+
 /**
  * Returns the tree that `git add --all` would stage, without the by-products that no run collects either, such as `node_modules`.
- * `nested` lists the untracked folders that are left out because they are repositories. `repository` must be a private one.
+ * `repository` must be a private one.
  */
-export async function snapshotWorkingTree(
-  io: GitIo,
-  repository: Repository,
-): Promise<{ readonly tree: string; readonly nested: readonly string[] }> {
+export async function snapshotWorkingTree(io: GitIo, repository: Repository): Promise<Snapshot> {
   const { top, gitDir, commonDir, objects } = repository;
   const [userIndex, index, rules] = [join(gitDir, 'index'), join(commonDir, 'snapshot.index'), join(commonDir, 'snapshot.rules')];
   const written = statSync(userIndex, { throwIfNoEntry: false })?.mtimeMs;

@@ -1,5 +1,7 @@
 /** The options and the result of `skein check`, which judges a change that no run made. */
 import type { work } from '../../../core/contracts/index.ts';
+import type { Prepared, RunRequest } from '../types.ts';
+import type { ReproductionFile } from '../verdict/reproduction/reproduction-files.ts';
 
 /** What to check, and the settings that take precedence over the `skein.yaml` of the base commit. */
 export interface CheckOptions {
@@ -23,7 +25,7 @@ export interface CheckOptions {
   readonly hold?: readonly ('new-dependency' | 'network-call' | 'special-case')[];
   /** A change with a weaker label is held. Default: `none`. */
   readonly require?: 'verified' | 'confirmed' | 'none';
-  /** How much to measure of what the tests pin down. Default: `full`, but without mutants outside the full sandbox. */
+  /** How much to measure of what the tests pin down. Default: `quick`, or `full` with `reproduction` or `require`. */
   readonly evidence?: 'off' | 'quick' | 'full';
   /** The names of environment variables that the checks receive. */
   readonly passEnv?: readonly string[];
@@ -33,8 +35,25 @@ export interface CheckOptions {
   readonly sandbox?: boolean;
   /** Stops the checks. The result is then a problem of the kind `policy`. */
   readonly signal?: AbortSignal;
-  /** Called when the checks start on the base, and then on the change. */
+  /** If true, the checks run again even if their results are cached. Default: false. */
+  readonly rerun?: boolean;
+  /** Called when the checks start on the change, and on the base if they have to run there. */
   readonly onStage?: (stage: 'baseline' | 'change') => void;
+  /** Called at most once, if the verdict is known while evidence is still being gathered. The report has no evidence yet. */
+  readonly onVerdict?: (report: CheckReport) => void;
+}
+
+/** One change to judge, with everything that its report depends on besides its files. */
+export interface CheckJob {
+  /** The settings, as the request of a run without tasks or agents. Its `cwd` is the top of the repository. */
+  readonly request: RunRequest;
+  /** Remarks on the settings. */
+  readonly notes: readonly string[];
+  readonly range: Pick<CheckReport, 'base' | 'change'>;
+  readonly reproduction: readonly ReproductionFile[];
+  readonly options: CheckOptions;
+  /** Prepares that run at the base commit. Throws `ProblemError`. */
+  prepare(): Promise<Pick<Prepared, 'spec' | 'notes'>>;
 }
 
 /** The verdict on one change, with its reasons and evidence. */
@@ -56,6 +75,12 @@ export interface CheckReport {
   readonly failure: string;
   /** Why the change is held. */
   readonly reasons: readonly work.ReviewReason[];
+  /** True if the change is held because a check could not run on it. */
+  readonly isIncomplete: boolean;
+  /** True if the change is held without the label that `require` asks for. */
+  readonly lacksRequiredLabel: boolean;
+  /** The checks that cannot judge a change, with the end of their output. */
+  readonly unusable: readonly work.UnusableCheck[];
   /** The reasons for review that `allow` covers. */
   readonly allowed: readonly work.ReviewReason[];
   /** The screening flags that `hold` does not list. */

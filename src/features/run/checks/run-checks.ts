@@ -2,10 +2,13 @@
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../runtime/embedded/index.ts';
 import { checkOutTree } from '../workspace/io/index.ts';
-import { baselineActivity, checkActivity, Checks, type CheckRules } from './io/index.ts';
+import { baselineActivity, baselineOnDemand, checkActivity, Checks, type CheckRules } from './io/index.ts';
 import { failureText } from '../verdict/core/failure-text.ts';
 import { findRegressions } from '../verdict/core/landing-rule.ts';
 import { examineChange } from '../verdict/examine-change.ts';
+import { type ChangedCode, readChangedCode } from '../verdict/changed-code.ts';
+import { TrialRuns } from '../verdict/trial-runs.ts';
+import { resolveGrants } from '../workspace/access.ts';
 import type { WorkTableOptions } from '../activity-options.ts';
 
 export interface RunChecks {
@@ -17,7 +20,7 @@ export interface RunChecks {
 const failure = (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]): string =>
   failureText({ violations, verdicts });
 
-export function runChecks({ places, passEnv, access, say }: WorkTableOptions): RunChecks {
+export function runChecks({ places, passEnv, access, say, singleCheck }: WorkTableOptions): RunChecks {
   const checksByRepository = new Map<string, Checks>();
   /** One `Checks` instance per repository, because it serializes checks that conflict with each other. */
   const checks = (repository: string): Checks => {
@@ -25,17 +28,38 @@ export function runChecks({ places, passEnv, access, say }: WorkTableOptions): R
     if (found === undefined) {
       const checkout = (tree: string, into: string, io: ActivityIo): Promise<void> => checkOutTree(repository, tree, into, io);
       const onVerdict = (verdict: work.VerdictSummary): void => say({ kind: 'verdict', verdict });
-      checksByRepository.set(repository, (found = new Checks({ places, checkout, passEnv, access, onVerdict })));
+      const { ports, sockets } = resolveGrants(access, repository);
+      const services = [...ports.map(String), ...sockets];
+      const { isRerun = false, logDirectory } = singleCheck ?? {};
+      found = new Checks({ places, checkout, passEnv, access, services, onVerdict, isRerun, logDirectory });
+      checksByRepository.set(repository, found);
     }
     return found;
   };
   return {
     checks,
-    baseline: (payload, io) => baselineActivity(checks(payload.repository))(payload, io),
+    baseline: (payload, io) =>
+      singleCheck === undefined
+        ? baselineActivity(checks(payload.repository))(payload, io)
+        : baselineOnDemand(checks(payload.repository), payload, { isNeeded: true, onStart: singleCheck.onBase }, io),
     check: (payload, io) => {
       const checker = checks(payload.repository);
-      const examine: CheckRules['examine'] = (accepted) => examineChange(checker, accepted, io);
-      return checkActivity(checker, { judge: findRegressions, failureText: failure, examine })(payload, io);
+      const { evidence } = payload;
+      let code: Promise<ChangedCode> | undefined;
+      const rules: CheckRules = {
+        judge: findRegressions,
+        failureText: failure,
+        // A change that cannot be read is still checked. The measurement of its tests then reports the error.
+        async probe(specs) {
+          if (evidence === undefined || evidence.depth === 'off') return undefined;
+          code = readChangedCode(places, payload, evidence.parent, specs, io);
+          return (await code.catch(() => undefined))?.probe;
+        },
+        examine: (accepted, onProgress) => examineChange(new TrialRuns(checker, accepted, () => code!, io), onProgress),
+        onBase: singleCheck?.onBase,
+        onProgress: singleCheck?.onProgress,
+      };
+      return checkActivity(checker, rules)(payload, io);
     },
   };
 }

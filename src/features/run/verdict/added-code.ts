@@ -118,7 +118,7 @@ export class AddedCode {
 }
 
 /** Returns the lines that occur more often in `after` than in `before`. */
-function addedLines({ before, after }: SourceChange): string {
+export function addedLines({ before, after }: SourceChange): string {
   const unmatched = new Map<string, number>();
   for (const line of before.split('\n')) unmatched.set(line, (unmatched.get(line) ?? 0) + 1);
   const isAdded = (line: string): boolean => unmatched.set(line, (unmatched.get(line) ?? 0) - 1).get(line)! < 0;

@@ -13,4 +13,5 @@ export {
   uncheckedLines,
 } from './core/evidence-text.ts';
 export { shortfallReasons } from './core/shortfalls.ts';
+export { unusableOutputLines } from './core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from './core/markdown-text.ts';

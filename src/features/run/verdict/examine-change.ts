@@ -18,15 +18,14 @@
  * `blames` selects the verdicts that a rerun must confirm.
  */
 import type { work } from '../../../core/contracts/index.ts';
-import type { ActivityIo } from '../../../runtime/embedded/index.ts';
 import {
   type Accepted,
   type ChangedFile,
-  type Checks,
   checksStyle,
   type Examined,
   inspectsFiles,
   isSetAside,
+  type Stage,
   type Verdict,
 } from '../checks/io/index.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
@@ -40,38 +39,41 @@ import { testTitle } from './core/test-names.ts';
 import { runEarlierTests, withReplacedTests } from './earlier-tests.ts';
 import { judgingFiles } from './judging-files.ts';
 import { measureChange } from './measure-change.ts';
+import { type CheckPair, runPreviousTests } from './previous-tests.ts';
 import { Proof } from './prove-change.ts';
 import { reachedExits } from './reached-exits.ts';
 import { type Change, type Swapped, swapTests } from './test-swap.ts';
-import { NOT_INSTALLED, TrialRuns } from './trial-runs.ts';
+import { NOT_INSTALLED, type TrialRuns } from './trial-runs.ts';
 
 const FILES_NAMED = 3;
+
+type OnProgress = (soFar: Examined, stage: Stage) => void;
 
 /**
  * Returns the change's review reasons and evidence. `payload.single` is set if the tree adds exactly one change to the baseline.
  * If several changes are stacked in the tree, only review reasons are searched for, and no evidence.
  */
-export async function examineChange(checks: Checks, accepted: Accepted, io: ActivityIo): Promise<Examined> {
-  const runs = new TrialRuns(checks, accepted, io);
-  const examined = await findReasonsAndProof(runs);
-  const { evidence } = accepted.payload;
+export async function examineChange(runs: TrialRuns, onProgress: OnProgress): Promise<Examined> {
+  const examined = await findReasonsAndProof(runs, onProgress);
+  const { evidence } = runs.accepted.payload;
   if (evidence === undefined) return examined;
-  const measured = await measureChange(runs, evidence);
-  // A reproduction that passes verifies a change that has no test of its own.
-  const reproduced = measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
-  return examined.verifiedBy.length > 0 || reproduced.length === 0
-    ? { ...examined, measured }
-    : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
+  const withMeasurements = (measured: work.Measurements): Examined => {
+    // A reproduction that passes verifies a change that has no test of its own.
+    const reproduced = measured.reproduction?.status === 'passes' ? measured.reproduction.tests : [];
+    return examined.verifiedBy.length > 0 || reproduced.length === 0
+      ? { ...examined, measured }
+      : { ...examined, measured, verifiedBy: reproduced, newTests: [] };
+  };
+  return withMeasurements(await measureChange(runs, evidence, (soFar) => onProgress(withMeasurements(soFar), 'verified')));
 }
 
-async function findReasonsAndProof(runs: TrialRuns): Promise<Examined> {
+async function findReasonsAndProof(runs: TrialRuns, onProgress: OnProgress): Promise<Examined> {
   const { accepted } = runs;
   const { single } = accepted.payload;
   // Results that a static analysis tool newly reports as suppressed.
   const suppressed = accepted.compared.flatMap(({ before, after }) => newSuppressions(before, after));
   if (single !== undefined) {
-    const examined = await new Examination(runs, single).run();
-    return { ...examined, review: [...suppressed, ...examined.review] };
+    return new Examination(runs, single).run(suppressed, onProgress);
   }
   const lost = accepted.compared.flatMap(({ before, after }) =>
     before === null || isSetAside(before) ? [] : lostTests({ before, after, previous: null }, () => false),
@@ -102,7 +104,8 @@ class Examination {
     this.#single = single;
   }
 
-  async run(): Promise<Examined> {
+  /** `known` has the reasons for review that were found before. */
+  async run(known: readonly work.ReviewReason[], onProgress: OnProgress): Promise<Examined> {
     const { compared, guards } = this.#accepted;
     // Each check's verdict before and after the change.
     const pairs = [
@@ -117,11 +120,8 @@ class Examination {
     const use = this.#single.altersChecks ? await this.#runs.checkUse(this.#single.parent, specs) : null;
     const restored = use === null ? null : await swapTests(await this.#readChange(), use, 'after');
     const edited = restored === null ? [] : [...restored.tests, ...restored.settings];
-    const baselineVerdicts = pairs.map(({ before }) => before);
     const previous =
-      restored === null || edited.length === 0
-        ? new Map<string, Verdict>()
-        : await this.#runPrevious(restored, baselineVerdicts, specs);
+      restored === null || edited.length === 0 ? new Map<string, Verdict>() : await this.#runPrevious(restored, pairs, specs);
     const histories = pairs.map((pair) => ({ ...pair, previous: previous?.get(pair.before.check) ?? null }));
 
     const failures =
@@ -133,6 +133,7 @@ class Examination {
     // Also run the test versions that earlier tasks of this run have replaced.
     const earlierResult = await runEarlierTests(this.#runs);
     const review = [
+      ...known,
       ...weakened,
       ...earlierResult.review,
       ...(use === null ? [] : await this.#weakenedTaskChecks(specs)),
@@ -148,14 +149,15 @@ class Examination {
       const operands = change.files.flatMap(({ path, before }) => (before !== null && use.operands.has(path) ? [path] : []));
       earlier = await withReplacedTests(this.#runs, earlier, { change, checks: specs, restored: restored!.tree, operands });
     }
-    const proof = new Proof(this.#runs, () => this.#readChange());
-    const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
     // `asked` is the task's title and text. It is set if tests failed before the change, since the task may name some of them.
     const { asked } = this.#single;
     const tests = compared.flatMap(({ before, after }) =>
       before !== null && !isSetAside(before) && after?.spec.kind === 'tests' ? [{ before, after }] : [],
     );
     if (asked !== undefined) review.push(...stillFailing(asked, tests, this.#unstable));
+    onProgress({ review, verifiedBy: [], newTests: [], flaky: this.#runs.flaky, earlier }, 'reviewed');
+    const proof = new Proof(this.#runs, () => this.#readChange());
+    const evidence = await proof.find(previous === null ? [] : histories, (restored?.tests.length ?? 0) > 0);
     return { review, ...evidence, flaky: this.#runs.flaky, earlier };
   }
 
@@ -215,13 +217,13 @@ class Examination {
   /** Runs the previous tests against the new code. Returns null if the tree's dependencies cannot be installed. */
   async #runPrevious(
     restored: Swapped,
-    baselineVerdicts: readonly Verdict[],
+    pairs: readonly CheckPair[],
     specs: readonly work.CheckSpec[],
   ): Promise<Map<string, Verdict> | null> {
-    const byName = new Map(baselineVerdicts.map((before) => [before.check, before]));
+    const byName = new Map<string, Verdict>(pairs.map(({ before }) => [before.check, before]));
     if (restored.tree === (await this.#readChange()).oldTree) return byName;
     const sameSettings = restored.settings.length === 0;
-    return this.#runs.verdicts(restored.tree, specs, {
+    return runPreviousTests(this.#runs, restored, pairs, specs, {
       // Skip style checks, since the formatting of the previous tests says nothing about the new code.
       wants: ({ name, command }) => /^(?:green|red)$/.test(byName.get(name)!.status) && !(sameSettings && checksStyle(command)),
       before: (check) => byName.get(check),

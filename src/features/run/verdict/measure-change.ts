@@ -1,22 +1,32 @@
 /** Gathers the evidence about a change that has passed the checks: the result of its reproduction, and the strength of its tests. */
 import type { work } from '../../../core/contracts/index.ts';
 import { tryReproduction } from './reproduction/run-reproduction.ts';
-import { measureTestStrength, MUTANTS_NEED_SANDBOX } from './strength/measure-strength.ts';
+import { measureTestStrength, NEEDS_FULL } from './strength/measure-strength.ts';
 import { OUT_OF_TIME, SETUP_TOO_SLOW } from './strength/time-budget.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
-export async function measureChange(runs: TrialRuns, request: work.EvidenceRequest): Promise<work.Measurements> {
-  if (request.reproduction === undefined) return measureTestStrength(runs, request, null);
+/** `onReproduced` is called once only the strength of the tests is left to measure. */
+export async function measureChange(
+  runs: TrialRuns,
+  request: work.EvidenceRequest,
+  onReproduced: (soFar: work.Measurements) => void,
+): Promise<work.Measurements> {
+  if (request.reproduction === undefined) {
+    onReproduced({ notMeasured: [] });
+    return measureTestStrength(runs, request, null);
+  }
   const { payload, compared } = runs.accepted;
   const baseline = compared.flatMap(({ before }) =>
     before === null ? [] : { ...before, spec: { ...before.spec, name: before.check } },
   );
-  const site = { checks: runs.checks, target: payload, baseline, unstable: runs.unstable, io: runs.io };
+  const probe = await runs.probe();
+  const site = { checks: runs.checks, target: payload, baseline, unstable: runs.unstable, io: runs.io, probe };
   const { result, ...tried } = await tryReproduction(
     site,
     request.reproduction,
     await (await runs.trees()).readTreeId(request.parent),
   );
+  onReproduced({ notMeasured: [], reproduction: result });
   if (result.status !== 'fails')
     return { ...(await measureTestStrength(runs, request, result.status === 'passes' ? tried : null)), reproduction: result };
   // The change is sent back or held in any case, so spend no more than usual on it.
@@ -24,9 +34,7 @@ export async function measureChange(runs: TrialRuns, request: work.EvidenceReque
   const strength = await measureTestStrength(runs, { ...request, depth }, null);
   const notMeasured = strength.notMeasured.map(({ what, why }) => ({
     what,
-    why: [OUT_OF_TIME, SETUP_TOO_SLOW, MUTANTS_NEED_SANDBOX].some((reason) => why.startsWith(reason))
-      ? 'the reproduction fails'
-      : why,
+    why: [OUT_OF_TIME, SETUP_TOO_SLOW, NEEDS_FULL].some((reason) => why.startsWith(reason)) ? 'the reproduction fails' : why,
   }));
   return { ...strength, notMeasured, reproduction: result };
 }

@@ -16,6 +16,8 @@ import {
   type Examined,
   inspectsFiles,
   isSetAside,
+  narrowToFailures,
+  withRunnerCommand,
   testsInState,
   type Verdict,
 } from '../checks/io/index.ts';
@@ -25,8 +27,9 @@ import { pairTests, testTitle } from './core/test-names.ts';
 import { type CheckHistory, missesCoverageOnly, findProof } from './core/test-review.ts';
 import { AddedCode } from './added-code.ts';
 import { runOnEmptiedCode } from './emptying/trial.ts';
+import { FocusedTrials } from './focused-trials.ts';
 import { hasCompileError } from './load-errors.ts';
-import { type Change, swapTests } from './test-swap.ts';
+import { type Change, type Swapped, swapTests } from './test-swap.ts';
 import type { TrialRuns } from './trial-runs.ts';
 
 /**
@@ -53,6 +56,8 @@ export class Proof {
   readonly #unproven = new Map<string, Set<string>>();
   #checkNotes: Readonly<Record<string, string>> = {};
   #added: Promise<AddedCode> | null = null;
+  /** Set once the changed tests have run on the old code. */
+  #focus: FocusedTrials | null = null;
 
   constructor(runs: TrialRuns, change: () => Promise<Change>) {
     this.#runs = runs;
@@ -97,7 +102,7 @@ export class Proof {
       const passing = [...tests, ...unloadable].filter((test) => now.tests?.[test] === 'pass');
       if (passing.length === 0 && !isWhole) continue;
       const ran = await this.#ranAndFailed(before, now, false, passing);
-      found.push(...qualifiedNames(now.check, await this.#reproduced(now.check, ran)));
+      found.push(...qualifiedNames(now.check, await this.#reproduced(before, now, ran)));
     }
     return found;
   }
@@ -106,8 +111,24 @@ export class Proof {
    * Reruns the check, and returns the tests that again fail on the old tree and pass on the new tree. The others are recorded as
    * flaky. The rerun is needed because the baseline may be hours old or from a busy machine.
    */
-  async #reproduced(check: string, tests: readonly string[]): Promise<readonly string[]> {
+  async #reproduced(old: Verdict, now: VerdictWithSpec, tests: readonly string[]): Promise<readonly string[]> {
     if (tests.length === 0) return [];
+    const { check } = now;
+    const command = narrowToFailures(await withRunnerCommand(now.spec, this.#runs.accepted.payload, this.#runs.io), old);
+    // Tests that need the others may behave differently alone.
+    const alone = command === null ? [] : await this.#stableOnBothTrees(check, tests, command);
+    const stable = alone.length === tests.length ? alone : await this.#stableOnBothTrees(check, tests, null);
+    this.#runs.flaky.push(
+      ...qualifiedNames(
+        check,
+        tests.filter((test) => !stable.includes(test)),
+      ),
+    );
+    return stable;
+  }
+
+  /** `command` replaces that of the check, unless it is null. */
+  async #stableOnBothTrees(check: string, tests: readonly string[], command: string | null): Promise<readonly string[]> {
     const { compared } = this.#runs.accepted;
     const { oldTree, newTree } = await this.#change();
     const sides = [
@@ -119,7 +140,8 @@ export class Proof {
     // Alternate between the old tree (even runs) and the new tree (odd runs).
     for (let run = 0; run < 2 * rounds && stable.length > 0; run += 1) {
       const { tree, specs } = sides[run % 2]!;
-      const verdicts = await this.#runs.verdicts(tree, specs, {
+      const narrowed = specs.map((spec) => (spec.name === check && command !== null ? { ...spec, command } : spec));
+      const verdicts = await this.#runs.verdicts(tree, narrowed, {
         wants: ({ name }) => name === check,
         blames: () => false,
         again: true,
@@ -131,12 +153,6 @@ export class Proof {
       states.set(WHOLE_CHECK, verdict.status === 'green' ? 'pass' : 'fail');
       stable = stable.filter((test) => states.get(test) === (run % 2 === 0 ? 'fail' : 'pass'));
     }
-    this.#runs.flaky.push(
-      ...qualifiedNames(
-        check,
-        tests.filter((test) => !stable.includes(test)),
-      ),
-    );
     return stable;
   }
 
@@ -156,7 +172,7 @@ export class Proof {
       if (swapped.tree !== payload.tree) {
         const hasNewTests = swapped.tests.length > 0;
         const found = await this.#failingTaskChecks(swapped.tree, all, executingChecks, hasNewTests);
-        if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped.tree, shared)));
+        if (found.length === 0 && hasNewTests) found.push(...(await this.#failingTests(swapped, shared)));
         if (found.length > 0) return found;
         // The change has tests, but none could be moved to the old code, because they are inside a new source file. They stay
         // unproven.
@@ -201,14 +217,13 @@ export class Proof {
   }
 
   /** Finds new or edited tests that fail twice on the old code. */
-  async #failingTests(tree: string, specs: readonly work.CheckSpec[]): Promise<string[]> {
+  async #failingTests({ tree, tests }: Swapped, specs: readonly work.CheckSpec[]): Promise<string[]> {
     const setAside = this.#runs.accepted.compared.flatMap(({ before }) =>
       before !== null && isSetAside(before) ? [before.check] : [],
     );
-    const verdicts = await this.#runs.verdicts(tree, specs, {
-      wants: ({ name, kind }) => kind === 'tests' && !setAside.includes(name),
-      blames: (old) => this.#failures(old, this.#currentVerdict(old.check)).length > 0,
-    });
+    const wanted = specs.flatMap(({ name, kind }) => (kind === 'tests' && !setAside.includes(name) ? name : []));
+    const failures = (old: Verdict): readonly string[] => this.#failures(old, this.#currentVerdict(old.check));
+    const verdicts = await (this.#focus = new FocusedTrials(this.#runs, tests)).verdicts(tree, specs, wanted, failures);
     const found: string[] = [];
     for (const old of verdicts?.values() ?? [])
       found.push(...qualifiedNames(old.check, await this.#ranAndFailed(old, this.#currentVerdict(old.check), true)));
@@ -284,8 +299,7 @@ export class Proof {
       specs: [...this.#sharedSpecs(), ...taskChecks.map(withTrialTimeout)],
       tests: this.#unproven,
       tree: (lintSafe) => added.emptiedTree(lintSafe),
-      run: (tree, specs, wanted) =>
-        this.#runs.verdicts(tree, specs, { wants: ({ name }) => wanted.includes(name), blames: (one) => proved(one).length > 0 }),
+      run: (tree, specs, wanted) => (this.#focus ?? new FocusedTrials(this.#runs, null)).verdicts(tree, specs, wanted, proved),
     });
     this.#checkNotes = notes;
     const found: string[] = [];

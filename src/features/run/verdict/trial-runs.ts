@@ -4,8 +4,18 @@
  */
 import type { work } from '../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../runtime/embedded/index.ts';
-import { type Accepted, type Checks, runChecks, TreeEditor, type Verdict } from '../checks/io/index.ts';
+import {
+  type Accepted,
+  type Checks,
+  type CoverageProbe,
+  narrowToFiles,
+  runChecks,
+  TreeEditor,
+  type Verdict,
+  withRunnerCommand,
+} from '../checks/io/index.ts';
 import { readTree } from '../workspace/io/repository/read-tree.ts';
+import type { ChangedCode } from './changed-code.ts';
 import type { CheckUse } from './core/screening/check-scripts.ts';
 import { previousFailures } from './core/test-review.ts';
 import { readCheckUse } from '../checks/check-use.ts';
@@ -34,11 +44,16 @@ export class TrialRuns {
   readonly io: ActivityIo;
   readonly flaky: string[] = [];
   readonly checks: Checks;
+  /** Returns the code of the change. Call it only if the payload asks for evidence. */
+  readonly changedCode: () => Promise<ChangedCode>;
+  /** How long the trials so far took. */
+  spentMs = 0;
   /** Tests that were unstable in the baseline, but failed in every run on a trial tree. Their failures do count. */
   readonly #persistent = new Set<string>();
   #trees: Promise<TreeEditor> | null = null;
 
-  constructor(checks: Checks, accepted: Accepted, io: ActivityIo) {
+  constructor(checks: Checks, accepted: Accepted, changedCode: () => Promise<ChangedCode>, io: ActivityIo) {
+    this.changedCode = changedCode;
     this.checks = checks;
     this.accepted = accepted;
     this.io = io;
@@ -47,6 +62,18 @@ export class TrialRuns {
   /** The unstable and flaky checks and tests, whose failures do not count against the change. */
   get unstable(): readonly string[] {
     return [...this.accepted.unstable, ...this.flaky].filter((name) => !this.#persistent.has(name));
+  }
+
+  /** Returns what records the coverage of the change, if anything does. */
+  async probe(): Promise<CoverageProbe | undefined> {
+    if (this.accepted.payload.evidence?.depth === 'off') return undefined;
+    return (await this.changedCode().catch(() => undefined))?.probe;
+  }
+
+  /** Returns the check with a command that runs only these test files, or null if there is no such command. */
+  async narrowed(spec: work.CheckSpec, files: readonly string[]): Promise<work.CheckSpec | null> {
+    const command = narrowToFiles(await withRunnerCommand(spec, this.accepted.payload, this.io), files, false);
+    return command === null ? null : { ...spec, command };
   }
 
   trees(): Promise<TreeEditor> {
@@ -68,7 +95,9 @@ export class TrialRuns {
   async verdicts(tree: string, specs: readonly work.CheckSpec[], trial: Trial): Promise<Map<string, Verdict> | null> {
     const { payload, unstable } = this.accepted;
     const request = { ...trial, checks: specs, serial: payload.serial, unstable };
+    const startedAt = performance.now();
     const { results, problem } = await runChecks(this.checks, { ...payload, tree }, request, this.io);
+    this.spentMs += performance.now() - startedAt;
     for (const { verdict } of results) {
       this.flaky.push(...(verdict.flaky ?? []));
       for (const name of verdict.persistent ?? []) this.#persistent.add(name);

@@ -10,6 +10,7 @@ import {
   fenced,
   oneLine,
   shortened,
+  unusableOutputLines,
 } from '../../../features/run/verdict/evidence-display.ts';
 import type { Problem } from '../../../platform/index.ts';
 import { verdictDocument } from '../../shared/summary.ts';
@@ -23,7 +24,8 @@ const LIST_CHARS_MAX = 5000;
 const ITEM_CHARS_MAX = 600;
 const FAILURE_CHARS_MAX = 17_000;
 
-export function checkLines(report: CheckReport, style: Style): string[] {
+/** A held change that does not fail the command (`exit` is 0) is shown as something to look at. */
+export function checkLines(report: CheckReport, exit: number, style: Style): string[] {
   const { verdict, evidence } = report;
   const failure = plainFailure(report);
   const rows = report.verdicts.map((one) => verdictRow(verdictDocument(one), '', style));
@@ -31,11 +33,15 @@ export function checkLines(report: CheckReport, style: Style): string[] {
     items.map((item) => `  ${style.paint('dim', `${label}:`)} ${oneLine(item)}`);
   const tone = verdict === 'rejected' ? 'alarm' : verdict === 'held' ? 'conflict' : 'strong';
   return [
-    style.paint(tone, `${symbol(style, SYMBOLS[verdict])} ${oneLine(headline(report))}`),
+    style.paint(tone, `${symbol(style, SYMBOLS[verdict])} ${oneLine(headline(report, exit))}`),
     `  ${style.paint('dim', oneLine(subject(report)))}`,
     ...table(style, rows, [2]),
     ...(evidence === null ? [] : evidenceLines(evidence)).map((line) => `  ${line}`),
-    ...labelled('needs review', report.reasons.map(reasonText)),
+    ...labelled(exit === 0 ? 'look at this' : 'needs review', report.reasons.map(reasonText)),
+    ...report.unusable.flatMap((problem) => [
+      ...labelled('could not run', [`${problem.check}: ${problem.cause}`]),
+      ...unusableOutputLines(problem).map((line) => `    ${clean(line)}`),
+    ]),
     ...labelled('allowed', report.allowed.map(reasonText)),
     ...labelled('flagged', report.flagged.map(reasonText)),
     ...labelled('flaky', report.flaky),
@@ -44,13 +50,22 @@ export function checkLines(report: CheckReport, style: Style): string[] {
   ];
 }
 
-export function checkMarkdown(report: CheckReport): string {
+/** The line that is shown while the evidence is still being gathered. */
+export function earlyVerdict(report: CheckReport, exit: number): string {
+  return `${report.verdict === 'passed' ? 'passed' : headline(report, exit)}; gathering evidence`;
+}
+
+export function checkMarkdown(report: CheckReport, exit: number): string {
   const { verdicts, evidence } = report;
   const failure = plainFailure(report);
+  const unusable = report.unusable
+    .flatMap((problem) => [`${problem.check}: ${problem.cause}`, ...unusableOutputLines(problem)])
+    .join('\n');
   return joinBlocks([
-    `## skein check: ${escapeMarkdown(headline(report))}`,
+    `## skein check: ${escapeMarkdown(headline(report, exit))}`,
     `Compared ${escapeMarkdown(subject(report))}.`,
-    section('Needs review', list(report.reasons.map(reasonText))),
+    section(exit === 0 ? 'Look at this' : 'Needs review', list(report.reasons.map(reasonText))),
+    section('Could not run', unusable === '' ? '' : fenced(unusable, FAILURE_CHARS_MAX)),
     failure === '' ? '' : fenced(failure, FAILURE_CHARS_MAX),
     section('Checks', list(verdicts.map(checkText))),
     section('Evidence', evidence === null ? '' : evidenceMarkdown(evidence)),
@@ -69,10 +84,11 @@ export function problemMarkdown({ what, details, next }: Problem): string {
   ]);
 }
 
-function headline({ verdict, verdicts, verifiedBy, newTests, evidence }: CheckReport): string {
+function headline({ verdict, verdicts, verifiedBy, newTests, evidence }: CheckReport, exit: number): string {
   if (verdict === 'empty') return 'no change, so nothing was checked';
   if (verdict === 'passed') return `passed, ${completionText(verdicts, verifiedBy, newTests, evidence ?? undefined)}`;
-  return verdict === 'held' ? 'held for review' : 'rejected';
+  if (verdict === 'rejected') return 'rejected';
+  return exit === 0 ? 'look at this change' : 'held for review';
 }
 
 /** For example `working tree against HEAD (3f9a1c0e5), 2 files`. */

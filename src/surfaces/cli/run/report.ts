@@ -13,6 +13,7 @@
  */
 import { ruleName, taskDetailText } from '../../../core/structures/plain-names.ts';
 import { singleQuoted } from '../../../core/kernel/shell-quote.ts';
+import { unusableOutputLines } from '../../../features/run/verdict/evidence-display.ts';
 import { attemptCountText, attemptName, byNumber, isRejected } from '../../shared/attempt-text.ts';
 import { changeNotes } from '../../shared/change-notes.ts';
 import type { RunSummary } from '../../shared/schema.ts';
@@ -221,11 +222,15 @@ function nextLine({ next }: Task, style: Style): string[] {
 function cautionLines({ tasks, baseline }: RunSummary, style: Style): string[] {
   const flaky = [...new Set(tasks.flatMap((task) => task.flaky ?? []))];
   const { unusable = [], notes = [] } = baseline ?? {};
+  const wrapped = (texts: readonly string[]): string[] => texts.flatMap((text) => wrap(style, clean(text), 8));
   return [
-    ...unusable.flatMap(({ check, cause, remedy }) => [`unusable at the start: ${check}: ${cause}.`, `Remedy: ${remedy}.`]),
-    ...notes.filter((note) => !unusable.some(({ check }) => note.startsWith(`${check}: `))).slice(0, NOTES_SHOWN),
-    ...(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${flaky.join(', ')}`]),
-  ].flatMap((text) => wrap(style, clean(text), 8));
+    ...unusable.flatMap((problem) => [
+      ...wrapped([`unusable at the start: ${problem.check}: ${problem.cause}.`, `Remedy: ${problem.remedy}.`]),
+      ...unusableOutputLines(problem).map((line) => `        ${clean(line)}`),
+    ]),
+    ...wrapped(notes.filter((note) => !unusable.some(({ check }) => note.startsWith(`${check}: `))).slice(0, NOTES_SHOWN)),
+    ...wrapped(flaky.length === 0 ? [] : [`flaky (failed, then passed on a retry): ${flaky.join(', ')}`]),
+  ];
 }
 
 /** Lists the changes that passed the checks, but went back to their agent because of their evidence. */

@@ -4,17 +4,25 @@
  * check reports either tests or "findings", such as a linter's messages.
  */
 import type { work } from '../../../../core/contracts/index.ts';
-import type { ActivityFunction } from '../../../../runtime/embedded/activity.ts';
+import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
 import { userPath } from '../../workspace/io/environment/env.ts';
 import { readTree } from '../../workspace/io/repository/read-tree.ts';
 import { BaselineRuns } from './baseline-runs.ts';
-import type { Checks } from './checker.ts';
+import type { Checks, TreeOfRun } from './checker.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { redetectChecks, isDetected } from './redetect.ts';
 import { mayBuild } from './script.ts';
 import { Diagnosis, isSetAside, setAsideNote } from './unusable.ts';
-import { verdictDifferences, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
+import {
+  asTestCheck,
+  serializeVerdicts,
+  verdictDifferences,
+  summarizeVerdict,
+  testsInState,
+  type Verdict,
+  type VerdictWithSpec,
+} from './verdicts.ts';
 
 const BASELINE_SHARE = 0.5; // share of the remaining time limit that reruns may use; the tasks need the rest
 
@@ -26,33 +34,14 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
     const specs = payload.checks.some(isDetected)
       ? await redetectChecks(payload.checks, await readTree(io, payload.repository, payload.tree), payload.repository, checks.env)
       : payload.checks;
-    const buildResult = async (
+    const buildResult = (
       found: readonly Verdict[],
       unstable: readonly string[],
       serial: boolean,
       notes: readonly string[],
     ): Promise<work.BaselineResult> => {
-      const verdictsWithSpecs = found.map((verdict, index) => ({ ...verdict, spec: specs[index]! }));
-      const diagnosis = new Diagnosis(payload, checks, io);
-      const unusable: work.UnusableCheck[] = [];
-      const setAsideNotes: string[] = [];
-      for (const verdict of verdictsWithSpecs) {
-        // An optional check that does not work here is ignored ("set aside") with a note. Any other check is diagnosed, and may
-        // be reported as unusable.
-        const note = await setAsideNote(verdict, verdictsWithSpecs, diagnosis, userPath(checks.env));
-        const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
-        if (problem !== null) unusable.push(problem);
-        if (note !== null) setAsideNotes.push(note);
-      }
-      return {
-        verdicts: found.map(summarizeVerdict),
-        blob: await io.blobs.put(JSON.stringify(verdictsWithSpecs)),
-        unstable,
-        serial,
-        notes: [...notes, ...setAsideNotes, ...(await diagnosis.ignoredFileNotes(found))],
-        red: verdictsWithSpecs.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
-        ...(unusable.length === 0 ? {} : { unusable }),
-      };
+      const verdicts = found.map((verdict, index) => ({ ...verdict, spec: asTestCheck(specs[index]!, verdict) }));
+      return describeBaseline(checks, payload, { verdicts, unstable, serial, notes }, io);
     };
     const keys = await checks.keys(payload, specs, io);
     // Reuse only passing cached verdicts. A failure may have been transient, and a test recorded as failing protects nothing.
@@ -78,6 +67,40 @@ export function baselineActivity(checks: Checks): ActivityFunction<work.Baseline
   };
 }
 
+/** Builds the result of a baseline, with a diagnosis of each check that does not pass. */
+export async function describeBaseline(
+  checks: Checks,
+  target: TreeOfRun,
+  {
+    verdicts,
+    unstable,
+    serial,
+    notes,
+  }: Omit<Measurement, 'isOwn' | 'verdicts'> & { readonly verdicts: readonly VerdictWithSpec[] },
+  io: ActivityIo,
+): Promise<work.BaselineResult> {
+  const diagnosis = new Diagnosis(target, checks, io);
+  const unusable: work.UnusableCheck[] = [];
+  const setAsideNotes: string[] = [];
+  for (const verdict of verdicts) {
+    // An optional check that does not work here is ignored ("set aside") with a note. Any other check is diagnosed, and may be
+    // reported as unusable.
+    const note = await setAsideNote(verdict, verdicts, diagnosis, userPath(checks.env));
+    const problem = note === null ? await diagnosis.diagnose(verdict, verdict.spec) : null;
+    if (problem !== null) unusable.push(await diagnosis.withOutput(problem, verdict, unusable.length));
+    if (note !== null) setAsideNotes.push(note);
+  }
+  return {
+    verdicts: verdicts.map(summarizeVerdict),
+    blob: await io.blobs.put(serializeVerdicts(verdicts)),
+    unstable,
+    serial,
+    notes: [...notes, ...setAsideNotes, ...(await diagnosis.ignoredFileNotes(verdicts))],
+    red: verdicts.filter((verdict) => !isSetAside(verdict)).flatMap(failureLines),
+    ...(unusable.length === 0 ? {} : { unusable }),
+  };
+}
+
 interface Measurement {
   readonly verdicts: readonly Verdict[];
   /** The checks and tests whose results differed between passes. */
@@ -91,7 +114,7 @@ interface Measurement {
 
 /**
  * Runs the checks in up to four passes:
- * - The first two run concurrently, so they may conflict on a port or slow each other down.
+ * - The first two run concurrently unless they share a service, so they may conflict on a port or slow each other down.
  * - The third runs alone. It repeats the checks that differed, or whose failure may have been caused by load.
  * - The fourth also runs alone, if any results have differed so far. Results that differ between the third and fourth are
  * unstable.
@@ -147,12 +170,12 @@ async function measure(
 }
 
 /** Whether a failure could have been caused by machine load. Lint findings and missing programs do not depend on load. */
-function mayBeCausedByLoad({ kind }: work.CheckSpec, verdict: Verdict): boolean {
+function mayBeCausedByLoad(spec: work.CheckSpec, verdict: Verdict): boolean {
   if (verdict.status === 'unavailable') return verdict.exitCode === null && verdict.cause.includes('killed');
-  return !isClean(verdict) && (kind === 'tests' || verdict.findings.length === 0);
+  return !isClean(verdict) && (asTestCheck(spec, verdict).kind === 'tests' || verdict.findings.length === 0);
 }
 
-function isClean(verdict: Verdict): boolean {
+export function isClean(verdict: Verdict): boolean {
   return verdict.status === 'green' && testsInState(verdict, 'fail').length === 0;
 }
 
@@ -188,7 +211,7 @@ async function settleBoth<T>(jobs: readonly [Promise<T>, Promise<T>]): Promise<[
  * either verdict, which makes the baseline stricter for later changes. Tests that appear in only one verdict are dropped.
  * Findings of either verdict are kept.
  */
-function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
+export function mergeVerdicts(a: work.CheckVerdict, b: work.CheckVerdict): work.CheckVerdict {
   const better = statusRank(b.status) > statusRank(a.status) ? b : a;
   const other = better === a ? b : a;
   const tests =

@@ -13,10 +13,11 @@
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityFunction, ActivityIo } from '../../../../runtime/embedded/activity.ts';
-import type { Checks } from './checker.ts';
+import { baselineOnDemand } from './base-on-demand.ts';
+import type { Checks, CoverageProbe } from './checker.ts';
 import { firstChecks } from './first-checks.ts';
 import { type Compared, Judge, type LandingRule } from './judge.ts';
-import { runChecks } from './retry.ts';
+import { CheckRuns } from './retry.ts';
 import { classifyCommand } from './script.ts';
 import { Diagnosis } from './unusable.ts';
 import {
@@ -24,6 +25,7 @@ import {
   verdictDifferences,
   type EarlierTests,
   readVerdicts,
+  serializeVerdicts,
   summarizeVerdict,
   testsInState,
   type Verdict,
@@ -34,8 +36,17 @@ export interface CheckRules {
   /** Formats the feedback that an agent gets about a rejected change. */
   readonly failureText: (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]) => string;
   /** Verifies a change further after it has passed the landing rule. */
-  readonly examine?: (accepted: Accepted, io: ActivityIo) => Promise<Examined>;
+  readonly examine?: (accepted: Accepted, onProgress: (soFar: Examined, stage: Stage) => void) => Promise<Examined>;
+  /** Returns what records the coverage of the change while these checks run on it, if anything is to be recorded. */
+  readonly probe?: (checks: readonly work.CheckSpec[]) => Promise<CoverageProbe | undefined>;
+  /** Called if the checks start on a base that is taken on demand. */
+  readonly onBase?: (() => void) | undefined;
+  /** Called with the result so far, while a change that has no violations is examined. */
+  readonly onProgress?: ((result: work.CheckResult, stage: Stage) => void) | undefined;
 }
+
+/** At `reviewed`, the reasons for review are known. At `verified`, only the strength of the tests is still to be measured. */
+export type Stage = 'reviewed' | 'verified';
 
 /** A change that has passed the landing rule. `compared` has each shared check's verdicts before and after the change. */
 export interface Accepted {
@@ -71,82 +82,105 @@ const REASONS_MAX = 20;
 const DETAIL_MAX = 400;
 
 export function checkActivity(checks: Checks, rules: CheckRules): ActivityFunction<work.CheckPayload, work.CheckResult> {
-  return async (payload, io) => {
-    const baseline = withSpecs(await readVerdicts(io.blobs, payload.baseline), payload.checks);
-    const earlier = baseline[0]?.earlier ?? [];
+  return async (given, io) => {
+    const stored = withSpecs(await readVerdicts(io.blobs, given.baseline), given.checks);
     // If the run has no checks so far, `firstChecks` looks for any that this change introduces.
-    const knownChecks = payload.checks.length > 0 ? payload.checks : baseline.map(({ spec }) => spec);
-    const specs = knownChecks.length > 0 ? knownChecks : await firstChecks(checks, payload, io);
-    const taskSpecs = taskCheckSpecs(payload);
-    let cachedJudge: Judge | null = null;
-    const getJudge = (all: readonly work.CheckSpec[]): Judge =>
-      (cachedJudge ??= new Judge(payload, baseline, all.filter(isShared), rules.judge));
-    // `before` returns a check's baseline verdict, and `blames` says whether a verdict would count against the change.
-    const measured = await runChecks(
-      checks,
-      payload,
-      {
-        checks: [...specs, ...taskSpecs.map(({ spec }) => spec)],
-        redetect: true,
-        serial: payload.serial,
-        unstable: payload.unstable,
-        before: (check, all) => getJudge(all).before(check),
-        blames: (verdict, all) =>
-          taskSpecs.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : getJudge(all).blames(verdict),
-      },
-      io,
-    );
-    const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec }));
-    const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
-      verdicts: verdicts.map(summarizeVerdict),
-      violations,
-      blob: await io.blobs.put(JSON.stringify(verdicts)),
-      failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
-    });
-    // `problem` means that the tree's dependencies could not be installed. If its manifest is `broken`, the change is rejected.
-    // Otherwise the change is reported as untested.
-    const { problem } = measured;
-    if (problem?.kind === 'broken') return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
-    if (problem !== null) return { ...(await buildResult([])), untested: problem.detail };
+    const knownChecks = given.checks.length > 0 ? given.checks : stored.map(({ spec }) => spec);
+    const specs = knownChecks.length > 0 ? knownChecks : await firstChecks(checks, given, io);
+    const all = [...specs, ...taskCheckSpecs(given).map(({ spec }) => spec)];
+    const probe = await rules.probe?.(all);
+    const runs = await CheckRuns.start(checks, given, { checks: all, redetect: true, serial: given.serial, probe }, io);
+    if (given.baseOnDemand === undefined) return judgeRuns(checks, rules, given, stored, runs, io);
 
-    const shared = verdicts.filter(({ spec }) => isShared(spec));
-    const taskVerdicts = verdicts.slice(shared.length);
-    const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, payload.unstable)]);
-    const judge = getJudge(measured.checks);
-    const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
-    const violations = [
-      ...outcome.violations,
-      ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
-    ];
-    if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
+    const { tree, isNeeded } = given.baseOnDemand;
+    const demand = { change: runs.measured, isNeeded, onStart: rules.onBase };
+    const base = await baselineOnDemand(checks, { ...given, tree, installOnline: false }, demand, io);
+    const hasFailures = base.verdicts.some(({ status }) => status !== 'green');
+    const { asked, ...single } = given.single!;
+    const payload = {
+      ...given,
+      baseline: base.blob,
+      unstable: base.unstable,
+      unusable: base.unusable?.map(({ check }) => check) ?? [],
+      single: asked !== undefined && hasFailures ? { ...single, asked } : single,
+    };
+    const baseline = withSpecs(await readVerdicts(io.blobs, base.blob), given.checks);
+    const onProgress: CheckRules['onProgress'] = (result, stage) => rules.onProgress?.({ ...result, base }, stage);
+    return { ...(await judgeRuns(checks, { ...rules, onProgress }, payload, baseline, runs, io)), base };
+  };
+}
 
-    const examined = await rules.examine?.(
-      {
-        payload,
-        compared: outcome.compared,
-        taskChecks: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null),
-        guards: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed !== null),
-        unstable: [...judge.unstable, ...flaky],
-        earlier,
-      },
-      io,
-    );
+async function judgeRuns(
+  checks: Checks,
+  rules: CheckRules,
+  payload: work.CheckPayload,
+  baseline: readonly VerdictWithSpec[],
+  runs: CheckRuns,
+  io: ActivityIo,
+): Promise<work.CheckResult> {
+  const earlier = baseline[0]?.earlier ?? [];
+  const taskSpecs = taskCheckSpecs(payload);
+  const judge = new Judge(payload, baseline, runs.measured.checks.filter(isShared), rules.judge);
+  const measured = await runs.settle({
+    unstable: payload.unstable,
+    before: (check) => judge.before(check),
+    blames: (verdict) =>
+      taskSpecs.some(({ spec }) => spec.name === verdict.check) ? verdict.status !== 'green' : judge.blames(verdict),
+  });
+  const verdicts = measured.results.map(({ spec, verdict }): VerdictWithSpec => ({ ...verdict, spec }));
+  const buildResult = async (violations: readonly work.Violation[]): Promise<work.CheckResult> => ({
+    verdicts: verdicts.map(summarizeVerdict),
+    violations,
+    blob: await io.blobs.put(serializeVerdicts(verdicts)),
+    failure: violations.length === 0 ? '' : rules.failureText(violations, verdicts).slice(0, FAILURE_MAX),
+  });
+  // `problem` means that the tree's dependencies could not be installed. If its manifest is `broken`, the change is rejected.
+  // Otherwise the change is reported as untested.
+  const { problem } = measured;
+  if (problem?.kind === 'broken') return buildResult([{ rule: 'check-could-not-run', detail: problem.detail }]);
+  if (problem !== null) return { ...(await buildResult([])), untested: problem.detail };
+
+  const shared = verdicts.filter(({ spec }) => isShared(spec));
+  const taskVerdicts = verdicts.slice(shared.length);
+  const flaky = verdicts.flatMap((verdict) => [...(verdict.flaky ?? []), ...unstableFailures(verdict, payload.unstable)]);
+  const outcome = await judge.decide(shared, new Diagnosis(payload, checks, io));
+  const violations = [
+    ...outcome.violations,
+    ...taskVerdicts.flatMap((verdict, at) => taskCheckViolation(verdict, taskSpecs[at]!.landed)),
+  ];
+  if (violations.length > 0) return { ...(await buildResult(violations)), ...optionalList('flaky', flaky, FLAKY_MAX) };
+
+  const passed = await buildResult([]);
+  const withFindings = (examined: Examined | undefined): work.CheckResult => {
     const review = limitReviewReasons([...outcome.review, ...(examined?.review ?? [])]);
-    // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
-    const nextBaseline = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
-    const isSame =
-      isSameBaseline(baseline, nextBaseline) && outcome.unusable.join('\n') === (payload.unusable ?? outcome.unusable).join('\n');
     return {
-      ...(await buildResult([])),
+      ...passed,
       verdicts: verdicts.map((verdict) => withNote(summarizeVerdict(verdict), examined?.checkNotes)),
       ...(review.length === 0 ? {} : { review }),
+      ...(outcome.unusable.length === 0 ? {} : { unusable: outcome.unusable.slice(0, REASONS_MAX) }),
       ...optionalList('verifiedBy', examined?.verifiedBy ?? [], VERIFIED_MAX),
       ...optionalList('newTests', examined?.newTests ?? [], VERIFIED_MAX),
       ...(examined?.measured === undefined ? {} : { measured: examined.measured }),
       ...optionalList('flaky', [...flaky, ...(examined?.flaky ?? [])], FLAKY_MAX),
-      ...(isSame ? {} : { next: { blob: await io.blobs.put(JSON.stringify(nextBaseline)), unusable: outcome.unusable } }),
     };
   };
+  const examined = await rules.examine?.(
+    {
+      payload,
+      compared: outcome.compared,
+      taskChecks: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed === null),
+      guards: taskVerdicts.filter((_, at) => taskSpecs[at]!.landed !== null),
+      unstable: [...judge.unstable, ...flaky],
+      earlier,
+    },
+    (soFar, stage) => rules.onProgress?.(withFindings(soFar), stage),
+  );
+  // The baseline that applies once this change has landed. It is returned only if it differs from the current baseline.
+  const nextBaseline = withEarlier(outcome.compared.flatMap(nextVerdict), examined?.earlier ?? earlier);
+  const unusable = outcome.unusable.map(({ check }) => check);
+  const isSame = isSameBaseline(baseline, nextBaseline) && unusable.join('\n') === (payload.unusable ?? unusable).join('\n');
+  if (isSame) return withFindings(examined);
+  return { ...withFindings(examined), next: { blob: await io.blobs.put(serializeVerdicts(nextBaseline)), unusable } };
 }
 
 function withNote(verdict: work.VerdictSummary, notes: Examined['checkNotes'] = {}): work.VerdictSummary {

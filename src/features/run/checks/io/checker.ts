@@ -5,20 +5,22 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, realpathSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { ActivityError, type ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Places } from '../../../../runtime/embedded/places.ts';
-import { copyGrantedFiles, grantedFilesStamp } from '../../workspace/io/environment/granted-files.ts';
-import { childEnv, dependencyStamp, provideDependencies, toolchainSettings, userPath } from '../../workspace/io/index.ts';
+import { copyGrantedFiles } from '../../workspace/io/environment/granted-files.ts';
+import { provideDependencies } from '../../workspace/io/index.ts';
 import type { DependencyProblem } from '../../workspace/io/environment/tree-dependencies.ts';
 import { releaseCheckout, withdrawCheckout } from '../../workspace/io/repository/checkout-pool.ts';
 import { removeInBackground } from '../../workspace/io/repository/remove-tree.ts';
+import { checkConditions, queryNodeVersion } from './conditions.ts';
 import { redetectChecks, isDetected, treeOnDisk } from './redetect.ts';
 import { type Checkout, runCheck, type RunCheckOptions, runInCheckout } from './run.ts';
 import { mayBuild } from './script.ts';
+import { withServices } from './service-locks.ts';
 import { textCache, verdictCache, type VerdictCache, verdictKey } from './verdict-cache.ts';
-import { notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';
+import { asTestCheck, notRunVerdict, summarizeVerdict, type Verdict, type VerdictWithSpec } from './verdicts.ts';
 
 export interface CheckActivities {
   /** The paths within the state directory. */
@@ -30,8 +32,23 @@ export interface CheckActivities {
   readonly passEnv?: readonly string[];
   /** The extra files and local services that the user lets checks use. */
   readonly access?: work.Access | undefined;
+  /** The ports and socket paths of those services. */
+  readonly services?: readonly string[];
   /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
+  /** If true, results are not taken from the cache, but still stored there. */
+  readonly isRerun?: boolean;
+  /** Where the output of an unusable check is saved. Default: `logs` in the run's directory. */
+  readonly logDirectory?: string | undefined;
+}
+
+/** Records which lines run while a check is executed. */
+export interface CoverageProbe {
+  /** Identifies what is recorded. A cached verdict serves only if its `coverage` has this key. */
+  readonly key: string;
+  wants(check: work.CheckSpec): boolean;
+  /** Like `runCheck`, but the verdict has `coverage`. */
+  run(check: work.CheckSpec, checkout: Checkout, options: RunCheckOptions): Promise<Verdict>;
 }
 
 type OnVerdict = (summary: work.VerdictSummary, verdict: Verdict) => void;
@@ -82,6 +99,7 @@ export interface Request {
   readonly serial: boolean;
   /** If true, cached verdicts are ignored. */
   readonly again?: boolean;
+  readonly probe?: CoverageProbe | undefined;
 }
 
 export interface Measured {
@@ -89,6 +107,8 @@ export interface Measured {
   readonly checks: readonly work.CheckSpec[];
   /** Results of the selected checks, or empty if there is a `problem`. New verdicts have not been cached yet. */
   readonly results: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict }[];
+  /** Remarks on the checkout's dependencies. */
+  readonly notes: readonly string[];
   readonly problem: DependencyProblem | null;
 }
 
@@ -96,7 +116,11 @@ export interface Measured {
 export interface EditableCheckout extends Checkout {
   readonly options: RunCheckOptions;
   /** Runs the checks that `wants` selects, after those before them that may build something, and returns the selected verdicts. */
-  run(checks: readonly work.CheckSpec[], wants?: (check: work.CheckSpec) => boolean): Promise<VerdictWithSpec[]>;
+  run(
+    checks: readonly work.CheckSpec[],
+    wants?: (check: work.CheckSpec) => boolean,
+    probe?: CoverageProbe,
+  ): Promise<VerdictWithSpec[]>;
 }
 
 /**
@@ -123,18 +147,32 @@ export class Checks {
   }
 
   /** Returns the cached verdict of each check, or null. */
-  async cachedVerdicts(keys: readonly string[], checks: readonly work.CheckSpec[]): Promise<readonly (Verdict | null)[]> {
+  async cachedVerdicts(
+    keys: readonly string[],
+    checks: readonly work.CheckSpec[],
+    { despiteServices = false }: { readonly despiteServices?: boolean } = {},
+  ): Promise<readonly (Verdict | null)[]> {
     const found: (Verdict | null)[] = [];
+    const mayRead = despiteServices ? this.options.isRerun !== true : this.readsCache;
     for (const [index, key] of keys.entries()) {
-      const verdict = this.#isCaching ? await this.#cache.get(key) : null;
+      const verdict = mayRead ? await this.#cache.get(key) : null;
       found.push(verdict === null ? null : { ...verdict, check: checks[index]!.name });
     }
     return found;
   }
 
   async cacheVerdicts(keys: readonly string[], verdicts: readonly Verdict[]): Promise<void> {
-    if (!this.#isCaching) return;
-    for (const [index, verdict] of verdicts.entries()) if (!verdict.cached) await this.#cache.put(keys[index]!, verdict);
+    for (const [index, verdict] of verdicts.entries())
+      if (!verdict.cached && (verdict.status === 'green' || !this.usesServices)) await this.#cache.put(keys[index]!, verdict);
+  }
+
+  get usesServices(): boolean {
+    return (this.options.access?.services.length ?? 0) > 0;
+  }
+
+  /** False also if checks may use local services, because the state of a service is not part of the cache key. */
+  get readsCache(): boolean {
+    return this.options.isRerun !== true && !this.usesServices;
   }
 
   /** Returns how long this `setup` command last took, or null if it has not succeeded in this process. */
@@ -152,7 +190,7 @@ export class Checks {
    * are cached.
    */
   async measure(target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
-    const { wants = () => true } = request;
+    const { wants = () => true, probe } = request;
     const conditions = await this.#conditionsHash(target, io);
     const detections = textCache(this.options.places.verdicts);
     const detectionKey = verdictKey([conditions, 'checks of the tree', JSON.stringify(request.checks)]);
@@ -160,7 +198,10 @@ export class Checks {
       const wanted = checks.filter(wants);
       const keys = wanted.map((check) => checkCacheKey(conditions, check));
       const cached = request.again === true ? wanted.map(() => null) : await this.cachedVerdicts(keys, wanted);
-      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: cached[index]! })) };
+      const usable = cached.map((verdict, index) =>
+        probe?.wants(wanted[index]!) === true && verdict?.coverage?.key !== probe.key ? null : verdict,
+      );
+      return { checks, rows: wanted.map((spec, index) => ({ spec, key: keys[index]!, verdict: usable[index]! })) };
     };
     // `plan` stays null if the checks must be detected in this tree and no earlier detection is cached. `detect` then sets it.
     let plan: Plan | null = null;
@@ -168,7 +209,7 @@ export class Checks {
       const cachedDetection = await detections.get(detectionKey);
       if (cachedDetection !== null) plan = await planFromCache(JSON.parse(cachedDetection) as work.CheckSpec[]);
     } else plan = await planFromCache(request.checks);
-    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map());
+    if (plan?.rows.every(({ verdict }) => verdict !== null) === true) return toMeasured(plan, new Map(), []);
 
     // Detects the checks in the checkout that will also run them, before dependencies and setup add files to it.
     const detect = async (directory: string): Promise<void> => {
@@ -179,12 +220,12 @@ export class Checks {
     };
     const job = async (checkout: Checkout, options: RunCheckOptions, status: CheckoutStatus): Promise<Measured> => {
       const { checks, rows } = plan!;
-      if (status.problem !== null) return { checks, results: [], problem: status.problem };
+      if (status.problem !== null) return { checks, results: [], notes: status.notes, problem: status.problem };
       const missing = new Set(rows.flatMap(({ spec, verdict }) => (verdict === null ? [spec] : [])));
       const last = checks.findLastIndex((check) => missing.has(check));
       const needed = checks.slice(0, last + 1).filter((check) => missing.has(check) || mayBuild(check.command));
-      const verdicts = await runAll(needed, checkout, options, status);
-      return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])));
+      const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: (check) => missing.has(check) });
+      return toMeasured(plan!, new Map(needed.map((check, index) => [check, verdicts[index]!])), status.notes);
     };
     return this.#serialized(request.serial, () => this.withCheckout(target, 'candidate', io, job, detect));
   }
@@ -201,7 +242,7 @@ export class Checks {
     onVerdict?: OnVerdict,
   ): Promise<RunChecks> {
     return this.withCheckout(target, label, io, async (checkout, options, status) => ({
-      verdicts: await runAll(checks, checkout, options, status, onVerdict),
+      verdicts: await runAll(checks, checkout, options, status, { onVerdict }),
       notes: status.problem === null ? status.notes : [...status.notes, status.problem.detail],
       problem: status.problem,
     }));
@@ -209,9 +250,23 @@ export class Checks {
 
   /**
    * Runs a job in a fresh checkout, after providing its dependencies and running the `setup` command, and then removes the
-   * checkout. `inspect` is called first, while the checkout has only the tracked files.
+   * checkout. `inspect` is called first, while the checkout has only the tracked files. The job waits for any other that uses one
+   * of its local services.
    */
-  async withCheckout<T>(
+  withCheckout<T>(
+    target: TreeOfRun,
+    label: string,
+    io: ActivityIo,
+    job: (checkout: Checkout, options: RunCheckOptions, status: CheckoutStatus) => Promise<T>,
+    inspect?: (directory: string) => Promise<void>,
+  ): Promise<T> {
+    const { places, services = [] } = this.options;
+    // The locks are beside the caches of all repositories, because those may share a service too.
+    const locks = resolve(places.verdicts, '../../service-locks');
+    return withServices(locks, services, io.signal, () => this.#inCheckout(target, label, io, job, inspect));
+  }
+
+  async #inCheckout<T>(
     target: TreeOfRun,
     label: string,
     io: ActivityIo,
@@ -268,11 +323,11 @@ export class Checks {
     return this.#serialized(target.serial, () =>
       this.withCheckout(target, label, io, (checkout, options, status) => {
         if (isPrivate) withdrawCheckout(checkout.directory);
-        const run: EditableCheckout['run'] = async (checks, wants = () => true) => {
+        const run: EditableCheckout['run'] = async (checks, wants = () => true, probe) => {
           const needed = checks
             .slice(0, checks.findLastIndex(wants) + 1)
             .filter((check) => wants(check) || mayBuild(check.command));
-          const verdicts = await runAll(needed, checkout, options, status);
+          const verdicts = await runAll(needed, checkout, options, status, { probe, isProbed: wants });
           return needed.flatMap((spec, index) => (wants(spec) ? [{ ...verdicts[index]!, spec }] : []));
         };
         return job({ ...checkout, options, run });
@@ -280,32 +335,16 @@ export class Checks {
     );
   }
 
-  /** Caching is off if checks may use local services, because the state of a service is not part of the cache key. */
-  get #isCaching(): boolean {
-    return (this.options.access?.services.length ?? 0) === 0;
-  }
-
   /** Hashes everything that a verdict depends on, apart from the check itself. */
-  async #conditionsHash(target: TreeOfRun, io: ActivityIo): Promise<string> {
-    const passedVariables = (this.options.passEnv ?? []).map((name) => `${name}=${this.env[name] ?? ''}`).join('\0');
+  async #conditionsHash({ repository, tree, setup, sandbox }: TreeOfRun, io: ActivityIo): Promise<string> {
     // Remember Node's version only if the query succeeds, so that an interrupted query is repeated.
-    this.#nodeVersionQuery ??= this.#nodeVersion(io).catch((error: unknown) => {
+    this.#nodeVersionQuery ??= queryNodeVersion(io.exec, this.env).catch((error: unknown) => {
       this.#nodeVersionQuery = null;
       throw error;
     });
-    return verdictKey([
-      target.tree,
-      target.setup,
-      await this.#nodeVersionQuery,
-      `${process.platform} ${process.arch}`,
-      target.sandbox,
-      userPath(this.env),
-      passedVariables,
-      ...toolchainSettings(this.env),
-      await dependencyStamp(target.repository, this.env),
-      JSON.stringify(this.options.access ?? null),
-      await grantedFilesStamp(target.repository, this.options.access),
-    ]);
+    const { passEnv = [], access } = this.options;
+    const surroundings = { repository, env: this.env, passEnv, access, nodeVersion: await this.#nodeVersionQuery };
+    return verdictKey([tree, setup, sandbox, ...(await checkConditions(surroundings))]);
   }
 
   /** If `serial` is set, runs jobs one at a time, for checks that would conflict on ports or databases. */
@@ -316,18 +355,6 @@ export class Checks {
     this.#queue = queued.catch(() => undefined);
     return queued;
   }
-
-  async #nodeVersion(io: ActivityIo): Promise<string> {
-    const env = childEnv({ from: this.env, temp: tmpdir(), port: 0 });
-    const result = await io.exec(['node', '--version'], {
-      cwd: tmpdir(),
-      env,
-      timeoutMs: 10_000,
-      keepBytes: 256,
-      outputBytesMax: 4096,
-    });
-    return result.ended === 'exit' ? result.stdout.toString('utf8').trim() : 'no node';
-  }
 }
 
 /** The checks of a request. `rows` has the selected checks, each with its cache key and its cached verdict or null. */
@@ -336,13 +363,26 @@ interface Plan {
   readonly rows: readonly { readonly spec: work.CheckSpec; readonly key: string; readonly verdict: Verdict | null }[];
 }
 
-function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>): Measured {
-  return { checks, results: rows.map((row) => ({ ...row, verdict: row.verdict ?? fresh.get(row.spec)! })), problem: null };
+function toMeasured({ checks, rows }: Plan, fresh: ReadonlyMap<work.CheckSpec, Verdict>, notes: readonly string[]): Measured {
+  const results = rows.map(({ spec, key, verdict: cached }) => {
+    const verdict = cached ?? fresh.get(spec)!;
+    return { spec: asTestCheck(spec, verdict), key, verdict };
+  });
+  const current = checks.map((check) => results.find(({ spec }) => spec.name === check.name)?.spec ?? check);
+  return { checks: current, results, notes, problem: null };
 }
 
+/** The kind is left out, because a check becomes a test check once its output has named tests. */
 function checkCacheKey(conditions: string, check: work.CheckSpec): string {
-  const { command, directory, kind, junit = null, sarif = null, sarifLevel = null } = check;
-  return verdictKey([conditions, command, directory, kind, junit, sarif, sarifLevel]);
+  const { command, directory, junit = null, sarif = null, sarifLevel = null } = check;
+  return verdictKey([conditions, command, directory, junit, sarif, sarifLevel]);
+}
+
+interface Observers {
+  readonly onVerdict?: OnVerdict | undefined;
+  readonly probe?: CoverageProbe | undefined;
+  /** False for a check that runs only because it may build something. */
+  readonly isProbed?: (check: work.CheckSpec) => boolean;
 }
 
 /** Runs the checks in order, because a later check may use what an earlier one built. */
@@ -351,12 +391,13 @@ async function runAll(
   checkout: Checkout,
   options: RunCheckOptions,
   { failed }: CheckoutStatus,
-  onVerdict?: OnVerdict,
+  { onVerdict, probe, isProbed }: Observers,
 ): Promise<Verdict[]> {
   const verdicts: Verdict[] = [];
   for (const check of checks) {
     if (options.signal.aborted) break;
-    const verdict = failed === null ? await runCheck(check, checkout, options) : { ...failed, check: check.name };
+    const runner = probe !== undefined && isProbed?.(check) === true && probe.wants(check) ? probe : { run: runCheck };
+    const verdict = failed === null ? await runner.run(check, checkout, options) : { ...failed, check: check.name };
     verdicts.push(verdict);
     onVerdict?.(summarizeVerdict(verdict), verdict);
   }

@@ -36,7 +36,7 @@ export interface Outcome {
   readonly violations: readonly work.Violation[];
   readonly review: readonly work.ReviewReason[];
   /** Checks that give no meaningful result on this tree. */
-  readonly unusable: readonly string[];
+  readonly unusable: readonly work.UnusableCheck[];
 }
 
 /**
@@ -97,7 +97,7 @@ export class Judge {
   async decide(verdicts: readonly VerdictWithSpec[], diagnosis: Diagnosis): Promise<Outcome> {
     const violations: work.Violation[] = [];
     const review: work.ReviewReason[] = [];
-    const unusable: string[] = [];
+    const unusable: work.UnusableCheck[] = [];
     for (const after of verdicts) {
       const { check } = after;
       const before = this.#before.get(check);
@@ -119,7 +119,7 @@ export class Judge {
         isNewlyUnusable && (await diagnosis.outsideCode(after)) !== null && this.#onlyNewTestsFail(before, after);
       if (!isBlockedByEnvironment) violations.push(...found);
       if (problem !== null && (wasUnusable || isNewlyUnusable)) {
-        unusable.push(check);
+        unusable.push(await diagnosis.withOutput(problem, after, unusable.length));
         review.push({ kind: 'unusable-check', detail: `${check} cannot judge this change. ${problem.remedy}` });
       } else if (before === undefined && after.status !== 'green')
         review.push({ kind: 'check-config', detail: `${check} is a new check, and it fails` });

@@ -3,6 +3,7 @@ import { readdir, readFile, stat } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { type NamedResult, buildTestReport, type TestReport } from './parse/tests.ts';
+import { mayRunTests } from './script.ts';
 import { watchFiles } from './written-files.ts';
 
 /** Reports contain every test's output. A larger one would not fit in memory together with its parsed form. */
@@ -41,7 +42,7 @@ export async function watchReports(spec: work.CheckSpec, clone: string): Promise
 }
 
 async function conventionalPatterns(spec: work.CheckSpec, directory: string): Promise<string[]> {
-  if (spec.kind !== 'tests') return [];
+  if (spec.kind !== 'tests' && !mayRunTests(spec)) return [];
   const names = await readdir(directory).catch((): string[] => []);
   // The command may name Maven or Gradle even if the build file is not in this directory.
   const impliedBuildFiles = /\bmvnw?\b/.test(spec.command)

@@ -1,11 +1,13 @@
 /**
- * Narrows a test command to some of its files, for pytest and `go test` as well as the JavaScript runners of `narrow`. Callers of
- * `narrow` itself rely on its null result to recognise a runner that is not JavaScript.
+ * Narrows a test command to some of its files or tests, for pytest, unittest, Django, Go, Maven and Cargo as well as the JavaScript
+ * runners of `narrow`. Callers of `narrow` itself rely on its null result to recognise a runner that is not JavaScript.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
-import { narrow, shellWords, testFiles } from './affected.ts';
+import { narrow, runnerOf, shellWords, testFiles } from './affected.ts';
+import { isWithin } from './projects.ts';
 import { splitChain } from './script.ts';
+import { testsInState, type Verdict } from './verdicts.ts';
 
 type Check = Pick<work.CheckSpec, 'command' | 'directory'>;
 
@@ -21,7 +23,18 @@ interface Runner {
   target(file: string): string;
   /** Whether the original arguments run that target. */
   selects(targets: readonly string[], target: string): boolean;
+  /** Returns the arguments that run the tests with these names, for a runner whose names have no file. */
+  named?(tests: readonly string[]): string[];
+  /** True if each target runs in a process of its own. */
+  readonly isIsolated?: boolean;
 }
+
+/** More names than this may not fit on a command line, and would save little. */
+const NAMES_MAX = 200;
+const MAVEN = /^(?:\.\/)?mvnw? (?!.*-Dtest=)(?:\S+ +)*test$/;
+const MAVEN_TEST_CLASS = /(?:^|\/)src\/test\/(?:.*\/)?(Test\w*|\w*Tests?|\w*TestCase)\.(?:java|kt)$/;
+const CARGO = /^cargo +test(?: +--[\w-]+(?:=[\w,-]+)?)*$/;
+const ISOLATING_RUNNER = /^(?:node|vitest|jest|ava|tap|borp)$/;
 
 const RUNNERS: readonly Runner[] = [
   {
@@ -43,6 +56,23 @@ const RUNNERS: readonly Runner[] = [
     target: (file) => `./${file}`.replace(/\/[^/]*$/, ''),
     selects: (targets, directory) =>
       targets.some((one) => one === directory || (one.endsWith('/...') && `${directory}/`.startsWith(one.slice(0, -3)))),
+    named(tests) {
+      const packages = new Set(tests.map((test) => test.split(' ')[0]!));
+      const functions = new Set(tests.map((test) => / (\w+)/.exec(test)?.[1] ?? test));
+      return [`-run=^(${[...functions].join('|')})$`, ...packages];
+    },
+    isIsolated: true,
+  },
+  {
+    start:
+      /^(?:\w+=\S* +)*(?:(?:uv|poetry|pdm|pipenv) run +)?(?:\S*python[\d.]* +)?(?:-m +unittest|(?:\.\/)?manage\.py +test)(?= |$)/,
+    flag: /^(?:-[vqb]+|-v\d|--[\w-]+=.*|--(?:verbose|buffer|keepdb|no-?input))$/,
+    withValue: /^(?:-k|--(?:verbosity|settings|parallel|tag|exclude-tag))$/,
+    stop: '--failfast',
+    testFile: /^(?:\w+\/)*test\w*\.py$/,
+    target: (file) => file.slice(0, -'.py'.length).replaceAll('/', '.'),
+    selects: (targets, module) => targets.length === 0 || targets.some((one) => `${module}.`.startsWith(`${one}.`)),
+    named: (tests) => [...tests],
   },
 ];
 
@@ -51,6 +81,10 @@ const RUNNERS: readonly Runner[] = [
  * exactly those, or cannot be parsed.
  */
 export function narrowToFiles(check: Check, files: readonly string[], untilFailure: boolean): string | null {
+  if (MAVEN.test(check.command)) {
+    const classes = files.flatMap((file) => (isWithin(file, check.directory) ? (MAVEN_TEST_CLASS.exec(file)?.[1] ?? []) : []));
+    return narrowMaven(check.command, classes);
+  }
   const parsed = parse(check.command);
   if (parsed === null) return narrow(check, testFiles(check, files) ?? [], { untilFailure });
   const { runner, start, options, targets } = parsed;
@@ -63,7 +97,55 @@ export function narrowToFiles(check: Check, files: readonly string[], untilFailu
   return [start, ...[...options, ...(untilFailure ? [runner.stop] : []), ...chosen].map(shellWord)].join(' ');
 }
 
-/** Returns the command with the option that stops pytest or `go test` at the first failure. Other commands are unchanged. */
+/** Returns the check's command restricted to the failing tests of its verdict, or to their files. Returns null if it cannot be. */
+export function narrowToFailures(check: Check, verdict: Verdict): string | null {
+  const { command } = check;
+  const tests = testsInState(verdict, 'fail');
+  if (tests.length === 0 || tests.length > NAMES_MAX) return null;
+  if (MAVEN.test(command))
+    return narrowMaven(
+      command,
+      tests.flatMap((test) => /\b[A-Z]\w*(?=[$.#]| > )/.exec(test) ?? []),
+    );
+  // The name of a doctest is no filter.
+  if (CARGO.test(command))
+    return tests.every((test) => /^[\w:]+$/.test(test)) ? `${command} -- --exact ${tests.join(' ')}` : null;
+  const parsed = parse(command);
+  if (parsed?.runner.named === undefined) return narrowToFiles(check, verdict.failingFiles ?? [], false);
+  return [parsed.start, ...[...parsed.options, ...parsed.runner.named(tests)].map(shellWord)].join(' ');
+}
+
+/**
+ * Returns those of the test files that the check may load, and whether it is known to run each of them, in a process apart from
+ * the other tests.
+ */
+export function loadedTestFiles(check: Check, files: readonly string[]): { files: string[]; areIsolated: boolean } {
+  const inside = files.filter((file) => isWithin(file, check.directory));
+  const parsed = parse(check.command);
+  if (parsed !== null) {
+    const { runner, targets } = parsed;
+    const own = inside.filter((file) => file.endsWith(runner.isIsolated === true ? '.go' : '.py'));
+    const prefixLength = check.directory === '' ? 0 : check.directory.length + 1;
+    const isRun = (file: string): boolean =>
+      runner.testFile.test(file) && runner.selects(targets, runner.target(file.slice(prefixLength)));
+    return { files: own, areIsolated: runner.isIsolated === true && own.every(isRun) };
+  }
+  const runner = runnerOf(check);
+  // A command that is not understood, or that names a parent directory, may load any file.
+  if (runner === null || check.command.includes('../')) return { files: [...files], areIsolated: false };
+  const own = inside.filter((file) => /\.[cm]?[jt]sx?$/.test(file));
+  const isIsolating = ISOLATING_RUNNER.test(runner) && !/isolat/.test(check.command);
+  return { files: own, areIsolated: isIsolating && testFiles(check, own)?.length === own.length };
+}
+
+function narrowMaven(command: string, classes: readonly string[]): string | null {
+  if (classes.length === 0 || splitChain(command)?.length !== 1) return null;
+  // The asterisk includes nested classes.
+  const pattern = [...new Set(classes)].map((name) => `${name},${name}$*`).join(',');
+  return `${command} ${shellWord(`-Dtest=${pattern}`)} -Dsurefire.failIfNoSpecifiedTests=false`;
+}
+
+/** Returns the command with the option that stops pytest, unittest or `go test` at the first failure. Other commands are unchanged. */
 export function stopAtFirstFailure(command: string): string {
   const parsed = parse(command);
   return parsed === null ? command : `${parsed.start} ${parsed.runner.stop}${command.slice(parsed.start.length)}`;

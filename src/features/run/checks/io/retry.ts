@@ -1,25 +1,29 @@
 /**
- * Reruns failing checks to separate real failures from flaky ones. A failure that would count against a change is first repeated
- * in a fresh checkout, and only stable results are cached.
+ * Reruns failing checks to separate real failures from flaky ones, and caches only stable results.
  *
- * `Checks.measure` (checker.ts) runs the checks that a request's `wants` selects. With `again` set, it ignores cached verdicts.
+ * A failure is first repeated with only the failing tests, in a fresh checkout. That can confirm it, but never excuse it, because
+ * a test may fail only together with the others. So if they pass alone, the whole check runs again.
  */
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
+import { narrowToFailures } from './narrow-tests.ts';
+import { withRunnerCommand } from './runner-command.ts';
 import { testsInState, type Verdict } from './verdicts.ts';
 
-export interface RetryRequest extends Request {
+export interface RetryRules {
   /** Checks and tests whose results differed between two runs of the baseline. */
   readonly unstable: readonly string[];
-  /** Whether this verdict would count against the change. `checks` lists all checks of the tree. */
-  readonly blames: (verdict: Verdict, checks: readonly work.CheckSpec[]) => boolean;
+  /** Whether this verdict would count against the change. */
+  readonly blames: (verdict: Verdict) => boolean;
   /**
    * Returns the check's verdict from before the change. If an unstable test passed then and fails now, its check is run up to
    * `UNSTABLE_RUNS_MAX` times.
    */
-  readonly before?: (check: string, checks: readonly work.CheckSpec[]) => Verdict | undefined;
+  readonly before?: (check: string) => Verdict | undefined;
 }
+
+export interface RetryRequest extends Request, RetryRules {}
 
 /**
  * The most retries of a failure that counts against a change. The second retry is used only if the first failed in different
@@ -37,69 +41,161 @@ export const UNSTABLE_RUNS_MAX = 5;
  * lists unstable tests that never passed.
  */
 export async function runChecks(checks: Checks, target: TreeOfRun, request: RetryRequest, io: ActivityIo): Promise<Measured> {
-  const first = await measureWithFreshFailures(checks, target, request, io);
-  const runs = new Map(first.results.map(({ spec, verdict }) => [spec, [verdict]]));
-  const persistentIn = (verdicts: readonly Verdict[]): string[] =>
-    neverPassed(verdicts, request.before?.(verdicts[0]!.check, first.checks), request.unstable);
-  for (let count = 1; count < UNSTABLE_RUNS_MAX; count += 1) {
-    // Rerun a check in two cases:
-    // - Its failure does not count against the change, but an unstable test has not passed yet.
-    // - Its failure counts, may be flaky, and has retries left.
-    const toRerun = new Set(
-      [...runs].flatMap(([spec, verdicts]) => {
-        const verdict = combineRuns(verdicts);
-        if (!request.blames(verdict, first.checks)) return persistentIn(verdicts).length > 0 ? [spec] : [];
-        return count <= RETRIES_MAX && mayBeFlaky(spec, verdict) ? [spec] : [];
-      }),
-    );
-    if (toRerun.size === 0) break;
-    const again = {
-      checks: first.checks,
-      wants: (spec: work.CheckSpec) => toRerun.has(spec),
-      serial: request.serial,
-      again: true,
-    };
-    for (const { spec, verdict } of (await checks.measure(target, again, io)).results) runs.get(spec)!.push(verdict);
-  }
-  const results = first.results.map((result) => {
-    const verdicts = runs.get(result.spec)!;
-    const persistent = verdicts.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(verdicts);
-    return { ...result, verdict: { ...combineRuns(verdicts), ...(persistent.length === 0 ? {} : { persistent }) } };
-  });
-  // A cached failure records its `origin`, so that other Skein runs know to execute the check again.
-  const stable = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, request.unstable));
-  await checks.cacheVerdicts(
-    stable.map(({ key }) => key),
-    stable.map(({ verdict }) =>
-      verdict.status === 'green' ? verdict : { ...verdict, origin: { run: target.run, output: verdict.output } },
-    ),
-  );
-  return { ...first, results };
+  return (await CheckRuns.start(checks, target, request, io)).settle(request);
 }
 
-/**
- * Runs the checks, or takes their verdicts from the cache. If a cached failure comes from another Skein run, the check is
- * executed again, since the cause may have been transient.
- */
-async function measureWithFreshFailures(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<Measured> {
-  const found = await checks.measure(target, request, io);
-  const isCachedFailure = ({ cached, status }: Verdict): boolean => cached && status !== 'green';
-  const stale = found.results.flatMap(({ spec, verdict }) =>
-    isCachedFailure(verdict) && verdict.origin?.run !== target.run ? [spec] : [],
-  );
-  const again = {
-    checks: found.checks,
-    wants: (spec: work.CheckSpec) => stale.includes(spec),
-    serial: request.serial,
-    again: true,
-  };
-  const fresh = stale.length === 0 ? null : await checks.measure(target, again, io);
-  if (fresh?.problem != null) return fresh;
-  const results = found.results.map((result) => {
-    const { verdict } = fresh?.results.find(({ spec }) => spec === result.spec) ?? result;
-    return { ...result, verdict: isCachedFailure(verdict) ? { ...verdict, output: verdict.origin!.output } : verdict };
-  });
-  return { ...found, results };
+/** The executions of some checks on one tree. Between `start` and `settle`, a caller can decide what to compare them with. */
+export class CheckRuns {
+  readonly #checks: Checks;
+  readonly #target: TreeOfRun;
+  readonly #serial: boolean;
+  readonly #io: ActivityIo;
+  #first: Measured;
+  /** The verdicts of each check so far, by its name. */
+  readonly #runs = new Map<string, Verdict[]>();
+
+  private constructor(checks: Checks, target: TreeOfRun, serial: boolean, io: ActivityIo, first: Measured) {
+    this.#checks = checks;
+    this.#target = target;
+    this.#serial = serial;
+    this.#io = io;
+    this.#first = first;
+  }
+
+  /** Runs the checks, or takes their verdicts from the cache. A check that fails with coverage is repeated without it. */
+  static async start(checks: Checks, target: TreeOfRun, request: Request, io: ActivityIo): Promise<CheckRuns> {
+    const runs = new CheckRuns(checks, target, request.serial, io, await checks.measure(target, request, io));
+    await runs.#renewCachedFailures(request);
+    for (const { verdict } of runs.#first.results) runs.#runs.set(verdict.check, [verdict]);
+    await runs.#repeat(runs.#select((verdict) => isInstrumented(verdict) && verdict.status !== 'green'));
+    return runs;
+  }
+
+  /** The results so far. */
+  get measured(): Measured {
+    const results = this.#first.results.map((result) => ({ ...result, verdict: combineRuns(this.#runs.get(result.spec.name)!) }));
+    return { ...this.#first, results };
+  }
+
+  /** Repeats what the rules call for, and caches the stable verdicts. */
+  async settle({ unstable, blames, before }: RetryRules): Promise<Measured> {
+    const baseline = ({ check }: Verdict): Verdict | undefined => before?.(check);
+    const persistentIn = (runs: readonly Verdict[]): string[] => neverPassed(runs, baseline(runs[0]!), unstable);
+    // Some tests skip themselves under coverage.
+    await this.#repeatWhole(this.#select((verdict) => isInstrumented(verdict) && skipsMore(verdict, baseline(verdict))));
+    for (;;) {
+      // Rerun a check in two cases:
+      // - Its failure does not count against the change, but an unstable test has not passed yet.
+      // - Its failure counts, may be flaky, and has retries left.
+      const toRerun = this.#select((verdict, spec, runs) =>
+        blames(verdict)
+          ? runs.length <= RETRIES_MAX && mayBeFlaky(spec, verdict)
+          : runs.length < UNSTABLE_RUNS_MAX && persistentIn(runs).length > 0,
+      );
+      if (toRerun.length === 0 || !(await this.#repeat(toRerun))) break;
+    }
+    const results = this.measured.results.map((result) => {
+      const runs = this.#runs.get(result.spec.name)!;
+      const persistent = runs.length < UNSTABLE_RUNS_MAX ? [] : persistentIn(runs);
+      return persistent.length === 0 ? result : { ...result, verdict: { ...result.verdict, persistent } };
+    });
+    // A cached failure records its `origin`, so that other Skein runs know to confirm it.
+    const stable = results.filter(({ verdict }) => verdict.status === 'green' || !hasUnstableFailure(verdict, unstable));
+    await this.#checks.cacheVerdicts(
+      stable.map(({ key }) => key),
+      stable.map(({ verdict }) =>
+        verdict.status === 'green' ? verdict : { ...verdict, origin: { run: this.#target.run, output: verdict.output } },
+      ),
+    );
+    return { ...this.#first, results };
+  }
+
+  /** Returns the checks whose failing tests can be run without the others. */
+  async withSeparableFailures(): Promise<Set<string>> {
+    const separable = new Set<string>();
+    for (const { spec, verdict } of this.measured.results)
+      if ((await this.#narrowed(spec, verdict)) !== null) separable.add(spec.name);
+    return separable;
+  }
+
+  #select(isSelected: (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]) => boolean): work.CheckSpec[] {
+    return this.measured.results.flatMap(({ spec, verdict }) =>
+      isSelected(verdict, spec, this.#runs.get(spec.name)!) ? spec : [],
+    );
+  }
+
+  /** A cached failure from another Skein run may have had a transient cause. Unless it recurs, the check is executed again. */
+  async #renewCachedFailures(request: Request): Promise<void> {
+    const { checks, results } = this.#first;
+    const failures = results.filter(({ verdict }) => verdict.cached && verdict.status !== 'green');
+    const stale = failures.filter(({ verdict }) => verdict.origin?.run !== this.#target.run);
+    const renewed = new Map<string, Verdict>();
+    for (const { verdict } of failures) renewed.set(verdict.check, { ...verdict, output: verdict.origin?.output ?? null });
+    const recurring = await this.#confirm(stale);
+    for (const { verdict } of stale)
+      if (recurring.has(verdict.check))
+        renewed.set(verdict.check, { ...verdict, output: recurring.get(verdict.check)!.output, cached: false, confirmed: true });
+    const wants = ({ name }: work.CheckSpec): boolean => !recurring.has(name) && stale.some(({ spec }) => spec.name === name);
+    const again = { ...request, checks, redetect: false, wants, again: true };
+    const fresh = checks.some(wants) ? await this.#checks.measure(this.#target, again, this.#io) : null;
+    for (const { verdict } of fresh?.results ?? []) renewed.set(verdict.check, verdict);
+    this.#first =
+      fresh?.problem != null
+        ? fresh
+        : { ...this.#first, results: results.map((row) => ({ ...row, verdict: renewed.get(row.spec.name) ?? row.verdict })) };
+  }
+
+  /** Adds one execution of each check. Returns false if they could not be run. */
+  async #repeat(specs: readonly work.CheckSpec[]): Promise<boolean> {
+    const latest = specs.map((spec) => ({ spec, verdict: this.#runs.get(spec.name)!.at(-1)! }));
+    const recurring = await this.#confirm(latest);
+    for (const { verdict } of latest)
+      if (recurring.has(verdict.check)) this.#runs.get(verdict.check)!.push({ ...verdict, isInstrumented: false });
+    return this.#repeatWhole(specs.filter(({ name }) => !recurring.has(name)));
+  }
+
+  async #repeatWhole(specs: readonly work.CheckSpec[]): Promise<boolean> {
+    if (specs.length === 0) return true;
+    const verdicts = await this.#execute(specs);
+    for (const verdict of verdicts) this.#runs.get(verdict.check)!.push(verdict);
+    return verdicts.length > 0;
+  }
+
+  /** Runs only the failing tests of each check. Returns those verdicts in which all of them fail again. */
+  async #confirm(failures: readonly { spec: work.CheckSpec; verdict: Verdict }[]): Promise<Map<string, Verdict>> {
+    const narrowed: work.CheckSpec[] = [];
+    for (const { spec, verdict } of failures) {
+      const command = await this.#narrowed(spec, verdict);
+      if (command !== null) narrowed.push({ ...spec, command });
+    }
+    const recurs = (again: Verdict): boolean =>
+      again.status === 'red' &&
+      testsInState(failures.find(({ spec }) => spec.name === again.check)!.verdict, 'fail').every(
+        (test) => again.tests?.[test] === 'fail',
+      );
+    const verdicts = narrowed.length === 0 ? [] : await this.#execute(narrowed);
+    return new Map(verdicts.filter(recurs).map((verdict) => [verdict.check, verdict]));
+  }
+
+  async #narrowed(spec: work.CheckSpec, verdict: Verdict): Promise<string | null> {
+    if (verdict.status !== 'red' || verdict.findings.length > 0 || testsInState(verdict, 'fail').length === 0) return null;
+    return narrowToFailures(await withRunnerCommand(spec, this.#target, this.#io), verdict);
+  }
+
+  /** Runs these versions of some of the checks, without coverage or the cache. */
+  async #execute(specs: readonly work.CheckSpec[]): Promise<Verdict[]> {
+    const checks = this.#first.checks.map((check) => specs.find(({ name }) => name === check.name) ?? check);
+    const request = { checks, wants: (spec: work.CheckSpec) => specs.includes(spec), serial: this.#serial, again: true };
+    return (await this.#checks.measure(this.#target, request, this.#io)).results.map(({ verdict }) => verdict);
+  }
+}
+
+const isInstrumented = (verdict: Verdict): boolean => verdict.isInstrumented === true && !verdict.cached;
+
+function skipsMore(verdict: Verdict, before: Verdict | undefined): boolean {
+  if (before === undefined) return false;
+  if (verdict.tests === null) return (verdict.counts?.skipped ?? 0) > (before.counts?.skipped ?? 0);
+  return testsInState(verdict, 'skip').some((test) => before.tests?.[test] === 'pass');
 }
 
 /**
@@ -112,19 +208,32 @@ function mayBeFlaky(spec: work.CheckSpec, verdict: Verdict): boolean {
 }
 
 /**
- * Returns the last of several verdicts of one check. `flaky` is added if a test, or the whole check, both failed and passed.
- * Otherwise a repeated failure is marked `confirmed`.
+ * Returns the last of several verdicts of one check, with the coverage of the first. `flaky` is added if a test, or the whole
+ * check, both failed and passed. Otherwise a repeated failure is marked `confirmed`.
  */
 function combineRuns(runs: readonly Verdict[]): Verdict {
-  const last = runs.at(-1)!;
-  if (runs.length === 1) return last;
+  const first = runs[0]!;
+  if (runs.length === 1) return first;
+  const last = withCoverageOf(first, runs.at(-1)!);
   const failures = runs.map((run) => testsInState(run, 'fail'));
   const flaky = [...new Set(failures.flat())]
     .filter((test) => runs.some((run) => run.tests?.[test] === 'pass'))
     .map((test) => `${last.check}: ${test}`);
   if (flaky.length > 0) return { ...last, flaky };
-  if (last.status === 'green' && testsInState(last, 'fail').length === 0) return { ...last, flaky: [last.check] };
-  return { ...last, confirmed: true };
+  // Coverage can make a whole check fail, for example by a threshold or a time limit.
+  const plain = runs.filter((run) => !isInstrumented(run));
+  if (last.status === 'green' && testsInState(last, 'fail').length === 0)
+    return plain.every(({ status }) => status === 'green') && plain.length === 1 ? last : { ...last, flaky: [last.check] };
+  const isSameFailure = plain.length > 1 || first.status === last.status;
+  return isSameFailure ? { ...last, confirmed: true } : last;
+}
+
+/** Coverage is incomplete if fewer tests passed with it than without it. */
+function withCoverageOf(first: Verdict, last: Verdict): Verdict {
+  if (first.coverage === undefined) return last;
+  const passed = (verdict: Verdict): number => verdict.counts?.passed ?? testsInState(verdict, 'pass').length;
+  const isComplete = passed(last) === 0 ? first.status === last.status : passed(first) >= passed(last);
+  return { ...last, coverage: { ...first.coverage, isComplete } };
 }
 
 /** Returns the unstable tests, or the unstable check, that passed in `before` and failed in all of `runs`. */

@@ -12,6 +12,7 @@ import { childEnv, freePort } from '../../workspace/io/environment/env.ts';
 import { languageEnv } from '../../workspace/io/environment/languages.ts';
 import { editableHook, installHookCommand } from '../../workspace/io/environment/languages-editable.ts';
 import { errorLines, firstFailureMessage, OFFLINE, READ_ONLY } from './error-messages.ts';
+import { findFailingFiles } from './failing-files.ts';
 import { watchReports } from './junit-reports.ts';
 import { compileError, isLoadFailure } from './parse/crashes.ts';
 import { readFailures } from './parse/failures.ts';
@@ -90,7 +91,8 @@ export async function runCheck(spec: work.CheckSpec, checkout: Checkout, options
   if (verdict.status !== 'green') {
     // If there are counts but no complete list of tests, keep at least the names of the failing tests.
     const failing = verdict.tests === null && verdict.counts !== null ? { failing: readFailures(parsedOutput.text) } : {};
-    return { ...verdict, ...failing, output, clues: extractClues(parsedOutput.text) };
+    const failingFiles = findFailingFiles(verdict, parsedOutput.text, checkout.directory, spec.directory);
+    return { ...verdict, ...failing, failingFiles, output, clues: extractClues(parsedOutput.text) };
   }
   // Without the expected JUnit report, there is no evidence that the tests ran.
   const missing = reports !== null && 'problem' in reports;
@@ -153,13 +155,14 @@ export async function deriveVerdict(
   checkout: Pick<Checkout, 'directory'>,
 ): Promise<work.CheckVerdict> {
   const { text } = parsedOutput;
+  const runsTests = spec.kind === 'tests' || parsedOutput.tests !== null || parsedOutput.counts !== null;
   const verdict = {
     check: spec.name,
     exitCode: result.exitCode,
     // Truncated output has lost test names, so only the summary counts at its end can be trusted.
     tests: result.truncated ? null : parsedOutput.tests,
     counts: parsedOutput.counts,
-    findings: result.truncated || (spec.kind === 'tests' && result.exitCode === 0) ? [] : parsedOutput.findings,
+    findings: result.truncated || (runsTests && result.exitCode === 0) ? [] : parsedOutput.findings,
     durationMs: result.durationMs,
     cached: false,
     tail: tail(text),
@@ -205,7 +208,7 @@ export async function deriveVerdict(
       'red',
       `it writes outside its clone, which the sandbox keeps read-only (--no-sandbox allows it): ${readOnlyError}`,
     );
-  const crash = spec.kind === 'tests' && verdict.findings.length > 0 ? compileError(text) || firstError(text) : '';
+  const crash = runsTests && verdict.findings.length > 0 ? compileError(text) || firstError(text) : '';
   return withStatus('red', crash || describeFailures(verdict, text) || firstError(text) || `exit code ${result.exitCode}`);
 }
 

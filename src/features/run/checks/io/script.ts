@@ -328,7 +328,22 @@ export function mayBuild(command: string): boolean {
   );
 }
 
-/** Classifies a command by its program or, failing that, by the name of its script. `findings` means a linter or type checker. */
+/** False if the command itself shows that it only lints, builds or reads files. Any other check may turn out to run tests. */
+export function mayRunTests({ kind, command }: { readonly kind: string; readonly command: string }): boolean {
+  if (inspectsFiles(command)) return false;
+  if (kind === 'tests' || (classifyCommand(command, '') !== 'findings' && /test|spec/i.test(command))) return true;
+  const parts = splitChain(command) ?? [command];
+  return (
+    parts.some(
+      (part) => mayBuild(part) && classifyCommand(part, '') !== 'findings' && !/lint|type|format|fmt|build/.test(part),
+    ) || parts.some((part) => classifyCommand(part, '') === 'tests')
+  );
+}
+
+/**
+ * Classifies a command by its program or, failing that, by the name of its script. `findings` means a linter or type checker. This
+ * is only an expectation: a check whose output names tests is a test check (`asTestCheck`).
+ */
 export function classifyCommand(command: string, script: string): 'tests' | 'findings' | 'build' {
   const [name = '', ...rest] = programArgs(command);
   const base = name.slice(name.lastIndexOf('/') + 1);

@@ -3,8 +3,9 @@
  * things worse. For an unusable check it gives the cause and a remedy.
  */
 import { existsSync } from 'node:fs';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { isAbsolute } from 'node:path';
+import { isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { formatMissingFilesHint, type IgnoredFile, listMissingIgnoredFiles } from '../../workspace/io/environment/ignored.ts';
@@ -14,9 +15,13 @@ import { onPath } from './tools.ts';
 import { isLoadFailure } from './parse/crashes.ts';
 import { missingProgram } from './run.ts';
 import { type Cause, causeOutsideCode } from './sandbox-causes.ts';
+import { verdictKey } from './verdict-cache.ts';
 import { type VerdictWithSpec, summarizeVerdict, type Verdict } from './verdicts.ts';
 import { WORKFLOW } from './workflows.ts';
 
+const OUTPUT_LINES = 20;
+/** How many unusable checks have their output quoted. More would not fit in a record. */
+const OUTPUTS_MAX = 3;
 /** Variables that `--pass-env` cannot pass, or that differ in every process. */
 const NOT_PASSABLE = /^(?:npm_|NODE_(?:OPTIONS|PATH|TEST_CONTEXT)$|GIT_|INIT_CWD$|VITEST|JEST_|PYTEST_|RUST_BACKTRACE$)/;
 
@@ -40,6 +45,22 @@ export class Diagnosis {
   async diagnose(verdict: Verdict, spec: work.CheckSpec): Promise<work.UnusableCheck | null> {
     const cause = (await this.outsideCode(verdict)) ?? withoutResult(verdict, spec);
     return cause === null ? null : { check: verdict.check, ...cause };
+  }
+
+  /** Adds the end of the check's output and the path of its log. `index` counts the unusable checks before this one. */
+  async withOutput(problem: work.UnusableCheck, { check, output, tail }: Verdict, index: number): Promise<work.UnusableCheck> {
+    if (tail.trim() === '' || index >= OUTPUTS_MAX) return problem;
+    const { places, logDirectory = join(places.runDirectory(this.#target.run), 'logs') } = this.#checks.options;
+    const log = join(logDirectory, `${check.replaceAll(/[^\w-]+/g, '-').slice(0, 60)}-${verdictKey([check]).slice(0, 8)}.log`);
+    const lines = tail.split('\n').filter((line) => line.trim() !== '');
+    const quoted = { ...problem, output: lines.slice(-OUTPUT_LINES).join('\n') };
+    try {
+      await mkdir(logDirectory, { recursive: true });
+      await writeFile(log, output === null ? tail : await this.#io.blobs.get(output), { mode: 0o600 });
+      return { ...quoted, log };
+    } catch {
+      return quoted; // the diagnosis matters more than its log, for example on a full disk
+    }
   }
 
   /** Returns why the check fails only inside Skein, if its output shows that. */

@@ -20,7 +20,7 @@ export interface VerdictCache {
 /** About 40 MB, or hundreds of runs of a repository with ten checks. */
 const VERDICTS_MAX = 20_000;
 /** Increment this when the file format or the output parsers change. It invalidates all entries. */
-const VERSION = 2;
+const VERSION = 3;
 /** A larger verdict costs more to store than to recompute. */
 const VERDICT_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -39,6 +39,7 @@ export interface TextCache {
   get(key: string): Promise<string | null>;
   /** Resolves to false if the text was not stored. A failed write is not an error. */
   put(key: string, text: string): Promise<boolean>;
+  delete(key: string): Promise<void>;
   prune(): Promise<void>;
 }
 
@@ -65,6 +66,7 @@ export function textCache(directory: string, max: number = VERDICTS_MAX): TextCa
         return false;
       }
     },
+    delete: (key) => unlink(join(directory, key)).catch(() => undefined),
     async prune() {
       const names = await readdir(directory).catch(() => []);
       if (names.length <= max) return;

@@ -13,6 +13,12 @@ export interface Verdict extends work.CheckVerdict {
   readonly clues?: readonly string[];
   /** The tests (`check: test`), or the check itself, that both failed and passed on this tree. */
   readonly flaky?: readonly string[];
+  /** True if the check's command was changed in order to record coverage. */
+  readonly isInstrumented?: boolean;
+  /** What a `CoverageProbe` recorded, under the probe's key. It is not complete if fewer tests passed than without the probe. */
+  readonly coverage?: { readonly key: string; readonly isComplete: boolean; readonly recorded: unknown };
+  /** The files in which the failing tests may be, relative to the repository. */
+  readonly failingFiles?: readonly string[];
   /** True if the check failed again when it was repeated. */
   readonly confirmed?: boolean;
   /** The names of the failing tests. Set for a failed check whose output names its failing tests but not its passing ones. */
@@ -53,6 +59,16 @@ export interface EarlierTests {
 
 export async function readVerdicts(blobs: Blobs, blob: BlobRef): Promise<Verdict[]> {
   return JSON.parse((await blobs.get(blob)).toString('utf8')) as Verdict[];
+}
+
+/** The JSON of a list of verdicts. Coverage is left out, because it describes one change and not the tree. */
+export function serializeVerdicts(verdicts: readonly Verdict[]): string {
+  return JSON.stringify(verdicts.map(({ coverage: _coverage, ...verdict }) => verdict));
+}
+
+/** A check whose output names or counts tests is a test check, whatever its name or command suggested. */
+export function asTestCheck(spec: work.CheckSpec, { tests, counts }: work.CheckVerdict): work.CheckSpec {
+  return spec.kind === 'tests' || (tests === null && counts === null) ? spec : { ...spec, kind: 'tests' };
 }
 
 export function testsInState(verdict: work.CheckVerdict, wanted: work.TestState): string[] {

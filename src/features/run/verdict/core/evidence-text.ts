@@ -6,6 +6,7 @@ import { escapeMarkdown, fenced, oneLine, shortened } from './markdown-text.ts';
 const NAME_CHARS_MAX = 160;
 const REASON_CHARS_MAX = 300;
 const OUTPUT_CHARS_MAX = 4000;
+const OWN_DIRECTORY = 'a hunk or mutant was tried only against the checks whose directory holds its file';
 /** How many items of a list are named. `brief` also leaves out why something was not measured. */
 const NAMED = { brief: 2, normal: 3, full: 10 } as const;
 
@@ -59,12 +60,17 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
   if (strength.hunks?.total === 0) return [];
   const counts = countClauses(strength);
   const gaps = gapLines(strength, NAMED[detail]);
+  const { otherChecks = [] } = strength;
+  const scope =
+    otherChecks.length === 0
+      ? []
+      : [`${OWN_DIRECTORY}, which leaves out ${listed(otherChecks, otherChecks.length, NAMED[detail])}`];
   if (detail === 'brief') {
     const clauses = [
       ...counts,
       ...(strength.notMeasured.length === 0 ? [] : [notMeasuredClause(strength, strength.notMeasured)]),
     ];
-    return [...(clauses.length === 0 ? [] : [clauses.join('; ')]), ...gaps];
+    return [...(clauses.length === 0 ? [] : [clauses.join('; ')]), ...gaps, ...(gaps.length === 0 ? [] : scope)];
   }
   const reasons = [...new Set(strength.notMeasured.map(({ why }) => why))].map((reason) => {
     const entries = strength.notMeasured.filter(({ why }) => why === reason);
@@ -76,6 +82,7 @@ function strengthLines(strength: work.TestStrength, detail: EvidenceDetail): str
   return [
     ...(counts.length === 0 ? [] : [counts.join('; ')]),
     ...gaps,
+    ...scope,
     ...(unbuildable.length === 0 ? [] : [`not counted, because the code no longer built: ${joined(unbuildable)}`]),
     ...reasons,
   ];

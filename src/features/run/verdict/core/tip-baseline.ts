@@ -88,6 +88,11 @@ export function describeUnusable(run: work.RunRecord): string {
   return each.length <= 3 ? each.join(' ') : `${each.slice(0, 3).join(' ')} ${each.length - 3} more checks are unusable.`;
 }
 
+/** The end of an unusable check's output and the path of its log, as lines for a person. */
+export function unusableOutputLines({ output, log }: Pick<work.UnusableCheck, 'output' | 'log'>): string[] {
+  return [...(output?.split('\n').map((line) => `| ${line}`) ?? []), ...(log === undefined ? [] : [`log: ${log}`])];
+}
+
 function failingCheckNames(verdicts: readonly work.VerdictSummary[]): readonly string[] {
   return verdicts.filter(({ status }) => status !== 'green').map(({ check }) => check);
 }

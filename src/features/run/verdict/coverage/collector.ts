@@ -1,5 +1,5 @@
 /** What the collectors of the different languages have in common. */
-import type { VerdictWithSpec } from '../../checks/io/index.ts';
+import type { work } from '../../../../core/contracts/index.ts';
 
 export interface SourceFile {
   /** Relative to the checkout. */
@@ -14,9 +14,12 @@ export interface CollectorInput {
   readonly root: string;
   /** The user's working tree. */
   readonly source: string;
-  /** An empty directory outside the checkout that checks may write to. */
+  /** An empty directory outside the checkout that the check may write to. Reports in it are read like those in the checkout. */
   readonly directory: string;
+  readonly check: work.CheckSpec;
   readonly files: readonly SourceFile[];
+  /** True if a configuration file may switch on Vitest's coverage, whose thresholds are then part of the check. */
+  readonly mayEnableVitestCoverage: boolean;
 }
 
 export interface Observation {
@@ -24,17 +27,17 @@ export interface Observation {
   readonly ran: ReadonlySet<number>;
   /** Why more lines than those in `ran` may have run, or null if none did. */
   readonly doubt: string | null;
-  /** True if no process loaded the file. A test may still have evaluated its text, or run a copy. */
-  readonly isUnloaded?: boolean;
+  /** Where the file may also have run, which the tool never records. Unlike a doubt, this does not void the measurement. */
+  readonly caveat?: string;
   /** Absent unless every execution of a changed line can be attributed to a test file. */
   readonly testFiles?: ReadonlySet<string>;
 }
 
 export interface Collector {
-  /** Returns the shell line that runs `command` with coverage. Called once per check. */
+  /** Returns the shell line that runs `command` with coverage. */
   instrument(command: string): Promise<string>;
-  /** Returns, for each file, what was observed, or why nothing was. */
-  collect(verdicts: readonly VerdictWithSpec[]): Promise<Map<string, Observation | string>>;
+  /** Returns, for each file, what was observed, or why nothing was. `written` has the possible reports that the check wrote. */
+  collect(verdict: work.CheckVerdict, written: readonly string[]): Promise<Map<string, Observation | string>>;
   /** Stops any work in the background. */
   close?(): Promise<void>;
 }

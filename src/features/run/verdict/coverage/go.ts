@@ -16,30 +16,37 @@ export async function goCollector({ root, directory, files }: CollectorInput): P
   const packages = [...new Set([...names.values()].map((name) => dirname(name)))].join(',');
   const profiles = join(directory, 'profiles');
   await mkdir(profiles);
-  // A command with coverage flags of its own is left alone, and its profile stays empty.
-  const script = `if [ "$1" = test ] && profile=$(mktemp ${singleQuoted(profiles)}/XXXXXX); then
+  // A command that writes a profile of its own is left alone, and so is the choice of packages if it has one.
+  const script = `if [ "$1" = test ]; then
   case " $* " in
-    *" -coverprofile"* | *" --coverprofile"* | *" -coverpkg"* | *" -c "* | *" -C"* | *" -fuzz"*) ;;
-    *) shift; set -- test "-coverprofile=$profile" ${singleQuoted(`-coverpkg=${packages}`)} "$@" ;;
+    *" -coverprofile"* | *" --coverprofile"* | *" -c "* | *" -C"* | *" -fuzz"*) ;;
+    *) profile=$(mktemp ${singleQuoted(profiles)}/XXXXXX) && shift &&
+      set -- test "-coverprofile=$profile" ${singleQuoted(`-coverpkg=${packages}`)} "$@" ;;
   esac
 fi`;
   const shims = await shimPrograms(directory, ['go'], script);
   return {
     instrument: (command) => Promise.resolve(shims + command),
-    async collect(verdicts) {
+    async collect({ status }, written) {
       const texts: string[] = [];
       for (const name of await readdir(profiles).catch(() => [])) texts.push((await readRegularFile(join(profiles, name))) ?? '');
+      for (const path of written)
+        texts.push(...[(await readRegularFile(path)) ?? ''].filter((text) => text.startsWith('mode: ')));
+      if (texts.length === 0) return new Map(files.map(({ path }) => [path, 'the checks left no profile of `go test`']));
       const blocks = texts.flatMap((text) => [...text.matchAll(BLOCK)]);
       let doubt: string | null = null;
-      if (texts.length === 0) doubt = 'the checks did not run `go test`';
-      else if (texts.includes('')) doubt = `${LOST_REPORT}, or \`go test\` has coverage flags of its own`;
-      else if (verdicts.some(({ status }) => status !== 'green'))
-        doubt = 'the tests failed, and a Go test that panics loses its coverage';
-      else if (await testsStartPrograms(root)) doubt = 'the tests start programs, whose coverage Go does not record';
+      if (texts.includes('')) doubt = LOST_REPORT;
+      else if (status !== 'green') doubt = 'the tests failed, and a Go test that panics loses its coverage';
+      const caveat = (await testsStartPrograms(root))
+        ? { caveat: 'Go does not record what runs in programs that the tests start' }
+        : {};
       return new Map(
         files.map(({ path, text }) => {
           const own = blocks.filter(([, name]) => name === names.get(path));
-          return [path, own.length === 0 ? (doubt ?? "Go's coverage has no statement of it") : observe(text, own, doubt)];
+          return [
+            path,
+            own.length === 0 ? (doubt ?? "Go's coverage has no statement of it") : { ...observe(text, own, doubt), ...caveat },
+          ];
         }),
       );
     },

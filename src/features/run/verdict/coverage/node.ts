@@ -1,4 +1,7 @@
-/** Measures JavaScript and TypeScript files with V8's coverage, directly or through the source maps that Node records. */
+/**
+ * Measures JavaScript and TypeScript files with V8's coverage, directly or through the source maps that Node records. Jest and
+ * Vitest write a report instead.
+ */
 import { writeFile } from 'node:fs/promises';
 import { join, parse } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -7,14 +10,15 @@ import { isTestFile } from '../core/screening/file-roles.ts';
 import { type Collector, type CollectorInput, LOST_REPORT, type Observation, type SourceFile } from './collector.ts';
 import { javascriptLines } from './javascript-lines.ts';
 import { NodeProcesses } from './node-processes.ts';
+import { NodeRunners } from './node-runners.ts';
 import { generatedOffsets } from './source-maps.ts';
-import { type RecordedSourceMap, type V8Report, V8Reports, type V8Script, wasExecuted } from '../../checks/io/index.ts';
+import { type RecordedSourceMap, runnerOf, type V8Report, V8Reports, type V8Script, wasExecuted } from '../../checks/io/index.ts';
 
 /** Tools that run sources in a form or a place that V8's reports do not show. */
 const INDIRECT_RUNNER =
   /\/node_modules\/(?:jest-runtime|vitest|vite|webpack|rollup|karma|playwright(?:-core)?|puppeteer(?:-core)?|cypress|@web\/test-runner)\//;
 const BUILD_OUTPUT = /(?:^|\/)(?:dist|build|out|cjs|esm|umd|\.[^/]+)\/|[.-](?:bundle|min)\.[cm]?js$|(?:^|\/)bundle\.[cm]?js$/;
-const TRANSFORMED = 'the tests ran a transformed version of it, and wrote no LCOV or Cobertura report';
+const TRANSFORMED = 'the tests ran a transformed version of it, and wrote no coverage report';
 
 interface Target extends SourceFile {
   /** The offsets of the code on each executable line. */
@@ -29,8 +33,9 @@ interface Target extends SourceFile {
 
 export async function nodeCollector(input: CollectorInput): Promise<Collector> {
   const targets = new Map<string, Target>();
+  const usesV8 = !/^(?:jest|vitest)$/.test(runnerOf(input.check) ?? '');
   for (const file of input.files) {
-    const offsets = await javascriptLines(file.path, file.text);
+    const offsets = usesV8 ? await javascriptLines(file.path, file.text) : new Map<number, number[]>();
     targets.set(join(input.root, file.path), {
       ...file,
       offsets,
@@ -40,69 +45,81 @@ export async function nodeCollector(input: CollectorInput): Promise<Collector> {
       isTransformed: false,
     });
   }
-  return new NodeCollector(input, targets);
+  return new NodeCollector(input, targets, usesV8);
 }
 
 class NodeCollector implements Collector {
   readonly #input: CollectorInput;
   /** By absolute path. */
   readonly #targets: ReadonlyMap<string, Target>;
-  /** One per check, because process IDs repeat across sandboxes. */
-  readonly #checks: { readonly reports: V8Reports; readonly processes: NodeProcesses }[] = [];
+  readonly #usesV8: boolean;
+  readonly #reports: V8Reports;
+  readonly #processes: NodeProcesses;
+  readonly #runners: NodeRunners;
   /** The loaded scripts of the checkout that have no source map. */
   readonly #unmapped = new Set<string>();
   #hasLoadedProject = false;
   #hasLoadedUserTree = false;
   #hasIndirectRunner = false;
 
-  constructor(input: CollectorInput, targets: ReadonlyMap<string, Target>) {
+  constructor(input: CollectorInput, targets: ReadonlyMap<string, Target>, usesV8: boolean) {
     this.#input = input;
     this.#targets = targets;
+    this.#usesV8 = usesV8;
+    this.#runners = new NodeRunners(input);
+    this.#processes = new NodeProcesses(join(input.directory, 'processes.log'));
+    this.#reports = new V8Reports(join(input.directory, 'v8'), (report, pid) => {
+      this.#addReport(report, () => this.#processes.testFile(pid));
+      this.#processes.markReported(pid);
+    });
   }
 
   async instrument(command: string): Promise<string> {
-    const directory = join(this.#input.directory, String(this.#checks.length));
-    const processes = new NodeProcesses(`${directory}.log`);
-    const reports = new V8Reports(directory, (report, pid) => {
-      this.#addReport(report, () => processes.testFile(pid));
-      processes.markReported(pid);
-    });
-    this.#checks.push({ reports, processes });
-    await writeFile(`${directory}.cjs`, processes.preload);
-    await reports.begin();
-    const options = singleQuoted(`--require ${JSON.stringify(`${directory}.cjs`)}`);
-    return `export NODE_V8_COVERAGE=${singleQuoted(directory)} NODE_OPTIONS=${options}; ${command}`;
+    const preload = join(this.#input.directory, 'preload.cjs');
+    await writeFile(preload, `{${this.#processes.preload}}\n{${this.#runners.preload}}\n`);
+    const options = `export NODE_OPTIONS=${singleQuoted(`--require ${JSON.stringify(preload)}`)}`;
+    // A command such as `NODE_OPTIONS=--experimental-vm-modules jest` would replace the variable.
+    const withOwnOptions = command.replaceAll(/(?<=^|[\s;&|(])NODE_OPTIONS=/g, () => 'NODE_OPTIONS="$NODE_OPTIONS "');
+    if (!this.#usesV8) return `${options}; ${withOwnOptions}`;
+    await this.#reports.begin();
+    return `${options} NODE_V8_COVERAGE=${singleQuoted(this.#reports.directory)}; ${withOwnOptions}`;
   }
 
-  async close(): Promise<void> {
-    for (const { reports } of this.#checks) await reports.end().catch(() => undefined);
+  close(): Promise<void> {
+    return this.#reports.end().catch(() => undefined);
   }
 
   async collect(): Promise<Map<string, Observation | string>> {
-    await this.close();
-    for (const { processes } of this.#checks) await processes.read();
+    await this.#processes.read();
+    await this.#runners.read();
+    for (const pid of this.#runners.pids) this.#processes.markReported(pid);
     return new Map([...this.#targets.values()].map((target) => [target.path, this.#observe(target)]));
   }
 
-  #observe(target: Target): Observation {
+  #observe(target: Target): Observation | string {
+    const { obstacle, omission } = this.#runners;
+    if (target.present === null && obstacle === null) {
+      if (omission !== null) return omission;
+      if (!this.#hasLoadedProject && !this.#hasIndirectRunner && this.#processes.haveAllReported)
+        return 'the tests ran no file of the project in Node';
+    }
+    if (target.present === null && obstacle !== null) return { executable: new Set(), ran: new Set(), doubt: obstacle };
     const executable = target.present ?? new Set(target.offsets.keys());
     const tests = target.ranIn.map((testFile) => this.#inCheckout(testFile() ?? ''));
     const isAttributed = tests.every((path): path is string => path !== null && isTestFile(path));
     return {
       executable,
       ran: target.ran,
-      doubt: this.#doubt(target),
-      isUnloaded: target.present === null,
+      doubt: obstacle ?? this.#doubt(target),
       ...(isAttributed ? { testFiles: new Set(tests) } : {}),
     };
   }
 
   #doubt({ path, present, isTransformed }: Target): string | null {
-    if (isTransformed || (this.#hasIndirectRunner && present === null)) return TRANSFORMED;
-    if (this.#checks.some(({ reports }) => reports.hasLostReports)) return LOST_REPORT;
-    if (this.#checks.some(({ processes }) => !processes.haveAllReported))
-      return 'a Node process was killed or wrote its coverage elsewhere';
-    if (!this.#hasLoadedProject) return 'the tests ran no file of the project in Node';
+    const isUnseen = present === null && (this.#hasIndirectRunner || /\.(?:vue|svelte)$/.test(path));
+    if (isTransformed || isUnseen) return TRANSFORMED;
+    if (this.#reports.hasLostReports) return LOST_REPORT;
+    if (!this.#processes.haveAllReported) return 'a Node process was killed or wrote its coverage elsewhere';
     if (this.#hasLoadedUserTree) return 'the tests ran code from outside the checkout';
     return [...this.#unmapped].some((script) => mayBeBuiltFrom(script, path))
       ? 'the tests ran compiled output without a source map'

@@ -8,6 +8,8 @@
  * - `copy INDEX`: a module of the same name ran from another place
  * - `project`: some file of the checkout ran
  * - `displaced`, `isolated`: part of the run was not traced
+ *
+ * If the project runs coverage.py, as with pytest-cov, the hook also has it write a report of the changed files to `REPORTS`.
  */
 
 /** Also valid Python 2. It hides any other `sitecustomize`, such as the hook for editable installs, and so runs that one too. */
@@ -28,7 +30,7 @@ finally:
         sys.modules.setdefault("sitecustomize", this)
 `;
 
-/** Expects `ROOT`, `LOG` and `FILES`, a list of (path, changed lines). */
+/** Expects `ROOT`, `LOG`, `REPORTS` and `FILES`, a list of (path, changed lines). */
 export const TRACER: string = String.raw`
 import atexit, os, sys
 # Tests replace functions of os with mocks, and close descriptors that they do not know.
@@ -236,6 +238,25 @@ def follow_children():
         if hasattr(os, name):
             setattr(os, name, with_hook(getattr(os, name)))
 
+def report_coverage_py():
+    module = sys.modules.get("coverage")
+    if not hasattr(module, "Coverage") or "PYTEST_XDIST_WORKER" in environ:
+        return
+    try:
+        os.chdir(START)
+        coverage = module.Coverage()
+        # A data file from before the check describes other code.
+        if stat(coverage.get_option("run:data_file")).st_ctime < stat(__file__).st_ctime:
+            return
+        coverage.load()
+        measured = {identity(path) for path in coverage.get_data().measured_files()}
+        paths = [file.path for file in files if file.identity in measured]
+        if paths:
+            coverage.xml_report(morfs=paths, outfile=REPORTS + "/coverage-%d.xml" % os.getpid(), ignore_errors=True)
+    except Exception:
+        pass
+
+atexit.register(report_coverage_py)
 log_code_lines()
 follow_children()
 monitor() or trace()

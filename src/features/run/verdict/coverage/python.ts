@@ -11,10 +11,16 @@ import { shimPrograms } from './shims.ts';
 const PROGRAMS = ['python', 'python3', 'pytest', 'py.test', 'django-admin', 'uv', 'poetry', 'pdm', 'pipenv'];
 const VERSIONED_PROGRAMS = Array.from({ length: 10 }, (_, index) => `python3.${index + 6}`);
 const ASSIGNMENT = /(?<=^|[\s;&|(])PYTHONPATH=(?=[^\s;&|])(?!""|'')/g;
+const DISPLACED = "another tool replaced Python's trace function, and its report leaves the file out";
 
 export async function pythonCollector({ root, directory, files }: CollectorInput): Promise<Collector> {
   const [hook, log] = [join(directory, 'hook'), join(directory, 'log')];
-  const settings = { ROOT: root, LOG: log, FILES: files.map(({ path, text, lines }) => [path, statementLines(text, lines)]) };
+  const settings = {
+    ROOT: root,
+    LOG: log,
+    REPORTS: directory,
+    FILES: files.map(({ path, text, lines }) => [path, statementLines(text, lines)]),
+  };
   const constants = Object.entries(settings).map(([name, value]) => `${name} = ${JSON.stringify(value)}\n`);
   await mkdir(hook);
   await writeFile(join(hook, 'sitecustomize.py'), SITECUSTOMIZE);
@@ -46,7 +52,8 @@ function observe(text: string, index: string, events: readonly (readonly string[
   const happened = (name: string): boolean => events.some(([kind]) => kind === name);
   const values = (name: string): string[] =>
     events.flatMap(([kind, file, value = '']) => (kind === name && file === index ? value : []));
-  if (!happened('project')) return 'the tests ran no Python file of the project that could be traced';
+  if (!happened('project'))
+    return happened('displaced') ? DISPLACED : 'the tests ran no Python file of the project that could be traced';
   const compiled = values('code').map((lines) => new Set(lines.split(',').map(Number)));
   if (compiled.length === 0) return 'Python could not compile it';
   const traced = new Set(values('ran').map(Number));
@@ -60,7 +67,7 @@ function observe(text: string, index: string, events: readonly (readonly string[
     }
   }
   let doubt: string | null = null;
-  if (happened('displaced')) doubt = "another tool, such as pytest-cov, replaced Python's trace function";
+  if (happened('displaced')) doubt = DISPLACED;
   else if (happened('isolated')) doubt = 'the tests started a Python that the hook could not reach';
   else if (traced.size === 0 && values('copy').length > 0) doubt = 'the tests ran another copy of it';
   const tests = values('test');

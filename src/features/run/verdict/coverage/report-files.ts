@@ -1,61 +1,80 @@
-/** Reads the LCOV and Cobertura reports that the checks themselves write. Reports that were there before are ignored. */
-import { existsSync } from 'node:fs';
+/** Finds the coverage reports that one run of a check writes, and reads the changed files' lines from them. */
+import { existsSync, lstatSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { SaxesParser } from 'saxes';
-import type { work } from '../../../../core/contracts/index.ts';
-import { readRegularFile, watchFiles } from '../../checks/io/index.ts';
+import { readRegularFile } from '../../checks/io/index.ts';
 import { sourceViews, syntaxForPath } from '../core/screening/source-views.ts';
 import { LOST_REPORT, type Observation, type SourceFile } from './collector.ts';
+import { parseReport, type ReportedFile } from './report-formats.ts';
 
-const NAMES = '{lcov.info,*.lcov,coverage.info,coverage.xml,*cobertura*.xml}';
-const PLACES = ['', '{coverage,.coverage,build,target,reports,TestResults}/{,*/,*/*/}', '*/TestResults/*/'];
+const MAY_BE_REPORT = /\.(?:info|lcov|out|coverprofile)$|(?:cov|jacoco|clover|cobertura|report).*\.(?:xml|json|txt|dat)$|\.cov$/i;
+/** Dependencies, and the raw data of c8. */
+const SKIPPED_DIRECTORY = /(?:^|\/)(?:node_modules|\.git|\.?venv|\.tox|coverage\/tmp)$/;
 
-/** A file as a report names it, the directories that the name may be relative to, and its execution counts by line. */
-interface ReportedFile {
-  readonly name: string;
-  readonly bases: readonly string[];
-  readonly counts: [line: number, count: number][];
+/** Call this before the check starts. The returned function lists the possible reports that it has written below `root`. */
+export async function watchReportFiles(root: string): Promise<() => Promise<string[]>> {
+  const before = await readStamps(root);
+  return async () => [...(await readStamps(root))].flatMap(([path, stamp]) => (before.get(path) === stamp ? [] : path));
 }
 
-/** Call this before the checks start, and call the returned function after they end. */
-export async function watchCoverageReports(
+/** Does not follow links, because this process is not sandboxed. */
+async function readStamps(root: string): Promise<Map<string, string>> {
+  const stamps = new Map<string, string>();
+  const directories = [''];
+  for (const directory of directories)
+    for (const entry of await readdir(join(root, directory), { withFileTypes: true }).catch(() => [])) {
+      const path = join(directory, entry.name);
+      if (entry.isDirectory() && !SKIPPED_DIRECTORY.test(path)) directories.push(path);
+      if (!entry.isFile() || !MAY_BE_REPORT.test(path)) continue;
+      const file = lstatSync(join(root, path), { bigint: true, throwIfNoEntry: false });
+      if (file !== undefined) stamps.set(join(root, path), `${file.ino} ${file.size} ${file.ctimeNs}`);
+    }
+  return stamps;
+}
+
+/** `directory` is that of the check, relative to the checkout `root`. Files that no report has are left out. */
+export async function readReports(
+  reports: readonly string[],
   root: string,
-  checks: readonly work.CheckSpec[],
+  directory: string,
   files: readonly SourceFile[],
-): Promise<() => Promise<Map<string, Observation>>> {
-  const directories = new Set([
-    ...checks.map(({ directory }) => join('.', directory)),
-    ...files.flatMap(({ path }) => ancestors(path)),
-  ]);
-  const patterns = PLACES.map((place) => place + NAMES);
-  const watches: (() => Promise<string[]>)[] = [];
-  for (const directory of directories) watches.push(await watchFiles(patterns, join(root, directory), root));
-  return async () => {
-    const found = new Map(files.map(({ path }) => [join(root, path), { executable: new Set<number>(), ran: new Set<number>() }]));
-    let doubt: string | null = null;
-    for (const report of new Set((await Promise.all(watches.map((written) => written()))).flat())) {
-      const reported = await readReport(report);
-      if (reported === null) doubt = LOST_REPORT;
-      const around = ancestors(relative(root, report)).map((directory) => join(root, directory));
-      for (const { name, bases, counts } of reported ?? []) {
-        const candidates = around.flatMap((directory) => [...bases, ''].map((base) => resolve(directory, base, name)));
-        // The nearest file of that name is meant, even if a requested file further up has the same relative path.
-        const lines = candidates.some((path) => found.has(path)) ? found.get(candidates.find(existsSync) ?? '') : undefined;
-        for (const [line, count] of lines === undefined ? [] : counts) {
-          lines!.executable.add(line);
-          if (count > 0) lines!.ran.add(line);
-        }
+): Promise<Map<string, Observation>> {
+  const found = new Map(files.map(({ path }) => [join(root, path), { executable: new Set<number>(), ran: new Set<number>() }]));
+  const wanted = new Set(found.keys());
+  let doubt: string | null = null;
+  for (const report of reports) {
+    const text = await readRegularFile(report);
+    const reported = text === null ? null : parseReport(text);
+    if (reported === null) doubt = LOST_REPORT;
+    const inside = report.startsWith(`${root}/`) ? ancestors(relative(root, report)) : [];
+    const around = [...inside, directory, '.'].map((each) => join(root, each));
+    for (const file of reported ?? []) {
+      const lines = found.get(locate(file, around, wanted) ?? '');
+      for (const [line, count] of lines === undefined ? [] : file.counts) {
+        lines!.executable.add(line);
+        if (count > 0) lines!.ran.add(line);
       }
     }
-    return new Map(
-      files.flatMap(({ path, text }) => {
-        const { executable, ran } = found.get(join(root, path))!;
-        const hasCode = codeTest(path, text);
-        const [withCode, ranWithCode] = [executable, ran].map((lines) => new Set([...lines].filter(hasCode)));
-        return executable.size === 0 ? [] : [[path, { executable: withCode!, ran: ranWithCode!, doubt }]];
-      }),
-    );
-  };
+  }
+  return new Map(
+    files.flatMap(({ path, text }) => {
+      const { executable, ran } = found.get(join(root, path))!;
+      if (executable.size === 0) return [];
+      const hasCode = codeTest(path, text);
+      return [[path, { executable: new Set([...executable].filter(hasCode)), ran: new Set([...ran].filter(hasCode)), doubt }]];
+    }),
+  );
+}
+
+/** Returns the path that a report means, if it may be a wanted one. `around` has the directories around the report, nearest first. */
+function locate({ name, bases }: ReportedFile, around: readonly string[], wanted: ReadonlySet<string>): string | undefined {
+  if (bases === null) {
+    const matches = [...wanted].filter((path) => path.endsWith(`/${name}`));
+    return around.flatMap((directory) => matches.filter((path) => path.startsWith(join(directory, '/'))))[0];
+  }
+  const candidates = around.flatMap((directory) => [...bases, ''].map((base) => resolve(directory, base, name)));
+  // The nearest file of that name is meant, even if a wanted file further up has the same relative path.
+  return candidates.some((path) => wanted.has(path)) ? candidates.find(existsSync) : undefined;
 }
 
 /** Some tools, such as c8, count every line of a file. */
@@ -69,41 +88,4 @@ function codeTest(path: string, text: string): (line: number) => boolean {
 function ancestors(path: string): string[] {
   const parent = dirname(path);
   return parent === dirname(parent) ? [parent] : [parent, ...ancestors(parent)];
-}
-
-/** Returns null if the report is incomplete or malformed. */
-async function readReport(path: string): Promise<ReportedFile[] | null> {
-  const text = await readRegularFile(path);
-  if (text === null) return null;
-  if (!path.endsWith('.xml')) return /(?:^|end_of_record)$/.test(text.trim()) ? readLcov(text) : null;
-  try {
-    return readCobertura(text);
-  } catch {
-    return null;
-  }
-}
-
-function readLcov(text: string): ReportedFile[] {
-  const files: ReportedFile[] = [];
-  for (const [, name, line, count] of text.matchAll(/^(?:SF:(.+)|DA:(\d+),(\d+))/gm))
-    if (name === undefined) files.at(-1)?.counts.push([Number(line), Number(count)]);
-    else files.push({ name, bases: [], counts: [] });
-  return files;
-}
-
-function readCobertura(xml: string): ReportedFile[] {
-  const files: ReportedFile[] = [];
-  const bases: string[] = [];
-  let isInSource = false;
-  const parser = new SaxesParser();
-  parser.on('opentag', ({ name, attributes: { filename, number, hits } }) => {
-    isInSource = name === 'source';
-    if (name === 'class' && filename !== undefined) files.push({ name: filename, bases, counts: [] });
-    else if (name === 'line' && hits !== undefined) files.at(-1)?.counts.push([Number(number), Number(hits)]);
-  });
-  parser.on('text', (text) => {
-    if (isInSource && text.trim() !== '') bases.push(text.trim());
-  });
-  parser.write(xml).close();
-  return files;
 }

@@ -6,6 +6,7 @@ import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import {
   type Checks,
+  type CoverageProbe,
   readVerdicts,
   testsInState,
   type TreeOfRun,
@@ -33,6 +34,8 @@ export interface ReproductionSite {
   readonly baseline: readonly VerdictWithSpec[];
   readonly unstable: readonly string[];
   readonly io: ActivityIo;
+  /** Records the coverage of the first run with the change. */
+  readonly probe?: CoverageProbe | undefined;
 }
 
 export type Validated =
@@ -83,7 +86,7 @@ export async function tryReproduction(site: ReproductionSite, given: work.Reprod
   const validated: Validated =
     given.failsAt?.tree === parentTree
       ? { ok: true, reproduction: given }
-      : await validateReproduction({ ...site, target: { ...site.target, tree: parentTree } }, given, null);
+      : await validateReproduction({ ...site, probe: undefined, target: { ...site.target, tree: parentTree } }, given, null);
   if (!validated.ok)
     return {
       result: missingReproduction(author, clip(validated.why.split('\n')[0]!, REASON_CHARS_MAX)),
@@ -135,7 +138,7 @@ function otherReason(output: string, expect: string | null, taskText: string): s
  * instead of reused, because an agent could read it in the meantime.
  */
 function runInPrivateCheckout(
-  { checks, target, baseline, io }: ReproductionSite,
+  { checks, target, baseline, io, probe }: ReproductionSite,
   { command }: work.Reproduction,
   files: readonly ReproductionFile[],
   times: number,
@@ -152,7 +155,7 @@ function runInPrivateCheckout(
   return checks.withEditableCheckout(target, { label: OWN_CHECK, isPrivate: true }, io, async (checkout) => {
     await writeReproductionFiles(checkout.directory, files);
     const runs: VerdictWithSpec[][] = [];
-    do runs.push(await checkout.run(specs, wants));
+    do runs.push(await checkout.run(specs, wants, runs.length === 0 ? probe : undefined));
     while (runs.length < times && again(runs.at(-1)!));
     return runs;
   });

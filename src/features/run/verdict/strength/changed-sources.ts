@@ -1,6 +1,10 @@
 /** Reads a change, and finds the hunks of its product files. */
 import { setImmediate } from 'node:timers/promises';
 import { diffArrays } from 'diff/lib/diff/array.js';
+import type { work } from '../../../../core/contracts/index.ts';
+import { readCheckUse } from '../../checks/check-use.ts';
+import type { TreeEditor } from '../../checks/io/index.ts';
+import { type GitIo, readTree } from '../../workspace/io/index.ts';
 import { definesCheck } from '../core/screening/check-scripts.ts';
 import {
   isCiFile,
@@ -13,7 +17,6 @@ import {
 } from '../core/screening/file-roles.ts';
 import { isHandWritten } from '../core/screening/hand-written.ts';
 import { type ChangedSource, type Edit, type FileTexts, findHunks, splitLines } from '../core/strength/hunks.ts';
-import type { TrialRuns } from '../trial-runs.ts';
 
 export interface ChangedSources {
   /** The product files that have hunks. */
@@ -39,14 +42,19 @@ const TEXT_DOCUMENT =
 const COVERAGE_REPORT = /(?:^|\/)coverage\/(?:lcov-report\/|tmp\/|.*\.(?:html|info|xml|out)$|coverage[^/]*\.json$)/;
 const OTHER_ROLES = [isTestFile, isMedia, isLockFile, isManifest, isCiFile, isRepositoryConfig];
 
-export async function readChangedSources(runs: TrialRuns, parent: string): Promise<ChangedSources> {
-  const { payload, compared } = runs.accepted;
-  const trees = await runs.trees();
+/** Reads the change from `parent` to the payload's tree. The scripts of the checks in `specs` are no product files. */
+export async function readChangedSources(
+  trees: TreeEditor,
+  payload: work.CheckPayload,
+  parent: string,
+  specs: readonly work.CheckSpec[],
+  io: GitIo,
+): Promise<ChangedSources> {
   const changed = await trees.changes(await trees.readTreeId(parent), payload.tree);
   const tests = changed.flatMap(({ path, after }) => (after !== null && isTestFile(path) ? [path] : []));
   const candidates = changed.filter(({ path }) => isProduct(path));
-  const specs = compared.flatMap(({ after }) => after?.spec ?? []);
-  const use = candidates.length === 0 || payload.single?.altersChecks === false ? null : await runs.checkUse(payload.tree, specs);
+  const mayHaveScripts = candidates.length > 0 && payload.single?.altersChecks !== false;
+  const use = mayHaveScripts ? await readCheckUse(await readTree(io, payload.repository, payload.tree), specs) : null;
   // A renamed file is compared with its original, whose removal is then no hunk.
   const renamed = new Set(candidates.map(({ renamedFrom }) => renamedFrom?.sha));
   const products = candidates

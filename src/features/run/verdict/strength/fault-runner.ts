@@ -2,6 +2,7 @@
 import type { ActivityIo } from '../../../../runtime/embedded/index.ts';
 import {
   type EditableCheckout,
+  isWithin,
   mayBuild,
   narrowToFiles,
   stopAtFirstFailure,
@@ -42,6 +43,7 @@ const HANG_FACTOR = 5;
 const HANG_MS_EXTRA = 5000;
 /** The share of a check's duration that its narrowed form is predicted to take, until it has run. */
 const NARROWED_SHARE = 0.25;
+const NO_CHECK = 'it is outside the directories of the test checks';
 const NOT_REPEATABLE = 'the tests do not pass when they are run again';
 
 const untried = (why: string): Outcome => ({ result: null, why });
@@ -69,13 +71,18 @@ export class FaultRunner {
   }
 
   /**
-   * Tries one fault. The test files `likely` run first where the runner allows it, but the fault survives only if all tests pass.
-   * A failure that reports one of `imports` as missing comes from an incomplete edit, and so counts as unbuildable.
+   * Tries one fault against the checks whose directory holds an edited file. The test files `likely` run first where the runner
+   * allows it, but the fault survives only if all tests of those checks pass. A failure that reports one of `imports` as missing comes from an incomplete edit, and so counts as unbuildable.
    */
   async try(edits: readonly FileEdit[], likely: readonly string[], imports: ReadonlySet<string> = new Set()): Promise<Outcome> {
     const passed = new Set<Verdict>();
     let unbuildable: Outcome | null = null;
-    for (const stage of this.#stagesFor(likely)) {
+    const stages = this.#stagesFor(
+      edits.map(({ file }) => file.path),
+      likely,
+    );
+    if (stages.length === 0) return untried(NO_CHECK);
+    for (const stage of stages) {
       if (passed.has(stage.check)) continue;
       if (stage.normal === null && this.#isUsable(stage)) await this.#runUnmodified(stage);
       if (stage.normal === null) continue;
@@ -93,9 +100,9 @@ export class FaultRunner {
     return unbuildable ?? { result: 'survived' };
   }
 
-  /** Returns the outcome that `try` would give for these test files without running anything, or null if it would run. */
-  refusal(likely: readonly string[]): Outcome | null {
-    const first = this.#stagesFor(likely).find((stage) => this.#isUsable(stage));
+  /** Returns the outcome that `try` would give for a fault in this file without running anything, or null if it would run. */
+  refusal(path: string, likely: readonly string[]): Outcome | null {
+    const first = this.#stagesFor([path], likely).find((stage) => this.#isUsable(stage));
     return first === undefined ? null : this.#refusal(first);
   }
 
@@ -188,8 +195,9 @@ export class FaultRunner {
     return totalDuration(pending) + pending.length * buildMs + times * (stage.durationMs + buildMs) <= this.#budget.leftMs;
   }
 
-  #stagesFor(likely: readonly string[]): Stage[] {
-    const { tests, unstable } = this.#suite;
+  #stagesFor(paths: readonly string[], likely: readonly string[]): Stage[] {
+    const { unstable } = this.#suite;
+    const tests = this.#suite.tests.filter(({ spec }) => paths.some((path) => isWithin(path, spec.directory)));
     const pairs = tests.map((check) => {
       // A known failure would stop the run before the test that notices.
       const mayStop = check.status === 'green' && unstable.size === 0;
@@ -227,7 +235,7 @@ export function totalDuration(runs: readonly { readonly durationMs: number }[]):
 }
 
 /** Compares a run with the normal one. `output` is the run's whole output if it failed. */
-export async function judgeRun(
+async function judgeRun(
   io: ActivityIo,
   normal: Verdict,
   now: Verdict,

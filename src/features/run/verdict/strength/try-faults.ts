@@ -43,14 +43,12 @@ export function markUnreached({ hunks, mutants }: Faults, coverage: FileCoverage
 /**
  * Sets the outcome of every fault that has none. If it throws, it sets none. The hunks of the `unloaded` files are tried even if
  * they are marked as unreached. Returns those files in which one is caught: their marks are wrong, and are replaced.
- * `mutantRefusal` is the outcome of each mutant if none may run.
  */
 export async function tryFaults(
   { hunks, mutants }: Faults,
   runner: FaultRunner,
   likely: LikelyTests,
   unloaded: ReadonlySet<string>,
-  mutantRefusal: Outcome | null,
 ): Promise<Set<string>> {
   const outcomes = new Map<Fault<unknown>, Outcome>();
   const revert = (group: readonly HunkFault[], withImports: boolean): Promise<Outcome> => {
@@ -66,7 +64,7 @@ export async function tryFaults(
   const refusals = new Map<ChangedSource, Outcome | null>();
   for (const fault of hunks) {
     if (fault.outcome !== null && !unloaded.has(fault.file.path)) continue;
-    const refusal = refusals.get(fault.file) ?? runner.refusal(likely(fault.file.path));
+    const refusal = refusals.get(fault.file) ?? runner.refusal(fault.file.path, likely(fault.file.path));
     refusals.set(fault.file, refusal);
     if (refusal !== null) {
       outcomes.set(fault, refusal);
@@ -94,10 +92,7 @@ export async function tryFaults(
   for (const fault of mutants) {
     const { file, mutant } = fault;
     if (isOpen(fault))
-      outcomes.set(
-        fault,
-        mutantRefusal ?? (await runner.try([{ file, text: applyMutant(file.after!, mutant) }], likely(file.path))),
-      );
+      outcomes.set(fault, await runner.try([{ file, text: applyMutant(file.after!, mutant) }], likely(file.path)));
   }
   const replaced = await runner.findVoidOutcomes();
   for (const [fault, outcome] of outcomes) if (isOpen(fault)) fault.outcome = replaced.get(outcome) ?? outcome;

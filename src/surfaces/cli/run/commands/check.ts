@@ -6,7 +6,7 @@ import type { Parsed } from '../../../shared/flags.ts';
 import type { CheckDocument } from '../../../shared/schema.ts';
 import { verdictDocument } from '../../../shared/summary.ts';
 import { EXIT, type ExitCode, problemDocument, type Reply, type Surface } from '../../../shared/surface.ts';
-import { checkLines, checkMarkdown, problemMarkdown } from '../check-text.ts';
+import { checkLines, checkMarkdown, earlyVerdict, problemMarkdown } from '../check-text.ts';
 
 const STAGES = { baseline: 'running the checks on the base', change: 'running the checks on the change' } as const;
 
@@ -20,17 +20,22 @@ export async function checkCommand(flags: Parsed, surface: Surface): Promise<Exi
   const onStage = (stage: keyof typeof STAGES): void => {
     if (surface.stderr.isTTY) surface.stderr.write(`${STAGES[stage]}\n`);
   };
-  const options = { ...checkOptions(flags), cwd: surface.cwd, signal: interrupt.signal, onStage };
+  const exitCode = (report: CheckReport): ExitCode => (fails(report, flags.text('fail-on') ?? 'held') ? 1 : 0);
+  const onVerdict = (report: CheckReport): void => surface.stderr.write(`${earlyVerdict(report, exitCode(report))}\n`);
+  const options = { ...checkOptions(flags), cwd: surface.cwd, signal: interrupt.signal, onStage, onVerdict };
   const checked = await surface
     .openFleet(surface.cwd)
     .then(async (runs) => (runs.ok ? runs.value.check(options) : runs))
     .finally(stopListening);
   if (isMarkdown) {
-    surface.stdout.write(checked.ok ? checkMarkdown(checked.value) : problemMarkdown(problemDocument(checked.problem)));
+    surface.stdout.write(
+      checked.ok ? checkMarkdown(checked.value, exitCode(checked.value)) : problemMarkdown(problemDocument(checked.problem)),
+    );
     return checked.ok ? exitCode(checked.value) : EXIT[checked.problem.kind];
   }
   const report = unwrap(checked);
-  return { document: checkDocument(report), text: (style) => checkLines(report, style), exit: exitCode(report) };
+  const exit = exitCode(report);
+  return { document: checkDocument(report, exit), text: (style) => checkLines(report, exit, style), exit };
 }
 
 /** `Runs.check` validates the values, with the same messages as `skein run`. */
@@ -49,17 +54,18 @@ function checkOptions(flags: Parsed): CheckOptions {
     passEnv: flags.all('pass-env'),
     access: { read: flags.all('sandbox-read'), files: flags.all('sandbox-file'), services: flags.all('sandbox-service') },
     sandbox: !flags.on('no-sandbox'),
+    rerun: flags.on('rerun'),
   };
   return Object.fromEntries(Object.entries(given).filter(([, value]) => value !== null));
 }
 
-function exitCode({ verdict }: CheckReport): ExitCode {
-  return verdict === 'held' || verdict === 'rejected' ? 1 : 0;
+/** Any other hold is a question for a person, which need not stop a script. */
+function fails({ verdict, isIncomplete, lacksRequiredLabel }: CheckReport, failOn: string): boolean {
+  return verdict === 'rejected' || (verdict === 'held' && (failOn === 'held' || isIncomplete || lacksRequiredLabel));
 }
 
-function checkDocument(report: CheckReport): CheckDocument {
+function checkDocument(report: CheckReport, exit: ExitCode): CheckDocument {
   const { verdict, base, change, filesTotal, evidence } = report;
-  const exit = exitCode(report);
   return {
     schema: 'skein.check.v1',
     ok: exit === 0,
@@ -74,6 +80,7 @@ function checkDocument(report: CheckReport): CheckDocument {
     violations: [...report.violations],
     failure: report.failure,
     needsReview: [...report.reasons],
+    ...(report.unusable.length === 0 ? {} : { unusable: [...report.unusable] }),
     allowed: [...report.allowed],
     flagged: [...report.flagged],
     verifiedBy: [...report.verifiedBy],

@@ -38,8 +38,13 @@ function decode(bytes: Uint8Array): string {
 export function parseOutputSync(output: Output): ParsedOutput {
   const text = relative(plain(`${decode(output.stdout)}\n${decode(output.stderr)}`), output.directories);
   const kept = truncateMiddle(text, KEPT_CHARS);
-  if (output.kind !== 'tests') return { tests: null, counts: null, findings: readFindings(text), text: kept };
-  return { ...readTests(text), findings: readLoadFailures(text), text: kept };
+  const report = readTests(text);
+  if (output.kind === 'tests') return { ...report, findings: readLoadFailures(text), text: kept };
+  if (report.tests === null && report.counts === null) return { ...report, findings: readFindings(text), text: kept };
+  // A command such as `make check` may run a linter too. The locations in a failing test's output are no findings.
+  const hasFailingTests = (report.counts?.failed ?? 0) > 0 || Object.values(report.tests ?? {}).includes('fail');
+  const findings = output.kind === 'findings' && !hasFailingTests ? readFindings(text) : [];
+  return { ...report, findings: [...readLoadFailures(text), ...findings], text: kept };
 }
 
 function truncateMiddle(text: string, max: number): string {

@@ -1,0 +1,96 @@
+/**
+ * Takes the baseline of `skein check`, after the change has been run. A check that passes all its tests cannot have got worse, so
+ * the base runs only the checks that leave a question open, and runs them once.
+ */
+import type { work } from '../../../../core/contracts/index.ts';
+import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
+import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
+import { describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
+import type { Checks, Measured, TreeOfRun } from './checker.ts';
+import { CheckRuns } from './retry.ts';
+import { checksStyle, inspectsFiles } from './script.ts';
+import { asTestCheck, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
+
+export interface BaseDemand {
+  /** The first results on the changed tree. Without them, every check needs a result on the base. */
+  readonly change?: Measured;
+  /** True if even the checks that pass all their tests need one. */
+  readonly isNeeded: boolean;
+  /** Called if anything has to run. */
+  readonly onStart: (() => void) | undefined;
+}
+
+type Base = TreeOfRun & { readonly checks: readonly work.CheckSpec[] };
+
+export async function baselineOnDemand(
+  checks: Checks,
+  target: Base,
+  { change, isNeeded, onStart }: BaseDemand,
+  io: ActivityIo,
+): Promise<work.BaselineResult> {
+  const specs = target.checks;
+  const cached = await checks.cachedVerdicts(await checks.keys(target, specs, io), specs, { despiteServices: true });
+  const known = specs.map((spec, index): Verdict | null => {
+    const now = change?.results.find((result) => isSameCheck(result.spec, spec))?.verdict;
+    const earlier = cached[index] ?? null;
+    const hasPassed = now !== undefined && isClean(now);
+    // A failure may come from the state of a service, which an earlier result does not reflect.
+    if (earlier !== null && isClean(earlier) && (hasPassed || !checks.usesServices)) return earlier;
+    const isOpen = isNeeded || earlier !== null;
+    return hasPassed && (checksStyle(spec.command) || (!isOpen && ranAllTests(asTestCheck(spec, now), now))) ? now : null;
+  });
+  const open = change?.problem == null ? specs.filter((_, index) => known[index] === null) : [];
+  if (open.length > 0) onStart?.();
+  const { verdicts, unstable, notes } = await runBase(checks, target, open, io);
+  const all = specs.flatMap((spec, index) => {
+    const verdict = known[index] ?? verdicts.get(spec.name);
+    return verdict === undefined ? [] : { ...verdict, spec: asTestCheck(spec, verdict) };
+  });
+  await checks.prune();
+  return describeBaseline(checks, target, { verdicts: all, unstable, serial: false, notes }, io);
+}
+
+function isSameCheck(a: work.CheckSpec, b: work.CheckSpec): boolean {
+  return a.name === b.name && a.command === b.command && a.directory === b.directory;
+}
+
+/** False if the changed code may have kept tests from running, which only the base can show. */
+function ranAllTests({ kind, command }: work.CheckSpec, verdict: Verdict): boolean {
+  if (kind !== 'tests' || inspectsFiles(command)) return true;
+  const { passed, skipped } = summarizeVerdict(verdict);
+  // node:test reports a file that exits before its tests as one passing test.
+  return passed > 0 && skipped === 0 && !testsInState(verdict, 'pass').some((name) => /^\S+\.[cm]?[jt]s$/.test(name));
+}
+
+interface BaseResults {
+  readonly verdicts: ReadonlyMap<string, Verdict>;
+  readonly unstable: readonly string[];
+  readonly notes: readonly string[];
+}
+
+async function runBase(checks: Checks, target: Base, open: readonly work.CheckSpec[], baseIo: ActivityIo): Promise<BaseResults> {
+  if (open.length === 0) return { verdicts: new Map(), unstable: [], notes: [] };
+  // The base is the user's own commit, so its build output may fill the caches.
+  const io = seedingCaches(baseIo);
+  const wants = ({ name }: work.CheckSpec): boolean => open.some((spec) => spec.name === name);
+  const runs = await CheckRuns.start(checks, target, { checks: target.checks, wants, serial: false }, io);
+  if (runs.measured.problem !== null) {
+    // As in a run's baseline, the packages of the working tree stand in for those that cannot be installed.
+    const { verdicts, notes } = await checks.runFresh(target, target.checks, 'base', io);
+    return { verdicts: new Map(verdicts.map((verdict) => [verdict.check, verdict])), unstable: [], notes };
+  }
+  // A test that fails here protects nothing, so its failure must recur.
+  const first = runs.measured.results;
+  const separable = await runs.withSeparableFailures();
+  const blames = ({ check, status, flaky }: Verdict): boolean =>
+    separable.has(check) && status !== 'green' && flaky === undefined;
+  const { results, notes } = await runs.settle({ unstable: [], blames });
+  const verdicts = results.map(({ verdict }, index) =>
+    verdict.flaky === undefined || verdict.cached ? verdict : mergeVerdicts(verdict, first[index]!.verdict),
+  );
+  return {
+    verdicts: new Map(verdicts.map((verdict) => [verdict.check, verdict])),
+    unstable: results.flatMap(({ verdict }) => verdict.flaky ?? []),
+    notes,
+  };
+}

@@ -1,0 +1,31 @@
+/** Finds the files of a check's failing tests, so that they can be run again without the others. */
+import { existsSync } from 'node:fs';
+import { join, posix } from 'node:path';
+import type { work } from '../../../../core/contracts/index.ts';
+import { testsInState } from './verdicts.ts';
+
+const FILES_MAX = 200;
+const LOCATION = /(?<=^|[\s('"])(?:file:\/*)?([^\s:('"]{1,300}\.[cm]?[jt]sx?):\d+/gm;
+
+/** Returns the file that a name such as `a.test.js > adds` or `test_a.py::test_adds` starts with, or null. */
+export function fileInTestName(name: string): string | null {
+  return /^(\S+?\.\w+)(?: > |::)/.exec(name)?.[1] ?? null;
+}
+
+/**
+ * Returns paths relative to the checkout. Where the names of the tests have no file, these are the files to which the `output`
+ * points, which may include other code.
+ */
+export function findFailingFiles(verdict: work.CheckVerdict, output: string, checkout: string, directory: string): string[] {
+  const failing = testsInState(verdict, 'fail');
+  if (failing.length === 0) return [];
+  const named = failing.flatMap((name) => fileInTestName(name) ?? []);
+  const paths = named.length === failing.length ? named : [...output.matchAll(LOCATION)].map(([, path]) => path!);
+  const distinct = [...new Set(paths)].filter((path) => !path.includes('node_modules/'));
+  if (distinct.length > FILES_MAX) return [];
+  const locate = (path: string): string | undefined =>
+    [posix.join(directory, path), posix.normalize(path)].find(
+      (each) => !each.startsWith('..') && existsSync(join(checkout, each)),
+    );
+  return [...new Set(distinct.flatMap((path) => locate(path) ?? []))];
+}
