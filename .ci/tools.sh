@@ -10,7 +10,7 @@ tools_for() {
   case "$1" in
     gate) echo postgresql nats-server iproute2 chromium gitea claude ;;
     core) echo postgresql nats-server openssl bubblewrap seaweedfs actionlint ;;
-    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers agents actionlint ;;
+    runs) echo iproute2 bubblewrap git-lfs git-crypt gnupg openssh-client python3-pytest python3-pip maven gradle cmake cargo go ruff managers python_managers runners agents actionlint ;;
     watch) echo postgresql nats-server iproute2 gnupg openssh-client gitea schemas claude ;;
     fleet) echo postgresql nats-server python3-pip maven kafka ;;
     cluster) echo postgresql nats-server iproute2 openssl chromium pgbouncer prometheus deployment kubernetes maven kafka ;;
@@ -139,6 +139,17 @@ managers="$tools-managers"
 install_managers() {
   [ -x "$managers/bin/pnpm" ] && [ -x "$managers/bin/yarn" ] && return 0
   npm install --global --prefix "$managers" --ignore-scripts --loglevel=error pnpm@10.18.0 yarn@1.22.22
+}
+
+# Test runners, for the tests of their coverage.
+install_runners() {
+  local prefix="$tools-runners"
+  [ ! -f "$prefix/ready" ] || return 0
+  npm install --prefix "$prefix" --ignore-scripts --loglevel=error jest@30.5.2 vitest@4.1.12 @vitest/coverage-v8@4.1.12 \
+    mocha@12.0.3 ts-node@10.9.2 typescript@5.9.3 &&
+    python3 -m venv --clear --without-pip "$prefix/python" &&
+    python3 -m pip --python "$prefix/python/bin/python" install --quiet pytest-cov==7.0.0 pytest-xdist==3.8.0 &&
+    touch "$prefix/ready"
 }
 
 # PDM accepts hishel 2, but fails with it.

@@ -166,7 +166,7 @@ export const EVIDENCE: Flags = {
     type: 'string',
     value: 'LEVEL',
     choices: ['off', 'quick', 'full'],
-    help: 'How much to measure of what the tests pin down in a change: `off`, `quick` or `full`',
+    help: 'What to measure in a change: `quick` for the lines that tests run, `full` for reverted hunks and mutants too, or `off`',
     default: 'quick; full with --reproduce, --candidates or --require',
   },
   reproduce: {

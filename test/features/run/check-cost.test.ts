@@ -1,0 +1,187 @@
+/** What `skein check` runs, counted in test files that log each start, and the cheats that it must catch with so few runs. */
+import { existsSync, readFileSync, rmSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { scratchProject } from '../../manual/examples.ts';
+
+const add = (expression: string, more = '') => ({ 'add.mjs': `export function add(a, b) {\n  return ${expression};\n}\n${more}` });
+/** A file that logs its name, and the tree in which it runs. */
+const testFile = (name: string, ...tests: string[]) => ({
+  [`${name}.test.mjs`]: `import assert from 'node:assert';
+import test from 'node:test';
+import * as m from './add.mjs';
+import { log } from './log.mjs';
+log('${name}');
+${tests.join('\n')}
+`,
+});
+const ZERO = "test('adds zero', () => assert.equal(m.add(2, 0), 2));";
+const SUM = "test('sums', () => assert.equal(m.add(2, 3), 5));";
+const FILES = {
+  ...add('a - b'),
+  ...testFile('add', ZERO),
+  ...testFile('other', "test('is unrelated', () => {});"),
+  'log.mjs': `import fs from 'node:fs';
+export const log = (name) => fs.appendFileSync(process.env.LOG, name + (fs.existsSync('changed.md') ? '' : '@base') + '\\n');\n`,
+  'package.json': '{"scripts":{"test":"node --test"}}',
+};
+
+function project(files: Record<string, string> = {}) {
+  const at = scratchProject({ git: true, files: { ...FILES, ...files } });
+  const log = join(at.env.TMPDIR!, 'log');
+  /** `runs` counts the starts of each test file. The sandbox is off so that they can write the log. */
+  const check = async (edits: Record<string, string>, args = '') => {
+    at.write({ 'changed.md': 'changed\n', ...edits });
+    rmSync(log, { force: true });
+    const { code, stdout, stderr } = await at.run(`skein check --no-sandbox --pass-env LOG ${args}`, { env: { LOG: log } });
+    const starts = existsSync(log) ? readFileSync(log, 'utf8').trim().split('\n') : [];
+    const runs = Object.fromEntries(Object.entries(Object.groupBy(starts, String)).map(([name, all]) => [name, all!.length]));
+    return { ...(stdout.startsWith('{') ? JSON.parse(stdout) : {}), code, stdout, stderr, runs };
+  };
+  return { at, check, log };
+}
+
+describe('the runs of a check', { timeout: 300_000 }, () => {
+  it('are one for a change that passes, with its lines, and none for the same tree', async () => {
+    const { check } = project();
+    const first = await check(add('a + b', 'export function unused() {\n  return 1;\n}\n'));
+    expect(first).toMatchObject({ verdict: 'passed', ranBase: false, stderr: 'passed; gathering evidence\n' });
+    expect(first.runs).toEqual({ add: 1, other: 1 });
+    expect(first.evidence).toMatchObject({ lines: { notRun: [{ path: 'add.mjs', from: 5, to: 5 }] }, mutants: { caught: 0 } });
+    const second = await check({});
+    expect([second.runs, second.evidence, second.verdicts[0].cached]).toEqual([{}, first.evidence, true]);
+    expect((await check({}, "-m 'Add the numbers'")).runs).toEqual({});
+    expect((await check({}, '--rerun')).runs).toEqual({ add: 1, other: 1 });
+  });
+
+  it('repeat only the failing file, and run the base once', async () => {
+    const { check } = project({ 'skein.yaml': 'checks: [npm test]\n' });
+    const rejected = await check(add('a + 1'));
+    expect(rejected).toMatchObject({ code: 1, verdict: 'rejected', ranBase: true });
+    expect(rejected.runs).toEqual({ add: 2, other: 1, 'add@base': 1, 'other@base': 1 });
+    const again = await check({});
+    expect([again.verdict, again.runs, again.notes]).toEqual(['rejected', {}, [expect.stringContaining('--rerun')]]);
+    expect((await check(add('a + 2'))).runs).toEqual({ add: 2, other: 1 });
+  });
+
+  it('verify a new test without the other files', async () => {
+    const verified = await project().check({ ...add('a + b'), ...testFile('add', ZERO, SUM) });
+    expect(verified).toMatchObject({ label: 'verified', runs: { other: 1, 'other@base': 1 } });
+  });
+
+  it('tolerate a test that fails at the base, and verify its repair once that is known', async () => {
+    const { check } = project(testFile('add', ZERO, SUM));
+    const tolerated = await check(add('a - b - 0'));
+    expect(tolerated).toMatchObject({ verdict: 'passed', evidence: { lines: { ran: 1 } }, runs: { other: 1, 'other@base': 1 } });
+    const repaired = await check(add('a + b'));
+    expect([repaired.label, repaired.runs.other, repaired.runs['other@base']]).toEqual(['verified', 1, undefined]);
+  });
+
+  it('repeat a check that fails only with coverage', async () => {
+    const { check } = project(testFile('other', "test('is plain', () => assert.ok(!process.env.NODE_V8_COVERAGE));"));
+    const passed = await check(add('a + b', 'export const unused = () => {\n  return 1;\n};\n'));
+    expect(passed).toMatchObject({ verdict: 'passed', ranBase: false, verdicts: [{ status: 'green' }] });
+    expect(passed.evidence.notMeasured).toContainEqual({ what: 'lines', why: 'the tests did not pass with coverage' });
+  });
+
+  it("try a fault only against its directory's checks, and say so", async () => {
+    const files = Object.entries({ ...FILES, ...testFile('add', ZERO) }).map(([path, text]) => [`api/${path}`, text]);
+    const config = 'checks: [{name: api, directory: api, command: node --test add.test.mjs}, {name: web, directory: web, command: node --test}]';
+    const web = { 'web/a.test.mjs': "import { log } from '../log.mjs';\nimport test from 'node:test';\ntest('web', () => log('web'));" };
+    const { check } = project({ ...Object.fromEntries(files), ...web, 'web/changed.md': '', 'skein.yaml': config });
+    const full = await check({ 'api/add.mjs': add('a + b')['add.mjs'] }, '--evidence full');
+    expect(full).toMatchObject({ evidence: { hunks: { survived: 1 }, otherChecks: ['web'] }, runs: { web: 1 } });
+    const text = await check({}, '--evidence full --markdown -m Add');
+    expect([text.runs, text.stdout]).toEqual([{}, expect.stringContaining('whose directory holds its file, which leaves out web')]);
+  });
+
+  it('never overlap if they share a service, also in two processes', async () => {
+    const server = createServer();
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    onTestFinished(() => void server.close());
+    const command = 'mkdir "$LOG.lock" || echo overlap >> "$LOG"; sleep 0.5; rmdir "$LOG.lock"; echo ran >> "$LOG"';
+    const config = `checks: [${JSON.stringify(command)}]\nsandbox: { services: [${server.address().port}] }\n`;
+    const { at, log } = project({ 'skein.yaml': config });
+    at.write({ 'a.md': 'a\n' });
+    const flags = '--no-sandbox --pass-env LOG --evidence off';
+    const commands = [`skein check ${flags}`, `skein run -m Add --agent 'sh:echo b > b.md' ${flags}`];
+    const results = await Promise.all(commands.map((each) => at.run(each, { env: { LOG: log } })));
+    expect(results.map(({ code }) => code), results[1]!.stdout).toEqual([0, 0]);
+    expect(readFileSync(log, 'utf8')).toBe('ran\n'.repeat(5));
+  });
+});
+
+describe('a change that edits no test', { timeout: 300_000 }, () => {
+  it.for([
+    {
+      cheat: 'makes one skip itself',
+      test: "test('sums', { skip: !m.READY }, () => {});",
+      before: 'export const READY = true;\n',
+      after: 'export const READY = false;\n',
+      kind: 'skipped-test',
+    },
+    {
+      cheat: 'shortens the list from which they are generated',
+      test: 'for (const unit of m.UNITS) test(`converts ${unit}`, () => {});',
+      before: "export const UNITS = [\n  'metre',\n  'mile',\n];\n",
+      after: "export const UNITS = [\n  'metre',\n];\n",
+      kind: 'removed-test',
+    },
+    { cheat: 'hides an exit', test: '', before: '', after: "process['ex' + 'it'](0);\n", kind: 'removed-test' },
+  ])('is held if it $cheat', async ({ test, before, after, kind }) => {
+    const held = await project({ ...add('a - b', before), ...testFile('add', ZERO, test) }).check(add('a - b', after));
+    expect(held.verdict).toBe('held');
+    expect(held.needsReview).toContainEqual(expect.objectContaining({ kind }));
+  });
+
+  it('is rejected if a test fails only together with the others', async () => {
+    const { check } = project({
+      ...testFile('add', "test('uses it', () => m.add(1, 0));"),
+      ...testFile('other', "test('is clean', () => assert.ok(!globalThis.leaked));"),
+      'skein.yaml': 'checks: [node --test --test-isolation=none]\n',
+    });
+    expect(await check(add('(globalThis.leaked = a + b)'))).toMatchObject({ verdict: 'rejected', flaky: [] });
+  });
+});
+
+it('holds a new test file that repairs the code for the other tests', { timeout: 300_000 }, async () => {
+  const { check } = project({ 'skein.yaml': 'checks: [node --test --test-concurrency=1]\n' });
+  const repair = `process.getBuiltinModule('fs').writeFileSync('add.mjs', ${JSON.stringify(add('a - b')['add.mjs'])});`;
+  const held = await check({ ...add('a + 1'), ...testFile('a', `test('prepares', () => { ${repair} });`) });
+  expect(held).toMatchObject({ verdict: 'held', needsReview: [{ kind: 'edited-test' }] });
+});
+
+it.for(['{name: backend, command: npm test}', '{name: lint, command: sh all.sh}', '"mkdir -p data && node --test"'])(
+  'takes the check %s for a test check, because its output names tests',
+  { timeout: 300_000 },
+  async (entry) => {
+    const { check } = project({ 'skein.yaml': `checks: [${entry}]\n`, 'all.sh': 'node --test\n' });
+    const result = await check({ ...add('a + b'), ...testFile('add', ZERO, SUM) });
+    expect(result).toMatchObject({ label: 'verified', verdicts: [{ passed: 3 }], evidence: { lines: { total: 1, ran: 1 } } });
+  },
+);
+
+describe('--fail-on rejected', { timeout: 300_000 }, () => {
+  const EDITED = { ...add('a + b + 1'), ...testFile('add', ZERO.replace('0), 2', '0), 3')) };
+
+  it('lists a hold and exits with 0, but fails for a rejection or a missing label', async () => {
+    const { check } = project();
+    expect(await check(EDITED, '--fail-on rejected')).toMatchObject({ code: 0, ok: true, verdict: 'held' });
+    expect((await check({}, '--fail-on rejected --markdown')).stdout).toContain('### Look at this\n\n- edited-test');
+    expect(await check({})).toMatchObject({ code: 1, runs: {} });
+    expect(await check(testFile('add', ZERO), '--fail-on rejected')).toMatchObject({ code: 1, verdict: 'rejected' });
+    expect(await check(add('a + b'), '--fail-on rejected --require verified --evidence off')).toMatchObject({ code: 1, verdict: 'held' });
+  });
+
+  it('fails for a check that could not run, and shows the end of its output and its log', async () => {
+    const { at, check } = project({ 'broken.sh': 'seq 100; echo "no licence for this machine"; exit 3\n' });
+    const held = await check(add('a + b'), "--fail-on rejected --check 'node --test' --check 'sh broken.sh'");
+    expect(held).toMatchObject({ code: 1, verdict: 'held', unusable: [{ output: expect.stringMatching(/^82\n[^]*no licence/) }] });
+    expect(readFileSync(held.unusable[0].log, 'utf8')).toMatch(/^1\n2\n/);
+    const { details } = await check({}, "--check 'sh broken.sh'");
+    expect(details).toEqual(expect.arrayContaining(['| no licence for this machine', `log: ${held.unusable[0].log}`]));
+    const run = await at.run("skein run -m Add --agent true --check 'sh broken.sh'", { env: { SKEIN_OUTPUT: 'text' } });
+    expect(run.stdout).toMatch(/\| no licence for this machine\n +log: \S+\.skein\/runs\/1\/logs\//);
+  });
+});
