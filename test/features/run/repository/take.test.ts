@@ -155,7 +155,7 @@ it('leaves out and names links that lead out, repositories within, names that ar
     'docs/y.md': 'collides',
     '.GIT/config': 'x',
     'x/git~1': 'x',
-    'con.txt': 'x',
+    'x\\.git.': 'x',
     'nested/f': 'f',
     'odd/.git/x': 'no repository',
     'odd/f': 'odd',
@@ -165,7 +165,9 @@ it('leaves out and names links that lead out, repositories within, names that ar
   const taken = await b.take(path);
   expect(paths(taken)).toEqual(['dir/f.txt', 'odd/f', 'src/fine', 'src/fine-up']);
   expect(rules(taken)).toEqual(
-    ['.GIT/config', 'absolute', 'con.txt', 'dir', 'docs/y.md', 'nested/', 'src/up', 'x/git~1'].map((one) => `unsafe-path ${one}`),
+    ['.GIT/config', 'absolute', 'dir', 'docs/y.md', 'nested/', 'src/up', 'x/git~1', 'x\\.git.'].map(
+      (one) => `unsafe-path ${one}`,
+    ),
   );
 });
 

@@ -85,14 +85,15 @@ function filterByPatterns(workspace: string, directory: string, files: readonly 
     const list = join(temp, 'patterns');
     writeFileSync(list, patterns.join('\n'));
     // Use an empty temporary repository, so that the real repository's ignore rules do not apply.
-    const candidates = files.filter((path) => path.startsWith(prefix)).map((path) => path.slice(prefix.length));
+    // `./` keeps git from reading a leading colon as pathspec magic.
+    const candidates = files.filter((path) => path.startsWith(prefix)).map((path) => `./${path.slice(prefix.length)}`);
     const env = { ...process.env, GIT_CONFIG_GLOBAL: '/dev/null', GIT_CONFIG_NOSYSTEM: '1' };
     const options = { cwd: temp, env, encoding: 'utf8', timeout: TIME_MS, maxBuffer: OUTPUT_MAX } as const;
     spawnSync('git', ['init', '-q', '.'], options);
     const check = ['-c', `core.excludesFile=${list}`, 'check-ignore', '--no-index', '--stdin', '-z'];
     const done = spawnSync('git', check, { ...options, input: candidates.join('\0') });
     if (done.status !== 0) return [...files];
-    const ignored = new Set(done.stdout.split('\0').map((path) => `${prefix}${path}`));
+    const ignored = new Set(done.stdout.split('\0').map((path) => `${prefix}${path.slice('./'.length)}`));
     return files.filter((path) => !ignored.has(path));
   } finally {
     rmSync(temp, { recursive: true, force: true });

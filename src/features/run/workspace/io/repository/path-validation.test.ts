@@ -14,6 +14,12 @@ describe('pathProblem', () => {
       expect(pathProblem(path)).toBeNull();
     },
   );
+  it.each(['a:b', ':a', '*', 'a?', 'a\\b', 'nul', 'aux.js', 'a./b', 'a ', '<"|>', '.git.x'])(
+    'takes the unportable %s',
+    (path) => {
+      expect(pathProblem(path)).toBeNull();
+    },
+  );
   it.each([
     '.git',
     'a/.GIT/config',
@@ -23,12 +29,13 @@ describe('pathProblem', () => {
     'GIT~2/x',
     '.g\u200cit',
     '.git::$INDEX_ALLOCATION',
-    'a\\b',
+    '.git . :x/y',
+    '.git:\u2028',
+    'a\\.git',
+    '.git\\hooks\\x',
+    'a\\GIT~1.\\b',
     'a\nb',
-    'a:b',
-    'nul',
-    'COM1.txt',
-    'a./b',
+    'a\u007fb',
     '\uFFFD',
   ])('refuses %j', (path) => {
     expect(pathProblem(path)).not.toBeNull();

@@ -1,19 +1,18 @@
 /**
- * Validates the file names and symbolic links that a change adds, so that the repository can be checked out safely on any system.
- * The rules are git's own plus those of Windows. Does no I/O.
+ * Validates the file names and symbolic links that a change adds, so that a checkout writes nothing into `.git` or outside the
+ * tree on any system. A name that is merely not portable, such as `aux.js` or one with a colon, is accepted. Does no I/O.
  */
 
 /** Code points that HFS+ ignores when comparing names, so `.g<U+200C>it` equals `.git` there. */
 const IGNORED_BY_HFS = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/gu;
-const RESERVED = /^(con|prn|aux|nul|com[1-9]|lpt[1-9])(\..*)?$/i;
 
 export function pathProblem(path: string): string | null {
   if (path.includes('\uFFFD')) return 'the name is not valid UTF-8';
-  for (const part of path.split('/')) {
+  if (/\p{Cc}/u.test(path)) return 'a control character in the name';
+  // NTFS also separates directories with a backslash, drops trailing dots and spaces, and has short names and `:` streams.
+  for (const part of path.split(/[/\\]/)) {
     const plain = part.replaceAll(IGNORED_BY_HFS, '').toLowerCase();
-    if (/^(\.git|git~\d+)[ .]*(:.*)?$/.test(plain)) return 'a name that is .git on another system';
-    if (/[\p{Cc}\\]/u.test(part)) return 'a control character or backslash in the name';
-    if (/[<>:"|?*]/.test(part) || /[ .]$/.test(part) || RESERVED.test(part)) return 'a name that Windows does not allow';
+    if (/^(\.git|git~\d+)[ .]*(:|$)/.test(plain)) return 'a name that is .git on another system';
   }
   return null;
 }
