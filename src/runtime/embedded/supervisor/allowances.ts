@@ -10,6 +10,7 @@
 import { writeFileSync } from 'node:fs';
 import type { work } from '../../../core/contracts/index.ts';
 import type { Account } from '../exec.ts';
+import { NewPids } from './new-pids.ts';
 import { type ResourceUsage, measureUsage } from './process-table.ts';
 
 const SAMPLE_MS = 250; // a program that allocates 2 GB/s overshoots by 0.5 GB before it is seen
@@ -60,6 +61,7 @@ export class AllowanceWatch {
   readonly #running = new Set<WatchedProgram>();
   #timer: NodeJS.Timeout | null = null;
 
+  /** Call before the program starts any process. */
   add(program: WatchedProgram): void {
     try {
       writeFileSync(`/proc/${program.pid}/oom_score_adj`, OOM_SCORE_ADJ);
@@ -67,7 +69,9 @@ export class AllowanceWatch {
       // There is no /proc, or the process has exited.
     }
     this.#running.add(program);
-    this.#timer ??= setInterval(() => void this.#sample(), SAMPLE_MS);
+    if (this.#timer !== null) return;
+    const newPids = new NewPids(performance.now());
+    this.#timer = setInterval(() => void this.#sample(newPids), SAMPLE_MS);
   }
 
   remove(program: WatchedProgram): void {
@@ -77,10 +81,10 @@ export class AllowanceWatch {
     this.#timer = null;
   }
 
-  async #sample(): Promise<void> {
+  async #sample(newPids: NewPids): Promise<void> {
     const running = [...this.#running];
     const withFiles = running.some(({ accounts }) => accounts.some(({ allowance }) => allowance.files !== undefined));
-    const usageByPid = await measureUsage(running, withFiles);
+    const usageByPid = await measureUsage(running, withFiles, newPids.take(performance.now()));
     for (const { who, over, shared } of findOverLimit(running, usageByPid)) if (this.#running.has(who)) who.over(over, shared);
   }
 }

@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { expect, it } from 'vitest';
-import { killMarked, MARKER, markCommand } from './process-table.ts';
+import { existsSync } from 'node:fs';
+import { expect, it, onTestFinished } from 'vitest';
+import { NewPids, pidsBetween } from './new-pids.ts';
+import { killMarked, MARKER, markCommand, measureUsage } from './process-table.ts';
 
 async function killsIt(execution: string, script: string, env: NodeJS.ProcessEnv): Promise<void> {
   const child = spawn('/bin/sh', ['-c', `${script} echo; read -r never`], { env, stdio: ['pipe', 'pipe', 'ignore'] });
@@ -21,4 +23,37 @@ it('finds a process by its environment where the shell may not mark it', async (
   await killsIt(execution, process.platform === 'linux' ? 'ulimit -w 5 2>/dev/null || ulimit -x 5;' : '', {
     [MARKER]: execution,
   });
+});
+
+it.skipIf(!existsSync('/proc/sys/kernel/ns_last_pid'))(
+  'samples a daemon and no threads, without looking at older processes (needs Linux)',
+  async () => {
+    const execution = `sampled-${process.pid}`;
+    onTestFinished(() => killMarked(new Set([execution])));
+    const start = async (script: string) => {
+      const child = spawn('/bin/sh', ['-c', `${markCommand(execution)} echo; read -r go; ${script}`], { detached: true });
+      await once(child.stdout, 'data');
+      return child;
+    };
+    // It has the mark, so a sample that read the whole table would count it.
+    await start('');
+    const threaded = `${process.execPath} -e 'console.log(); setInterval(() => {}, 1e3)'`;
+    const leader = await start(`(setsid env -i ${threaded} &); read -r never`);
+    const newPids = new NewPids(0);
+    const programs = [{ pid: leader.pid!, execution }];
+    const count = async (nowMs: number) => (await measureUsage(programs, false, newPids.take(nowMs))).get(leader.pid!)!.processes;
+    expect(await count(0)).toBe(1);
+    leader.stdin.write('\n');
+    await once(leader.stdout, 'data');
+    expect([await count(250), await count(500), await count(750), await count(1000)]).toEqual([2, 2, 2, 2]);
+    // After a pause, the whole table is read.
+    expect(await count(60_000)).toBe(3);
+  },
+);
+
+it('lists new pids across the wrap-around, and gives up where they are unknown or too many', () => {
+  expect(pidsBetween(7, 7, Infinity)).toEqual([]);
+  expect(pidsBetween(7, 9, Infinity)).toEqual([8, 9]);
+  expect(pidsBetween(32_765, 2, 32_768)).toEqual([32_766, 32_767, 1, 2]);
+  expect([pidsBetween(NaN, NaN, Infinity), pidsBetween(9, 2, NaN), pidsBetween(1, 1e6, Infinity)]).toEqual([null, null, null]);
 });

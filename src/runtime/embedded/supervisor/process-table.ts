@@ -21,6 +21,7 @@ const PAGE_BYTES = 4096; // some arm64 kernels use larger pages, and memory is u
 const PASSES_MAX = 50; // a process that forks during the scan is caught by the next pass
 const DYING_MS = 5; // gives a killed process time to be scheduled and exit on a busy machine
 const TMPFS = 0x0102_1994; // the file system type that statfs reports
+const THREAD_EXIT_SIGNAL = '-1'; // /proc does not list threads, but answers for their ids
 const START_WORDS = 5; // as in `Tue Dec 22 17:32:23 2026`
 const MARKED = new RegExp(`(?:^|[ \\0])${MARKER}=([^ \\0]+)`);
 
@@ -34,8 +35,8 @@ function ps(...columns: string[]): Promise<string> {
 
 /**
  * Returns the fields of /proc/<pid>/stat from the third on, because the second (the command name) may contain spaces and
- * parentheses. In the result, index 0 is the state, 1 the parent, 2 the process group, 19 the start time and 21 the resident
- * pages.
+ * parentheses. In the result, index 0 is the state, 1 the parent, 2 the process group, 19 the start time, 21 the resident
+ * pages and 35 the exit signal.
  */
 function stat(pid: number): string[] | null {
   try {
@@ -124,18 +125,24 @@ interface ProcessRow {
 }
 
 /**
- * The marks from the previous scan, by pid. They still identify a process's execution after its parent has exited or, on macOS,
- * after its environment is no longer readable.
+ * The marks from earlier scans, by pid. They still identify a process's execution after its parent has exited or, on macOS, after
+ * its environment is no longer readable.
  */
-let previousScan: ReadonlyMap<number, { readonly start: string; readonly mark: string | null }> = new Map();
+const previousScan = new Map<number, { readonly start: string; readonly mark: string | null }>();
+/** The pids that belonged to one of this supervisor's executions when they were last seen. */
+const ownPids = new Set<number>();
 
-/** Lists all processes. `withMarks` matters only on macOS, where reading the marks takes longer than everything else. */
-async function listProcesses(withMarks: boolean): Promise<ProcessRow[]> {
+/**
+ * Lists the processes with these pids, or all of them. `withMarks` matters only on macOS, where reading the marks takes longer than
+ * everything else.
+ */
+async function listProcesses(withMarks: boolean, pids: readonly number[] | null): Promise<ProcessRow[]> {
   if (hasProc) {
-    return readdirSync('/proc').flatMap((name) => {
-      const pid = Number(name);
+    // Most new pids are gone by now, and an exception costs ten times as much as the test.
+    const existing = pids?.filter((pid) => existsSync(`/proc/${pid}`)) ?? readdirSync('/proc').map(Number);
+    return existing.flatMap((pid) => {
       const fields = Number.isInteger(pid) ? stat(pid) : null;
-      if (fields === null) return [];
+      if (fields === null || fields[35] === THREAD_EXIT_SIGNAL) return [];
       const [state, parent, group, start, pages] = [fields[0], fields[1], fields[2], fields[19]!, fields[21]];
       const before = previousScan.get(pid);
       const mark = before?.start === start ? before.mark : readMark(pid);
@@ -161,13 +168,17 @@ async function listProcesses(withMarks: boolean): Promise<ProcessRow[]> {
  * of these is true of it or of one of its ancestors:
  * - It carries the mark.
  * - It is in a process group that `leaders` maps to the mark.
+ *
+ * With `newPids`, only those, the leaders and the processes found earlier are examined.
  */
 async function findMarkedProcesses(
   marks: ReadonlySet<string>,
   leaders: ReadonlyMap<number, string>,
   withMarks: boolean,
+  newPids: readonly number[] | null = null,
 ): Promise<readonly (ProcessRow & { readonly owner: string })[]> {
-  const rows = await listProcesses(withMarks);
+  const pids = newPids === null ? null : [...new Set([...ownPids, ...leaders.keys(), ...newPids])];
+  const rows = await listProcesses(withMarks, pids);
   const byPid = new Map(rows.map((row) => [row.pid, row]));
   const findOwner = (row: ProcessRow): string | null => {
     const visited = new Set<ProcessRow>(); // the table changes while it is read, so parent links may form a cycle
@@ -180,7 +191,16 @@ async function findMarkedProcesses(
     return null;
   };
   const owned = rows.map((row) => ({ ...row, owner: findOwner(row) }));
-  previousScan = new Map(owned.map(({ pid, start, mark, owner }) => [pid, { start, mark: mark ?? owner }]));
+  for (const pid of pids ?? previousScan.keys()) {
+    if (byPid.get(pid)?.start === previousScan.get(pid)?.start) continue;
+    previousScan.delete(pid);
+    ownPids.delete(pid);
+  }
+  for (const { pid, start, mark, owner } of owned) {
+    if (owner !== null) ownPids.add(pid);
+    // Only a full scan would notice that an unrelated process has exited, so only that remembers one.
+    if (pids === null || owner !== null) previousScan.set(pid, { start, mark: mark ?? owner });
+  }
   return owned.filter((row): row is ProcessRow & { owner: string } => row.owner !== null);
 }
 
@@ -241,15 +261,19 @@ function tmpfsBytes(pid: number): number {
   }
 }
 
-/** Measures the usage of each program, keyed by its pid. */
+/**
+ * Measures the usage of each program, keyed by its pid. `newPids` are the pids allocated since the previous measurement or the
+ * program's start. Without them, the whole process table is read.
+ */
 export async function measureUsage(
   programs: readonly { readonly pid: number; readonly execution: string }[],
   withFiles = false,
+  newPids: readonly number[] | null = null,
 ): Promise<Map<number, ResourceUsage>> {
   const leaders = new Map(programs.map(({ pid, execution }) => [pid, executionMark(execution)]));
   const usageByPid = new Map(programs.map(({ pid }) => [pid, { memory: 0, processes: 0, files: 0 }]));
   const byMark = new Map(Array.from(leaders, ([pid, mark]) => [mark, pid]));
-  for (const { pid, parent, bytes, owner } of await findMarkedProcesses(new Set(byMark.keys()), leaders, false)) {
+  for (const { pid, parent, bytes, owner } of await findMarkedProcesses(new Set(byMark.keys()), leaders, false, newPids)) {
     const leader = byMark.get(owner)!;
     const sum = usageByPid.get(leader)!;
     // The leader may stay outside the sandbox that it sets up, so read the tmpfs through its child.
