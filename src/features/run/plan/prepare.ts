@@ -127,9 +127,9 @@ export async function prepare(
   );
   if (reproducerProblem !== null) return { ok: false, problem: reproducerProblem };
   const detected = await detectForRun(opened.top, tree, checksConfig(request.checks), request.setup ?? null, path);
-  // A linter that cannot run only gets a note, but a missing package manager or tests that nothing runs refuse the run.
-  const fatal = detected.packageManager !== null && !detected.packageManager.found ? detected.unavailable[0] : undefined;
-  if (fatal !== undefined)
+  // A linter that cannot run only gets a note, but a command without its package manager or tests that nothing runs refuse the run.
+  const fatal = detected.missingManager;
+  if (fatal !== null)
     return refuse(
       'missing',
       fatal.cause,
@@ -289,7 +289,10 @@ export async function prepare(
 }
 
 export function unavailableNote({ check, cause, todo }: Prepared['unavailable'][number]): string {
-  return check === 'dependencies' ? `${cause}: ${todo}` : `check ${check} cannot run: ${cause}; ${todo}`;
+  // These entries name something that checks may need, and not a check.
+  return /^(?:dependencies|npm|pnpm|yarn|bun)$/.test(check)
+    ? `${cause}: ${todo}`
+    : `check ${check} cannot run: ${cause}; ${todo}`;
 }
 
 /** Appends to a task's text why an earlier run's attempt at it was rejected. */

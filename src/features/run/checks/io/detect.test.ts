@@ -210,6 +210,14 @@ describe('workspaces', () => {
     ]);
   });
 
+  it('says how to install a member, unless the root has the packages', async () => {
+    const files = { 'package.json': { workspaces: ['web'] }, 'bun.lock': '', 'web/package.json': { dependencies: { a: '1' } } };
+    const dependencies = async (installed: string[]) =>
+      (await detect(files, { installed })).unavailable.filter(({ check }) => check === 'dependencies');
+    expect(await dependencies([])).toMatchObject([{ cause: expect.stringMatching(/^web: /), todo: 'bun install' }]);
+    expect(await dependencies(['node_modules/a/index.js'])).toEqual([]);
+  });
+
   it('leaves them to a root script that visits them', async () => {
     const found = await detect({
       'package.json': { workspaces: { packages: ['packages/**'] }, scripts: { test: 'npm test -ws' } },
@@ -321,6 +329,23 @@ describe('other languages', () => {
     const path = await directory();
     await writeFile(join(path, 'go'), '#!/bin/sh\n', { mode: 0o755 });
     expect((await detect({ 'api/go.mod': '', ...files }, { path })).untested).toHaveLength(stops);
+  });
+
+  it("finds a uv workspace's environment at its root, or says how to create it", async () => {
+    const top = await directory();
+    const files: Record<string, string> = {
+      'pyproject.toml': '[tool.uv.workspace]\nmembers = ["libs/*"]\n',
+      'libs/a/pyproject.toml': '',
+      'libs/a/test_a.py': '',
+    };
+    await writeFile(join(top, 'pyproject.toml'), files['pyproject.toml']!);
+    const tree = { treeFiles: Object.keys(files), readFile: async (path: string) => files[path] ?? null };
+    expect((await detectChecks(top, tree, {}, '/nowhere')).untested).toMatchObject([
+      { todo: 'cd libs/a && uv sync --all-packages' },
+    ]);
+    await mkdir(join(top, '.venv/bin'), { recursive: true });
+    await writeFile(join(top, '.venv/bin/pytest'), '', { mode: 0o755 });
+    expect(shown(await detectChecks(top, tree, {}, '/nowhere'))).toEqual(['[libs/a] libs/a: pytest = pytest (tests)']);
   });
 
   it('finds pytest in the virtual environment of the tree', async () => {

@@ -7,18 +7,27 @@ import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { versionFiles } from '../../workspace/io/environment/ignored.ts';
-import { pythonEnvironment, pythonManagers } from '../../workspace/io/environment/python-environment.ts';
+import { pythonEnvironment, projectManager } from '../../workspace/io/environment/python-environment.ts';
 import type { Env } from '../../workspace/io/environment/query-tool.ts';
 import { type BuildProject, cmakeProjects, gradleProjects } from './build-projects.ts';
 import { packagesToBuild } from './built-packages.ts';
 import { addFurtherChecks, SkippedChecks, withoutLauncher } from './further-checks.ts';
-import { installCommand, type PackageManager, detectPackageManager, findJsPackages, findUninstalledPackage } from './packages.ts';
+import {
+  dependenciesCommand,
+  installCommand,
+  type PackageManager,
+  detectPackageManager,
+  findJsPackages,
+  findUninstalledPackages,
+} from './packages.ts';
 import { pathInDirectory, goModules, checkLabel, hasPythonManifest, isWithin, projectRoots, pythonProjects } from './projects.ts';
+import { type PytestRun, pytestRuns } from './pytest-directories.ts';
 import { hasReporters, scriptChecks } from './script-checks.ts';
 import { classifyCommand } from './script.ts';
 import { INSTALL, onPath, type Unavailable } from './tools.ts';
 import type { Tree } from './tree.ts';
 import { rustNeed, type UntestedSystem, untestedSystems } from './untested-systems.ts';
+import { workflowSteps } from './workflows.ts';
 
 export interface ChecksConfig {
   /** Replaces everything that would be detected. */
@@ -80,6 +89,8 @@ export async function detectChecks(
   const unavailable: Unavailable[] = [];
   const untested: UntestedSystem[] = [];
   const checks: work.CheckSpec[] = [];
+  // The outermost Python projects with a pytest check. They count as tested even if the checks run in their members.
+  const pytestRoots: string[] = [];
   const skippedChecks = new SkippedChecks();
   // Adds a check under a unique name, unless it is a duplicate or exceeds a limit.
   const add = (check: Omit<work.CheckSpec, 'timeout'> & { timeout?: number }): void => {
@@ -129,12 +140,12 @@ export async function detectChecks(
       todo: installCommand(packageManager),
     });
   if (packageManager !== null && config.setup === undefined) {
-    const uninstalled = await findUninstalledPackage(top, packages, files);
-    if (uninstalled !== null)
+    const [uninstalled] = findUninstalledPackages(top, packages, files);
+    if (uninstalled !== undefined)
       unavailable.push({
         check: 'dependencies',
-        cause: `${uninstalled === '' ? '' : `${uninstalled}: `}dependencies are declared but not installed (no node_modules)`,
-        todo: `${uninstalled === '' ? '' : `cd ${uninstalled} && `}${packageManager.name} ${packageManager.name === 'npm' && files.has(pathInDirectory(uninstalled, 'package-lock.json')) ? 'ci' : 'install'}`,
+        cause: checkLabel(uninstalled.directory, 'dependencies are declared but not installed (no node_modules)'),
+        todo: dependenciesCommand(uninstalled, packages, files),
       });
   }
 
@@ -171,7 +182,12 @@ export async function detectChecks(
             unavailable,
             notes,
           );
-    for (const directory of pythonProjects(files)) await addPythonChecks(directory);
+    const steps = await workflowSteps(tree, notes);
+    for (const root of pythonProjects(files)) {
+      const before = checks.length;
+      for (const run of await pytestRuns(tree, files, root, steps)) await addPytestCheck(run);
+      if (checks.length > before) pytestRoots.push(root);
+    }
     for (const directory of goModules(files))
       if (await requireTool('go', 'go test ./...', testsIn(directory, /_test\.go$/)))
         add({
@@ -198,6 +214,8 @@ export async function detectChecks(
     await addMakeAndJustChecks();
     await addFurtherChecks({
       tree,
+      steps,
+      pytestRoots,
       packages,
       checks,
       notes,
@@ -214,7 +232,7 @@ export async function detectChecks(
   // Git-ignored generated files such as `_version.py`, which a fresh checkout would lack.
   const generated = await versionFiles(top);
   if (generated.length > 0) notes.push(`git ignores these version files, so every checkout gets a copy: ${generated.join(', ')}`);
-  if (checks.length === 0 && unavailable.length === 0) notes.push(NO_CHECKS);
+  if (checks.length === 0 && unavailable.every(({ check }) => check === packageManager?.name)) notes.push(NO_CHECKS);
   const stops = config.checks === undefined ? await untestedSystems(tree, checks, untested, skippedChecks.tests) : [];
   return { checks, packageManager, setup: config.setup ?? null, unavailable, untested: stops, notes };
 
@@ -230,7 +248,9 @@ export async function detectChecks(
    */
   async function addBuildCheck({ directory, label, tool, command, source, problem }: BuildProject): Promise<void> {
     const name = checkLabel(directory, label);
-    const isHelper = checks.some((check) => check.kind === 'tests' && isWithin(directory, check.directory));
+    const isHelper =
+      pytestRoots.some((root) => isWithin(directory, root)) ||
+      checks.some((check) => check.kind === 'tests' && isWithin(directory, check.directory));
     const need = isHelper ? 'fallback' : /gradle/.test(label) ? testsIn(directory, /(?:^|\/)src\/\w*[Tt]est\//).need : 'required';
     if (problem !== undefined) {
       unavailable.push({ check: name, ...problem });
@@ -258,19 +278,11 @@ export async function detectChecks(
       if (!maven.includes(project.directory)) await addBuildCheck(project);
   }
 
-  async function addPythonChecks(directory: string): Promise<void> {
-    const filesInDirectory = [...files].filter((file) => directory === '' || file.startsWith(`${directory}/`));
-    const hasTests = filesInDirectory.some((file) => /(?:^|\/)(?:test_[^/]*|[^/]*_test)\.py$/.test(file));
-    const isConfigured =
-      files.has(pathInDirectory(directory, 'pytest.ini')) ||
-      /^\[tool\.pytest/m.test((await tree.readFile(pathInDirectory(directory, 'pyproject.toml'))) ?? '') ||
-      /^\[tool:pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'setup.cfg'))) ?? '') ||
-      /^\[pytest\]/m.test((await tree.readFile(pathInDirectory(directory, 'tox.ini'))) ?? '');
-    if (!hasTests && !isConfigured) return;
+  async function addPytestCheck({ directory, command, isConfigured }: PytestRun): Promise<void> {
     if (!(await onPath('pytest', await searchPathFor(directory)))) {
       // Test files that belong to no Python project are often the helper scripts of a project in another language.
       const isProject = isConfigured || hasPythonManifest(files, directory);
-      const [manager] = pythonManagers(join(top, directory), env);
+      const manager = projectManager(top, directory, env);
       const todo = manager === undefined ? undefined : `${directory === '' ? '' : `cd ${directory} && `}${manager.install}`;
       await requireTool(
         'pytest',
@@ -282,7 +294,7 @@ export async function detectChecks(
     }
     add({
       name: checkLabel(directory, 'pytest'),
-      command: 'pytest',
+      command,
       directory,
       kind: 'tests',
       source: isConfigured ? 'pytest settings' : 'test_*.py',
@@ -312,7 +324,7 @@ export async function detectChecks(
       for (const target of targets) {
         const kind = target === 'lint' ? 'findings' : 'tests';
         const sameKindChecks = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
-        if (sameKindChecks.length > 0)
+        if (sameKindChecks.length > 0 || (kind === 'tests' && pytestRoots.includes('')))
           skippedChecks.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
         else if (await requireTool(tool, `${tool} ${target}`, kind === 'tests' ? { directory: '', need: 'fallback' } : undefined))
           add({ name: `${tool} ${target}`, command: `${tool} ${target}`, directory: '', kind, source: file });

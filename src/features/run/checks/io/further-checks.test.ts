@@ -33,6 +33,83 @@ const ci = (steps: (string | object)[], job = {}, on: unknown = ['push']) => ({
 });
 const python = { 'test_a.py': '' };
 
+describe('the directory of pytest', () => {
+  const SETTINGS = '[tool.pytest.ini_options]\n';
+  const workspace = { 'pyproject.toml': '[tool.uv.workspace]\nmembers = ["api", "libs/*"]\n' };
+  const api = { 'api/pyproject.toml': '', 'api/tests/test_a.py': '' };
+  const own = { 'tests/test_b.py': '' };
+  const configured = (text = '') => ({ 'pyproject.toml': workspace['pyproject.toml'] + SETTINGS + text });
+  const inApi = { run: { 'working-directory': './api/' } };
+
+  it.each([
+    [
+      'each member',
+      { ...workspace, ...api, 'libs/a/pyproject.toml': '', 'libs/a/test_a.py': '' },
+      ['api pytest', 'libs/a pytest'],
+    ],
+    ['the nearest manifest', { 'setup.cfg': '', ...api }, ['api pytest']],
+    ['a member, not also make', { ...workspace, ...api, Makefile: 'test:\n' }, ['api pytest']],
+    ['a root with tests, and its member', { ...workspace, ...api, ...own }, ['pytest --ignore=api', 'api pytest']],
+    [
+      'a name with a space',
+      { 'setup.py': '', ...own, 'a b/setup.py': '', 'a b/test_a.py': '' },
+      ["pytest --ignore='a b'", 'a b pytest'],
+    ],
+    ['a root with settings', { ...configured(), ...api }, ['pytest']],
+    ['a root with fixtures', { ...workspace, ...api, 'conftest.py': '' }, ['pytest']],
+    ['a root that lists the member', { ...configured('testpaths = ["*/tests"]'), ...api }, ['pytest']],
+    ['a member that the root leaves out', { ...configured('testpaths = ["tests"]'), ...api, ...own }, ['pytest', 'api pytest']],
+    [
+      'the same in pytest.ini',
+      { ...workspace, 'pytest.ini': '[pytest]\ntestpaths =\n  tests\n', ...api, ...own },
+      ['pytest', 'api pytest'],
+    ],
+    [
+      'not another project that it leaves out',
+      { 'pyproject.toml': `${SETTINGS}testpaths = ["tests"]`, ...api, ...own },
+      ['pytest'],
+    ],
+    ['not the requirements of tests', { 'setup.py': '', ...own, 'tests/requirements.txt': '' }, ['pytest']],
+    ['not a subpackage', { 'setup.py': '', ...api, 'api/__init__.py': '' }, ['pytest']],
+    [
+      'not tests that import from the root',
+      { 'setup.py': '', ...api, 'api/tests/test_a.py': 'from api.app import x' },
+      ['pytest'],
+    ],
+    ['the root, if CI says so', { ...workspace, ...api, ...ci(['uv run pytest']) }, ['pytest']],
+    ['CI without any manifest', { 'api/test_a.py': '', ...ci(['cd api && pytest']) }, ['api pytest']],
+    [
+      'CI beside tests of the root',
+      { ...configured(), ...api, ...own, ...ci(['cd api && pytest']) },
+      ['pytest --ignore=api', 'api pytest'],
+    ],
+    [
+      'the root alone, if it cannot ignore the member',
+      { ...configured('testpaths = ["tests", "api/tests"]'), ...api, ...own, ...ci(['cd api && pytest']) },
+      ['pytest'],
+    ],
+    [
+      'a root that collects other files too',
+      { ...configured('python_files = ["*.py"]'), ...api, ...ci(['cd api && pytest']) },
+      ['pytest --ignore=api', 'api pytest'],
+    ],
+  ])('is %s', async (_, files, expected) => {
+    expect((await detect(files)).run).toEqual(expected);
+  });
+
+  it.each([
+    ci([{ run: 'uv run pytest -x', 'working-directory': 'api' }], { services: { db: {} } }),
+    ci([{ run: 'coverage run -m pytest', 'working-directory': '${{ github.workspace }}/api' }]),
+    ci(['python -m pytest'], { defaults: inApi }),
+    { '.github/workflows/ci.yml': { on: 'push', defaults: inApi, jobs: { a: { steps: [{ run: 'CI=1 poetry run pytest' }] } } } },
+    ci(['cd "api"\npytest']),
+    ci(['uv run --directory api pytest']),
+    { '.gitlab-ci.yml': { a: { before_script: ['cd api && pip install .'], script: ['pytest'] } } },
+  ])("is CI's, although the root has settings: %j", async (workflow) => {
+    expect((await detect({ ...configured(), ...api, ...workflow })).run).toEqual(['api pytest']);
+  });
+});
+
 describe('scripts under other names', () => {
   it.each(['test:types', 'test-types', 'lint:types', 'lint:tsc', 'typecheck:node', 'ci:typescript', 'tsd'])(
     'runs %s',

@@ -18,7 +18,7 @@ import {
   writesFiles,
 } from './script.ts';
 import type { Tree } from './tree.ts';
-import { type Step, workflowSteps } from './workflows.ts';
+import type { Step } from './workflows.ts';
 
 /** A JavaScript package. `member` is true if it belongs to the workspace of the root package. */
 interface Scripts {
@@ -30,6 +30,9 @@ interface Scripts {
 /** The state and callbacks of a detection in progress (see detect.ts). */
 export interface DetectionContext<P extends Scripts> {
   readonly tree: Tree;
+  readonly steps: readonly Step[];
+  /** The Python projects whose tests the checks already run, in the project's directory or in those of its members. */
+  readonly pytestRoots: readonly string[];
   readonly packages: readonly P[];
   /** The checks found so far. `add` and `addScript` extend the list. */
   readonly checks: readonly work.CheckSpec[];
@@ -75,7 +78,7 @@ export class SkippedChecks {
 }
 
 export async function addFurtherChecks<P extends Scripts>(context: DetectionContext<P>): Promise<void> {
-  const steps = await workflowSteps(context.tree, context.notes);
+  const { steps } = context;
   // Add package scripts before workflow commands. If a workflow calls a script, the check is then named after the script and not
   // after the workflow's command line.
   for (const pkg of context.packages) {
@@ -223,9 +226,10 @@ async function considerCommand<P extends Scripts>(context: DetectionContext<P>, 
   let reason = step.obstacle;
   if (
     isTests &&
-    context.checks.some(
-      (check) => check.kind === 'tests' && (check.directory === directory || check.directory === '' || directory === ''),
-    )
+    (context.pytestRoots.some((root) => root === '' || root === directory) ||
+      context.checks.some(
+        (check) => check.kind === 'tests' && (check.directory === directory || check.directory === '' || directory === ''),
+      ))
   )
     reason = ALREADY_TESTED;
   else if (/[$`]|\{[a-z{]/.test(command) || splitChain(command)?.length !== 1) reason ||= "depends on CI's shell or variables";

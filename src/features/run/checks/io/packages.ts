@@ -1,8 +1,10 @@
 /** Finds a repository's JavaScript packages and determines their package manager, for check detection. */
-import { stat } from 'node:fs/promises';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { type Buildable, entryPoints } from './built-packages.ts';
-import { pathInDirectory, PACKAGES_MAX } from './projects.ts';
+import { matchesWorkspaceGlob, pathInDirectory, PACKAGES_MAX } from './projects.ts';
+import { programArgs, splitChain, words } from './script.ts';
 import { INSTALL, onPath } from './tools.ts';
 import type { Tree } from './tree.ts';
 
@@ -53,8 +55,8 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
     .map((file) => file.slice(0, -'/package.json'.length))
     .toSorted();
   const isMember = (directory: string): boolean =>
-    globs.some((glob) => !glob.startsWith('!') && matches(glob, directory)) &&
-    !globs.some((glob) => glob.startsWith('!') && matches(glob.slice(1), directory));
+    globs.some((glob) => !glob.startsWith('!') && matchesWorkspaceGlob(glob, directory)) &&
+    !globs.some((glob) => glob.startsWith('!') && matchesWorkspaceGlob(glob.slice(1), directory));
   // Choose workspace members and packages with their own lock file. Without a root package, also choose every package in the top
   // two directory levels.
   const chosen = others.filter(
@@ -95,6 +97,7 @@ export async function findJsPackages(tree: Tree, files: ReadonlySet<string>, not
   }
 }
 
+const NAMED_MANAGER = /^(npm|pnpm|yarn|bun)@([^+\s]+)/;
 const LOCKS: readonly (readonly [string, PackageManager['name']])[] = [
   ['pnpm-lock.yaml', 'pnpm'],
   ['yarn.lock', 'yarn'],
@@ -110,9 +113,9 @@ export async function detectPackageManager(
   path: string,
   notes: string[],
 ): Promise<PackageManager> {
-  const named = /^(npm|pnpm|yarn|bun)@([^+\s]+)/.exec(first.packageManager);
+  const named = NAMED_MANAGER.exec(first.packageManager);
   const locks = LOCKS.filter(([file]) => files.has(pathInDirectory(first.directory, file)));
-  const name = named === null ? (locks[0]?.[1] ?? 'npm') : (named[1] as PackageManager['name']);
+  const name = managerName(first, files) ?? 'npm';
   const foreignLocks = locks.filter(([, other]) => other !== name);
   if (foreignLocks.length > 0)
     notes.push(`${foreignLocks.map(([file]) => file).join(', ')} does not belong to ${name}, which is used`);
@@ -127,31 +130,35 @@ export function installCommand(manager: PackageManager): string {
     : `npm install --global ${manager.name}@${manager.version}`;
 }
 
-/** Returns the first package directory whose dependencies are declared but not installed, or null. */
-export async function findUninstalledPackage(
-  repository: string,
-  packages: readonly Package[],
-  files: ReadonlySet<string>,
-): Promise<string | null> {
-  for (const one of packages.filter((each) => !each.member && each.needsInstall)) {
-    // Yarn Plug'n'Play has `.pnp.cjs` instead of `node_modules`.
-    if (files.has(pathInDirectory(one.directory, '.pnp.cjs'))) continue;
-    const modules = await stat(join(repository, one.directory, 'node_modules')).catch(() => null);
-    const pnp = await stat(join(repository, one.directory, '.pnp.cjs')).catch(() => null);
-    if (modules === null && pnp === null) return one.directory;
-  }
-  return null;
+/** Whether a command line starts the package manager. A call inside a script shows only when the command runs. */
+export function callsManager(line: string, { name }: PackageManager): boolean {
+  return (splitChain(line) ?? []).some((command) => programArgs(command)[0] === name && !words(command).includes('npx'));
 }
 
-/** Matches a workspace glob, where `*` matches within a name and `**` across directories. */
-function matches(glob: string, directory: string): boolean {
-  const pattern = glob
-    .replaceAll(/^\.\/|\/+$/g, '')
-    .split('/')
-    .map((step) =>
-      step === '**' ? '(?:[^/]+/)*' : `${step.replaceAll(/[.+^${}()|[\]\\?]/g, '\\$&').replaceAll('*', '[^/]*')}/`,
-    );
-  return new RegExp(`^${pattern.join('')}$`).test(`${directory}/`);
+/** Returns the packages whose dependencies are declared but not installed. */
+export function findUninstalledPackages(repository: string, packages: readonly Package[], files: ReadonlySet<string>): Package[] {
+  // Yarn Plug'n'Play has `.pnp.cjs` instead of `node_modules`.
+  const isInstalled = (directory: string): boolean =>
+    files.has(pathInDirectory(directory, '.pnp.cjs')) ||
+    ['node_modules', '.pnp.cjs'].some((name) => existsSync(join(repository, directory, name)));
+  return packages.filter(
+    ({ needsInstall, directory, member }) => needsInstall && !isInstalled(directory) && !(member && isInstalled('')),
+  );
+}
+
+/** Returns the command that installs a package's dependencies. A workspace member is installed from the root. */
+export function dependenciesCommand(pkg: Package, packages: readonly Package[], files: ReadonlySet<string>): string {
+  const owner = pkg.member ? packages[0]! : pkg;
+  const { directory } = owner;
+  const name = managerName(owner, files) ?? managerName(packages[0]!, files) ?? 'npm';
+  const verb = name === 'npm' && files.has(pathInDirectory(directory, 'package-lock.json')) ? 'ci' : 'install';
+  return `${directory === '' ? '' : `cd ${shellWord(directory)} && `}${name} ${verb}`;
+}
+
+/** Returns the manager that the package's `packageManager` field or lock file names. */
+function managerName({ packageManager, directory }: Package, files: ReadonlySet<string>): PackageManager['name'] | undefined {
+  const named = NAMED_MANAGER.exec(packageManager)?.[1] as PackageManager['name'] | undefined;
+  return named ?? LOCKS.find(([file]) => files.has(pathInDirectory(directory, file)))?.[1];
 }
 
 const isText = (value: unknown): value is string => typeof value === 'string';

@@ -60,6 +60,25 @@ describe('tests that nothing runs', () => {
   });
 });
 
+it.each([
+  ['yarn', 'yarn.lock'],
+  ['pnpm', 'pnpm-lock.yaml'],
+  ['bun', 'bun.lock'],
+  ['npm', 'package-lock.json'],
+])('misses %s only for a command that calls it', async (name, lock) => {
+  const misses = async (scripts: object, options: Options = {}) =>
+    (await detect({ 'package.json': JSON.stringify({ scripts }), [lock]: '' }, options)).missingManager?.check === name;
+  const calling = { test: `${name} exec jest` };
+  expect(await misses({ test: `${name} run unit`, unit: 'jest', lint: `${name} exec eslint` })).toBe(false);
+  expect(await misses(calling, { config: { checks: ['node --test', `grep ${name} README.md`, `npx ${name} test`] } })).toBe(
+    false,
+  );
+  expect(await misses(calling, { tools: [name] })).toBe(false);
+  expect(await misses(calling)).toBe(true);
+  expect(await misses({}, { config: { checks: [`cd web && CI=1 ${name} test`] } })).toBe(true);
+  expect(await misses({ test: 'jest' }, { setup: `${name} install` })).toBe(true);
+});
+
 it('detects CTest instead of a make target, and a multi-project Gradle build once', async () => {
   const tools = ['cmake', 'make', 'gradle'];
   const cmake = await detect({ ...CMAKE, Makefile: 'test:\n' }, { tools });

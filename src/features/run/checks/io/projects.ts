@@ -45,12 +45,23 @@ export const checkLabel = (directory: string, name: string): string => (director
 export const isWithin = (path: string, directory: string): boolean =>
   directory === '' || path === directory || path.startsWith(`${directory}/`);
 
+/** Matches a workspace glob, where `*` matches within a name and `**` across directories. */
+export function matchesWorkspaceGlob(glob: string, directory: string): boolean {
+  const pattern = glob
+    .replaceAll(/^\.\/|\/+$/g, '')
+    .split('/')
+    .map((step) =>
+      step === '**' ? '(?:[^/]+/)*' : `${step.replaceAll(/[.+^${}()|[\]\\?]/g, '\\$&').replaceAll('*', '[^/]*')}/`,
+    );
+  return new RegExp(`^${pattern.join('')}$`).test(`${directory}/`);
+}
+
 const PYTHON_MANIFESTS = ['pytest.ini', 'pyproject.toml', 'setup.cfg', 'setup.py', 'tox.ini', 'requirements.txt', 'Pipfile'];
 
 export const hasPythonManifest = (files: ReadonlySet<string>, directory: string): boolean =>
   PYTHON_MANIFESTS.some((name) => files.has(pathInDirectory(directory, name)));
 
-/** Returns the directories in which to look for Python tests. In a repository without any Python manifest, that is the root. */
+/** Returns the outermost Python projects. In a repository without any Python manifest, that is the root. */
 export function pythonProjects(files: ReadonlySet<string>): string[] {
   const hasManifest = [...files].some((file) => PYTHON_MANIFESTS.includes(file.slice(file.lastIndexOf('/') + 1)));
   return hasManifest ? projectRoots(files, PYTHON_MANIFESTS) : [''];

@@ -12,7 +12,7 @@ import { readFile } from 'node:fs/promises';
 import { delimiter, dirname, join, posix } from 'node:path';
 import { table } from '../../workspace/io/environment/install/files.ts';
 import { parseRequirements } from '../../workspace/io/environment/install/python-requirements.ts';
-import { pythonEnvironment, pythonManagers } from '../../workspace/io/environment/python-environment.ts';
+import { projectManager, pythonEnvironment, type PythonManager } from '../../workspace/io/environment/python-environment.ts';
 import { type Env, queryTool } from '../../workspace/io/environment/query-tool.ts';
 import { readToml } from './project-tasks.ts';
 import { checkLabel, isWithin, pathInDirectory } from './projects.ts';
@@ -80,8 +80,9 @@ export async function missingTestDependencies(top: string, tree: Tree, directory
   const names = missing.map(({ name }) => name);
   const shown = names.slice(0, NAMED_MAX).join(', ') + (names.length > NAMED_MAX ? ` and ${names.length - NAMED_MAX} more` : '');
   const files = [...new Set(missing.map(({ file }) => pathInDirectory(directory, file)))].join(' and ');
+  const manager = projectManager(top, directory, env);
   const commands = new Set(
-    missing.map((each) => installCommand(each, root, venv === null ? python : join(venv, 'bin', 'python'), env)),
+    missing.map((each) => installCommand(each, manager, venv === null ? python : join(venv, 'bin', 'python'))),
   );
   return {
     check: checkLabel(directory, 'pytest'),
@@ -121,8 +122,7 @@ function isNeeded({ name, group, kind }: Declared, tests: readonly string[]): bo
   return !isOptional || uses(Object.hasOwn(PLUGIN_USE, plugin) ? PLUGIN_USE[plugin]! : fixtureOrMarker);
 }
 
-function installCommand({ name, file, group, kind }: Declared, root: string, python: string, env: Env): string {
-  const [manager] = pythonManagers(root, env);
+function installCommand({ name, file, group, kind }: Declared, manager: PythonManager | undefined, python: string): string {
   if (file === 'Pipfile') return 'pipenv install --dev';
   if (kind === 'requirements') return `${python} -m pip install -r ${file}`;
   if (manager === undefined || manager.name === 'pipenv' || file !== 'pyproject.toml') return `${python} -m pip install ${name}`;

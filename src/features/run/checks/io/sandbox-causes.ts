@@ -5,7 +5,11 @@
 import { access, constants, readdir, readFile, stat } from 'node:fs/promises';
 import { basename, extname, isAbsolute, join } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
+import { listFiles } from '../../workspace/io/environment/ignored.ts';
 import { errorLines, MISSING, NOT_PERMITTED, OFFLINE, READ_ONLY, REFUSED, unsetVariable } from './error-messages.ts';
+import { dependenciesCommand, findJsPackages, findUninstalledPackages } from './packages.ts';
+import { pathInDirectory } from './projects.ts';
+import { programArgs, splitChain } from './script.ts';
 
 export type Cause = Omit<work.UnusableCheck, 'check'>;
 
@@ -23,6 +27,8 @@ export interface CheckEnvironment {
 const isDenied = (line: string): boolean => READ_ONLY.test(line) || (process.platform === 'darwin' && NOT_PERMITTED.test(line));
 const isClue = (line: string): boolean =>
   [REFUSED, OFFLINE, MISSING].some((pattern) => pattern.test(line)) || isDenied(line) || unsetVariable(line) !== null;
+/** A shell's report that a program is not on the PATH. */
+const NOT_ON_PATH = /^(?:\S*\/)?(?:ba|da)?sh: (?:line )?(?:\d+: )?([^\s:/]+): (?:command )?not found$/;
 const CLUES_MAX = 60;
 const CLUE_CHARS_MAX = 1000;
 
@@ -42,7 +48,16 @@ export function extractClues(output: string): string[] {
  */
 export async function causeOutsideCode(clues: readonly string[], environment: CheckEnvironment): Promise<Cause | null> {
   if (clues.length === 0) return null;
-  for (const diagnose of [localService, readOnlyPath, emptySubmodule, ignoredFile, hiddenFile, missingVariable, blockedNetwork]) {
+  for (const diagnose of [
+    localService,
+    readOnlyPath,
+    emptySubmodule,
+    uninstalledPackage,
+    ignoredFile,
+    hiddenFile,
+    missingVariable,
+    blockedNetwork,
+  ]) {
     const cause = await diagnose(clues, environment);
     if (cause !== null) return cause;
   }
@@ -122,9 +137,29 @@ async function emptySubmodule(clues: readonly string[], { repository }: CheckEnv
   return null;
 }
 
+/** Detects a missing program that the scripts of a JavaScript package call, while that package's dependencies are not installed. */
+async function uninstalledPackage(clues: readonly string[], { repository }: CheckEnvironment): Promise<Cause | null> {
+  const [program] = clues.flatMap((line) => NOT_ON_PATH.exec(line)?.[1] ?? []);
+  if (program === undefined) return null;
+  const treeFiles = await listFiles(repository, []).catch(() => []);
+  const files = new Set(treeFiles);
+  const read = (path: string): Promise<string | null> => readFile(join(repository, path), 'utf8').catch(() => null);
+  const packages = await findJsPackages({ treeFiles, readFile: read }, files, []);
+  const callsProgram = (line: string): boolean => (splitChain(line) ?? [line]).some((part) => programArgs(part)[0] === program);
+  const caller = findUninstalledPackages(repository, packages, files).find(({ scripts }) =>
+    Object.values(scripts).some(callsProgram),
+  );
+  if (caller === undefined) return null;
+  return {
+    cause: `It needs ${program}, and the dependencies of ${pathInDirectory(caller.directory, 'package.json')} are not installed`,
+    remedy: `Install them with ${dependenciesCommand(caller, packages, files)}`,
+  };
+}
+
 /** Detects a missing file that exists in the user's tree but is ignored by git, and so is absent from a fresh checkout. */
 async function ignoredFile(clues: readonly string[], { ignored }: CheckEnvironment): Promise<Cause | null> {
-  const missing = clues.filter((line) => MISSING.test(line));
+  // The path of the shell that reports the error, as in `/bin/sh: 1: tsc: not found`, is not what is missing.
+  const missing = clues.filter((line) => MISSING.test(line)).map((line) => line.replace(/^\S*\/(?:(?:ba|da)?sh|env): /, ''));
   if (missing.length === 0) return null;
   const isNamed = (path: string, line: string): boolean => {
     if (path.endsWith('/')) return mentions(line, `${basename(path)}/`) || line.includes(`'${path.slice(0, -1)}'`);

@@ -72,7 +72,7 @@ function actionSteps(file: string, workflow: Table): Step[] {
         ),
         "depends on CI's shell or variables": !/^(?:ba)?sh\b/.test(toStrings(run.shell)[0] ?? 'sh'),
       });
-      const directory = toStrings(run['working-directory'])[0] ?? '';
+      const directory = (toStrings(run['working-directory'])[0] ?? '').replace(/^\$\{\{\s*github\.workspace\s*\}\}/, '.');
       return expandMatrix(script, table(table(job.strategy).matrix)).flatMap((text) =>
         splitSteps(text, { file, directory, obstacle }),
       );
@@ -91,7 +91,10 @@ function gitlabSteps(file: string, workflow: Table): Step[] {
       'may fail in CI': job.allow_failure === true,
       'runs only under a condition': job.when === 'manual',
     });
-    return splitSteps(toStrings(job.script).join('\n'), { file, directory: '', obstacle });
+    // `script` continues in the shell of `before_script`, and so in its directory.
+    const before = toStrings(job.before_script ?? table(workflow.default).before_script ?? workflow.before_script);
+    const moves = before.flatMap((text) => text.split(/\n|&&/)).filter((command) => /^\s*cd\s/.test(command));
+    return splitSteps([...moves, ...toStrings(job.script)].join('\n'), { file, directory: '', obstacle });
   });
 }
 
@@ -121,7 +124,7 @@ function splitSteps(script: string, start: Omit<Step, 'command'>): Step[] {
   for (const line of lines.map((each) => each.replace(/(?:^|\s)#[^'"]*$/, '').trim())) {
     if (line === '' || line.startsWith('#')) continue;
     for (const command of splitChain(line) ?? [line]) {
-      const cdTarget = /^cd\s+(\S+)$/.exec(command)?.[1];
+      const cdTarget = /^cd\s+(["']?)(\S+)\1$/.exec(command)?.[2];
       if (cdTarget !== undefined) directory = cdTarget.startsWith('/') ? cdTarget : posix.join(directory, cdTarget);
       const normalized = posix.normalize(directory).replace(/\/$/, '').replace(/^\.$/, '');
       if (SHELL_STATE.test(command) || /^\.\.|^\/|[$~"']/.test(normalized)) obstacle ||= "depends on CI's shell or variables";

@@ -5,7 +5,13 @@ export { credentialPaths, registryConfiguration, withoutSecrets, tokenFiles } fr
 export { childEnv, freePort, isSecretName, userPath, toolchainSettings } from './environment/env.ts';
 export { GRADLE_MANIFESTS, gradleHome } from './environment/gradle-home.ts';
 export { copyGrantedFiles, grantedFiles, grantedFilesStamp, ignoredMatching } from './environment/granted-files.ts';
-export { formatMissingFilesHint, type IgnoredFile, listMissingIgnoredFiles, versionFiles } from './environment/ignored.ts';
+export {
+  formatMissingFilesHint,
+  type IgnoredFile,
+  listFiles,
+  listMissingIgnoredFiles,
+  versionFiles,
+} from './environment/ignored.ts';
 export { table, type Table } from './environment/install/files.ts';
 export { parseRequirements } from './environment/install/python-requirements.ts';
 export { editableHook, hookIntoCopy, installHookCommand } from './environment/languages-editable.ts';
@@ -16,8 +22,10 @@ export {
   createsEnvironment,
   forgetPythonEnvironments,
   IN_PROJECT,
+  directoryAndAncestors,
+  projectManager,
   pythonEnvironment,
-  pythonManagers,
+  type PythonManager,
 } from './environment/python-environment.ts';
 export { type Env, queryTool } from './environment/query-tool.ts';
 export { provideDependencies, type DependencyProblem } from './environment/tree-dependencies.ts';

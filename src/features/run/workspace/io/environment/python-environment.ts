@@ -76,7 +76,7 @@ export function forgetPythonEnvironments(): void {
 }
 
 /** Returns the managers of the project in the directory `root`. Those with a file of their own, such as a lock file, come first. */
-export function pythonManagers(root: string, env: Env): PythonManager[] {
+function pythonManagers(root: string, env: Env): PythonManager[] {
   const manifest = readText(join(root, 'pyproject.toml'));
   const found = new Set([
     ...MANAGERS.filter(({ files }) => files.some((file) => existsSync(join(root, file)))),
@@ -84,6 +84,17 @@ export function pythonManagers(root: string, env: Env): PythonManager[] {
     ...MANAGERS.filter(({ name }) => name === 'uv' && manifest !== '' && env.UV_PROJECT_ENVIRONMENT !== undefined),
   ]);
   return [...found];
+}
+
+/** Returns the manager that installs the project in `directory` of the working tree `source`: its own, or its uv workspace's. */
+export function projectManager(source: string, directory: string, env: Env): PythonManager | undefined {
+  const [own] = pythonManagers(join(source, directory), env);
+  if (own?.files.some((file) => existsSync(join(source, directory, file))) === true) return own;
+  const isInWorkspace = directoryAndAncestors(directory)
+    .slice(1)
+    .some((level) => /^\[tool\.uv\.workspace\]/m.test(readText(join(source, level, 'pyproject.toml'))));
+  // A plain `uv sync` in a member would remove the other members from the shared environment.
+  return isInWorkspace ? { ...MANAGERS.find(({ name }) => name === 'uv')!, install: 'uv sync --all-packages' } : own;
 }
 
 /** Returns the virtual environment for commands that start in `directory` of the working tree `source`, or null. */
