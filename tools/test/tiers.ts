@@ -40,7 +40,7 @@ export const SLOW: readonly string[] = [
   'test/features/models/run.test.ts',
   'test/features/run/{catalogue,change-check,claims,conversations,directory,draft,elsewhere,estimated-cost,land-hooks,merges,pull-request-rewrites,pull-requests,reputation,review,screening,second-run,usage-limits,verdict}.test.ts',
   'src/features/run/plan/remaining-tasks.test.ts',
-  'test/features/run/checks/{activities,changes,dependencies,private-copies,strength}.test.ts',
+  'test/features/run/checks/{activities,changes,cli-projects,dependencies,private-copies,strength}.test.ts',
   'test/features/run/evidence/{candidates,reproduction}.test.ts',
   'test/features/run/goals/goals.test.ts',
   'test/features/run/planned-command.test.ts',

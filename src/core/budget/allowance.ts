@@ -208,6 +208,12 @@ export function formatExceededLimit(
   return `${subject} used ${formatAmount(used, what)}, and ${limit} is the limit ${allowed}; continue with ${again} ${raised}`;
 }
 
+/** Describes the limit that stopped a program other than an agent. The text is the same for every program that it stops. */
+export function formatProgramLimit({ scope, what, max }: work.Over): string {
+  const key = `${scope === 'run' ? 'run' : 'each'}.${what}`;
+  return `it exceeded the limit ${key} (${formatAmount(max, what)}); raise it under limits: in skein.yaml`;
+}
+
 const UNITS = { cost: 'USD', tokens: 'tokens', memory: 'B of memory', processes: 'processes', files: 'open files' } as const;
 
 function formatAmount(value: number, what: work.Over['what']): string {

@@ -6,6 +6,7 @@ export {
   type Spender,
   findExhaustedLimit,
   formatExceededLimit,
+  formatProgramLimit,
   agentNamed,
   type Allotment,
   sum,

@@ -31,6 +31,7 @@ import { PassedSecrets } from './workspace/passed-secrets.ts';
 import { preparedWorkspace } from './workspace/prepared-workspace.ts';
 import { mergingBaseline, resolutionTake } from './delivery/merge-activities.ts';
 import { regenerating } from './delivery/regenerated-compose.ts';
+import { limitingEachProgram } from './checks/program-limits.ts';
 import { runChecks } from './checks/run-checks.ts';
 import { assessActivity } from './verdict/assess-change.ts';
 import { withReproduction } from './verdict/reproduction/land-reproduction.ts';
@@ -56,6 +57,8 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   const { checks, baseline, check } = runChecks(options);
   // Wraps an activity's `io` so that the programs that it starts run in the sandbox.
   const confine = confiner(options);
+  const confineChecks = (label: string, repository: string, io: ActivityIo): ActivityIo =>
+    confine(label, repository, { ...io, exec: limitingEachProgram(io.exec, options.meter?.eachAllowance ?? {}) });
   const workspace = withDraft(preparedWorkspace(options));
   const secrets = new PassedSecrets(options.passEnv, options.agents ?? []);
   const mask = (text: string): string => secrets.mask(text);
@@ -114,7 +117,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
   };
   const table: WorkTable = {
     'work.baseline': (payload, io) =>
-      mergingBaseline(places, regeneration.baseline)(payload, confine('baseline', payload.repository, io)),
+      mergingBaseline(places, regeneration.baseline)(payload, confineChecks('baseline', payload.repository, io)),
     'work.workspace': (payload, io) => workspace(payload, confine(payload.task, payload.repository, io)),
     'work.agent': (payload, io) => {
       pure.start(); // warm up the thread that will screen the agent's diff
@@ -138,11 +141,11 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
             payload,
             confineWithGoalAccess(payload.task.id, payload, io, payload.task.judge),
           )
-        : vetReproduction(checks(payload.repository), payload, confine(payload.task.id, payload.repository, io)),
+        : vetReproduction(checks(payload.repository), payload, confineChecks(payload.task.id, payload.repository, io)),
     'work.assess': (payload, io) =>
       assessActivity(checks(payload.repository), { 'work.compose': compose, 'work.check': check })(
         payload,
-        confine(payload.task, payload.repository, io),
+        confineChecks(payload.task, payload.repository, io),
       ),
     'work.probe': (payload, io) =>
       probeActivity(probeDependencies(payload.repository))(
@@ -150,7 +153,7 @@ export function createWorkActivities(options: WorkTableOptions): WorkTable {
         confineWithGoalAccess(`probe ${payload.probe.name}`, payload, io, payload.probe.argv),
       ),
     'work.compose': (payload, io) => compose(payload, confine(payload.task, payload.repository, io)),
-    'work.check': (payload, io) => groupingLandedChecks(check)(payload, confine(payload.task, payload.repository, io)),
+    'work.check': (payload, io) => groupingLandedChecks(check)(payload, confineChecks(payload.task, payload.repository, io)),
     'work.land': withChangeSummaries(landActivity()),
     'work.discard': discardActivity({ places }),
   };

@@ -327,7 +327,7 @@ export const SkeinFile = Type.Object(
             Usd,
           ),
           run: option('Limits for all processes of a run together.', RunAmounts),
-          each: option('Limits for each attempt.', EachAmounts),
+          each: option('Limits for each attempt, and for each command of a check.', EachAmounts),
         },
         closed,
       ),

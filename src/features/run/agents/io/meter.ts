@@ -57,11 +57,16 @@ export class Meter {
     return { scope: 'run', who: this.#run, allowance: this.#limits.all ?? {} };
   }
 
+  /** The limits of one attempt. */
+  get eachAllowance(): work.Allowance {
+    return this.#limits.each ?? {};
+  }
+
   /**
    * Starts metering an attempt. `budget` is the money reserved for it, in millionths of the currency unit, or null for no cap.
    */
   begin(task: string, agent: string, budget: number | null = null): MeteredAttempt {
-    const attemptLimits = this.#limits.each ?? {};
+    const attemptLimits = this.eachAllowance;
     // True if the reserved amount, not the configured cost limit, is what caps this attempt.
     const isBudgetShare = budget !== null && budget < (attemptLimits.cost ?? Infinity);
     const { wallTime: max, ...agentLimits }: Partial<work.AgentAllowance> =

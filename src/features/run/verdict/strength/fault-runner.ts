@@ -136,7 +136,8 @@ export class FaultRunner {
       return isNormal ? { result: 'caught' } : untried('the duration of the tests varies too much');
     }
     const { result, output } = await judgeRun(this.#io, stage.normal!, verdict, this.#suite.unstable);
-    if (result === null) return untried(`${stage.check.check} gave no result`);
+    if (result === null)
+      return untried(`${stage.check.check} gave no result${verdict.status === 'unavailable' ? `: ${verdict.cause}` : ''}`);
     const lacksImport = result === 'caught' && missingNames(output).some((name) => imports.has(name));
     const outcome: Outcome = { result: lacksImport ? 'unbuildable' : result };
     if (result === 'survived') stage.unconfirmed = [];
