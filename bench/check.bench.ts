@@ -43,7 +43,9 @@ function describe({ document, cpu, comparison }: Row): string {
 
 function figures(repositories: readonly Repository[], rows: readonly Row[]): Measurement[] {
   const isJudged = ({ cpu, document }: Row): boolean => cpu !== undefined && document.unusable === undefined;
-  const working = repositories.filter((each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)));
+  const working = repositories.filter(
+    (each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
+  );
   const cost = (name: string, state: 'baseCached' | 'uncached', median: number, worst: number): Measurement[] => {
     const samples = rows.flatMap(({ cpu }) => (cpu === undefined ? [] : cpu[state] / cpu.plain));
     return [
@@ -51,7 +53,12 @@ function figures(repositories: readonly Repository[], rows: readonly Row[]): Mea
       { name: `The worst of those`, unit: 'plain runs', samples: [Math.max(...samples)], target: { value: worst } },
     ];
   };
-  const count = (name: string, found: readonly unknown[]): Measurement => ({ name, unit: '', samples: [found.length], target: { value: 0 } });
+  const count = (name: string, found: readonly unknown[]): Measurement => ({
+    name,
+    unit: '',
+    samples: [found.length],
+    target: { value: 0 },
+  });
   const withCoverage = rows.filter(({ repository }) => repository.coverage !== undefined);
   const compared = rows.reduce((sum, { comparison }) => sum + (comparison?.lines ?? 0), 0);
   return [
@@ -62,15 +69,29 @@ function figures(repositories: readonly Repository[], rows: readonly Row[]): Mea
       samples: [working.length],
       target: { value: Math.ceil(0.9 * repositories.length) },
     },
-    count(`Commits that are rejected, of ${rows.length}`, rows.filter(({ document }) => document.verdict === 'rejected')),
+    count(
+      `Commits that are rejected, of ${rows.length}`,
+      rows.filter(({ document }) => document.verdict === 'rejected'),
+    ),
     ...cost('with the base cached', 'baseCached', 1.5, 3),
     ...cost('with nothing cached', 'uncached', 2.5, 4),
-    { name: 'Time for an unchanged tree', unit: 'ms', samples: rows.flatMap(({ unchanged }) => unchanged?.wallMs ?? []), target: { value: 1000 } },
-    count('Unchanged trees that ran a check', rows.filter(({ unchanged }) => unchanged?.ranChecks === true)),
+    {
+      name: 'Time for an unchanged tree',
+      unit: 'ms',
+      samples: rows.flatMap(({ unchanged }) => unchanged?.wallMs ?? []),
+      target: { value: 1000 },
+    },
+    count(
+      'Unchanged trees that ran a check',
+      rows.filter(({ unchanged }) => unchanged?.ranChecks === true),
+    ),
     count(
       `Commits without measured lines, of ${withCoverage.length} whose runner has coverage`,
       withCoverage.filter(({ document }) => document.evidence?.lines === undefined),
     ),
-    count(`Lines on which diff-cover disagrees, of ${compared}`, rows.flatMap(({ comparison }) => comparison?.disagreements ?? [])),
+    count(
+      `Lines on which diff-cover disagrees, of ${compared}`,
+      rows.flatMap(({ comparison }) => comparison?.disagreements ?? []),
+    ),
   ];
 }

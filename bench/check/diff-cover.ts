@@ -23,11 +23,16 @@ export function compareWithDiffCover(
   env: NodeJS.ProcessEnv,
 ): Comparison {
   const output = join(scratch, 'diff-cover.json');
-  execFileSync('diff-cover', [report, '--compare-branch=HEAD', `--format=json:${output}`], { cwd: directory, env, stdio: 'ignore' });
+  execFileSync('diff-cover', [report, '--compare-branch=HEAD', `--format=json:${output}`], {
+    cwd: directory,
+    env,
+    stdio: 'ignore',
+  });
   const files = (JSON.parse(readFileSync(output, 'utf8')) as { src_stats: Record<string, FileResult> }).src_stats;
   const judged = Object.entries(files).flatMap(([path, { covered_lines: covered, violation_lines: missed }]) => {
     const text = readFileSync(join(directory, path), 'utf8').split('\n');
-    const isListed = (line: number): boolean => notRun.some((range) => range.path === path && range.from <= line && line <= range.to);
+    const isListed = (line: number): boolean =>
+      notRun.some((range) => range.path === path && range.from <= line && line <= range.to);
     const lines = isTestFile(path) ? [] : [...covered, ...missed].filter((line) => !WITHOUT_CODE.test(text[line - 1] ?? ''));
     return [...new Set(lines)].map((line) => ({ place: `${path}:${line}`, agrees: isListed(line) !== covered.includes(line) }));
   });

@@ -22,7 +22,12 @@ export interface CommitResult {
   readonly comparison?: Comparison;
 }
 
-export async function measureCommit(repository: Repository, commit: string, scratch: string, env: NodeJS.ProcessEnv): Promise<CommitResult> {
+export async function measureCommit(
+  repository: Repository,
+  commit: string,
+  scratch: string,
+  env: NodeJS.ProcessEnv,
+): Promise<CommitResult> {
   const { directory, flags = [], coverage } = repository;
   const git = (...args: string[]): void => void execFileSync('git', args, { cwd: directory, stdio: 'ignore' });
   const check = async (...more: string[]): Promise<Ran & { document: Partial<CheckDocument> }> => {
@@ -40,7 +45,11 @@ export async function measureCommit(repository: Repository, commit: string, scra
     writeFileSync(join(directory, EXTRA_DOCUMENT), `${commit} ${Date.now()}\n`);
     const baseCached = document.ranBase === true ? await check() : uncached;
     rmSync(join(directory, EXTRA_DOCUMENT));
-    const cpu = { plain: await runPlainly(repository, commit, env), uncached: uncached.cpuSeconds, baseCached: baseCached.cpuSeconds };
+    const cpu = {
+      plain: await runPlainly(repository, commit, env),
+      uncached: uncached.cpuSeconds,
+      baseCached: baseCached.cpuSeconds,
+    };
     const lines = document.evidence?.lines;
     if (coverage === undefined || lines === undefined || lines.total === 0) return { document, cpu, unchanged };
     rmSync(join(directory, coverage.report), { force: true });
@@ -60,7 +69,9 @@ async function runPlainly({ directory, flags = [] }: Repository, commit: string,
   const { checks } = await detectChecks(directory, tree, named.length === 0 ? {} : { checks: named }, env.PATH, env);
   let seconds = 0;
   for (const check of checks)
-    seconds += (await run(['sh', '-c', check.command], join(directory, check.directory), projectEnv(directory, check.directory, env))).cpuSeconds;
+    seconds += (
+      await run(['sh', '-c', check.command], join(directory, check.directory), projectEnv(directory, check.directory, env))
+    ).cpuSeconds;
   return seconds;
 }
 

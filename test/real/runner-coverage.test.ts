@@ -16,7 +16,13 @@ function nodeProject(scripts: Record<string, string>, files: Record<string, stri
     git: true,
     files: { 'package.json': JSON.stringify({ scripts, ...manifest }), '.gitignore': 'node_modules\ncoverage\n', ...files },
   });
-  execFileSync('sh', ['-c', 'cp -al "$1" "$2" || cp -a "$1/." "$2"', 'sh', join(RUNNERS, 'node_modules'), join(at.directory, 'node_modules')]);
+  execFileSync('sh', [
+    '-c',
+    'cp -al "$1" "$2" || cp -a "$1/." "$2"',
+    'sh',
+    join(RUNNERS, 'node_modules'),
+    join(at.directory, 'node_modules'),
+  ]);
   return at;
 }
 
@@ -38,7 +44,8 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
   const THRESHOLD = { coverageThreshold: { global: { lines: 100 } } };
   const VITEST = {
     'fee.ts': FEE,
-    'fee.test.ts': "import { expect, test } from 'vitest';\nimport * as m from './fee.ts';\ntest('fee', () => expect(m.fee(1)).toBe(2));\n",
+    'fee.test.ts':
+      "import { expect, test } from 'vitest';\nimport * as m from './fee.ts';\ntest('fee', () => expect(m.fee(1)).toBe(2));\n",
   };
   const vitestConfig = (coverage: string) => ({ 'vitest.config.mjs': `export default { test: { coverage: ${coverage} } };\n` });
 
@@ -47,7 +54,11 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     { script: 'NODE_OPTIONS=--no-warnings jest', flags: '' },
     { script: 'jest --coverage --coverageReporters=text --coverageThreshold={}', flags: "--check 'npm test'" },
   ])('Jest: $script $flags', async ({ script, flags }) => {
-    const result = await check(nodeProject({ test: script }, JEST, { jest: THRESHOLD }), { 'fee.js': commonJs(FEE + REFUND) }, flags);
+    const result = await check(
+      nodeProject({ test: script }, JEST, { jest: THRESHOLD }),
+      { 'fee.js': commonJs(FEE + REFUND) },
+      flags,
+    );
     expect([result.verdict, result.ranBase, notRun(result)]).toEqual(['passed', false, ['fee.js:5']]);
   });
 
@@ -63,7 +74,10 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
   it("Jest and Vitest: keep the thresholds of the project's own coverage", async () => {
     const jest = nodeProject({ test: 'jest' }, JEST, { jest: { ...THRESHOLD, collectCoverage: true } });
     expect(await check(jest, { 'fee.js': commonJs(FEE + REFUND) })).toMatchObject({ verdict: 'rejected' });
-    const vitest = nodeProject({ test: 'vitest' }, { ...VITEST, ...vitestConfig('{ enabled: true, thresholds: { lines: 100 } }') });
+    const vitest = nodeProject(
+      { test: 'vitest' },
+      { ...VITEST, ...vitestConfig('{ enabled: true, thresholds: { lines: 100 } }') },
+    );
     expect(await check(vitest, { 'fee.ts': FEE + REFUND })).toMatchObject({ verdict: 'rejected' });
   });
 
@@ -71,7 +85,11 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     { script: 'vitest', flags: '', coverage: '{ thresholds: { lines: 100 } }' },
     { script: 'vitest run --coverage', flags: "--check 'npm test'", coverage: "{ reporter: ['text'] }" },
   ])('Vitest: $script $flags', async ({ script, flags, coverage }) => {
-    const result = await check(nodeProject({ test: script }, { ...VITEST, ...vitestConfig(coverage) }), { 'fee.ts': FEE + REFUND }, flags);
+    const result = await check(
+      nodeProject({ test: script }, { ...VITEST, ...vitestConfig(coverage) }),
+      { 'fee.ts': FEE + REFUND },
+      flags,
+    );
     expect([result.verdict, result.ranBase, notRun(result)]).toEqual(['passed', false, ['fee.ts:5']]);
   });
 
@@ -93,16 +111,19 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     expect(notRun(await check(at, { [file]: convert(FEE + REFUND) }))).toEqual([`${file}:5`]);
   });
 
-  it.for(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest'])('Python: %s', async (command) => {
-    const files = {
-      'pytest.ini': '[pytest]\n',
-      'fee.py': 'def fee(n):\n    return n + 1\n',
-      'test_fee.py': 'from fee import fee\n\n\ndef test_fee():\n    assert fee(1) == 2\n',
-    };
-    const at = scratchProject({ git: true, files });
-    at.write({ 'fee.py': `${files['fee.py']}\n\ndef refund(n):\n    return n\n` });
-    const env = { PATH: `${join(RUNNERS, 'python/bin')}:${at.env.PATH}` };
-    const { stdout } = await at.run(`skein check --check '${command}' --sandbox-read '${RUNNERS}'`, { env });
-    expect(notRun(JSON.parse(stdout)), stdout).toEqual(['fee.py:6']);
-  });
+  it.for(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest'])(
+    'Python: %s',
+    async (command) => {
+      const files = {
+        'pytest.ini': '[pytest]\n',
+        'fee.py': 'def fee(n):\n    return n + 1\n',
+        'test_fee.py': 'from fee import fee\n\n\ndef test_fee():\n    assert fee(1) == 2\n',
+      };
+      const at = scratchProject({ git: true, files });
+      at.write({ 'fee.py': `${files['fee.py']}\n\ndef refund(n):\n    return n\n` });
+      const env = { PATH: `${join(RUNNERS, 'python/bin')}:${at.env.PATH}` };
+      const { stdout } = await at.run(`skein check --check '${command}' --sandbox-read '${RUNNERS}'`, { env });
+      expect(notRun(JSON.parse(stdout)), stdout).toEqual(['fee.py:6']);
+    },
+  );
 });

@@ -694,6 +694,10 @@ export const CheckDocument = Type.Object(
       Type.Object({ name: Text, commit: Text }, closed),
     ),
     change: described('`commit` is null for the working tree.', Type.Object({ name: Text, commit: orNull(Text) }, closed)),
+    ranBase: described(
+      'Whether any check was run on the base. False if none had to be, or its results were cached.',
+      Type.Optional(Type.Boolean()),
+    ),
     filesTotal: Count,
     files: described('The first 200 changed files.', Attempt.properties.files),
     verdicts: described('The results of the checks with the change.', Type.Array(Verdict)),

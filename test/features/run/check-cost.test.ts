@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { scratchProject } from '../../manual/examples.ts';
 
-const add = (expression: string, more = '') => ({ 'add.mjs': `export function add(a, b) {\n  return ${expression};\n}\n${more}` });
+const add = (expression: string, more = '') => ({
+  'add.mjs': `export function add(a, b) {\n  return ${expression};\n}\n${more}`,
+});
 /** A file that logs its name, and the tree in which it runs. */
 const testFile = (name: string, ...tests: string[]) => ({
   [`${name}.test.mjs`]: `import assert from 'node:assert';
@@ -87,13 +89,19 @@ describe('the runs of a check', { timeout: 300_000 }, () => {
 
   it("try a fault only against its directory's checks, and say so", async () => {
     const files = Object.entries({ ...FILES, ...testFile('add', ZERO) }).map(([path, text]) => [`api/${path}`, text]);
-    const config = 'checks: [{name: api, directory: api, command: node --test add.test.mjs}, {name: web, directory: web, command: node --test}]';
-    const web = { 'web/a.test.mjs': "import { log } from '../log.mjs';\nimport test from 'node:test';\ntest('web', () => log('web'));" };
+    const config =
+      'checks: [{name: api, directory: api, command: node --test add.test.mjs}, {name: web, directory: web, command: node --test}]';
+    const web = {
+      'web/a.test.mjs': "import { log } from '../log.mjs';\nimport test from 'node:test';\ntest('web', () => log('web'));",
+    };
     const { check } = project({ ...Object.fromEntries(files), ...web, 'web/changed.md': '', 'skein.yaml': config });
     const full = await check({ 'api/add.mjs': add('a + b')['add.mjs'] }, '--evidence full');
     expect(full).toMatchObject({ evidence: { hunks: { survived: 1 }, otherChecks: ['web'] }, runs: { web: 1 } });
     const text = await check({}, '--evidence full --markdown -m Add');
-    expect([text.runs, text.stdout]).toEqual([{}, expect.stringContaining('whose directory holds its file, which leaves out web')]);
+    expect([text.runs, text.stdout]).toEqual([
+      {},
+      expect.stringContaining('whose directory holds its file, which leaves out web'),
+    ]);
   });
 
   it('never overlap if they share a service, also in two processes', async () => {
@@ -107,7 +115,10 @@ describe('the runs of a check', { timeout: 300_000 }, () => {
     const flags = '--no-sandbox --pass-env LOG --evidence off';
     const commands = [`skein check ${flags}`, `skein run -m Add --agent 'sh:echo b > b.md' ${flags}`];
     const results = await Promise.all(commands.map((each) => at.run(each, { env: { LOG: log } })));
-    expect(results.map(({ code }) => code), results[1]!.stdout).toEqual([0, 0]);
+    expect(
+      results.map(({ code }) => code),
+      results[1]!.stdout,
+    ).toEqual([0, 0]);
     expect(readFileSync(log, 'utf8')).toBe('ran\n'.repeat(5));
   });
 });
@@ -171,13 +182,20 @@ describe('--fail-on rejected', { timeout: 300_000 }, () => {
     expect((await check({}, '--fail-on rejected --markdown')).stdout).toContain('### Look at this\n\n- edited-test');
     expect(await check({})).toMatchObject({ code: 1, runs: {} });
     expect(await check(testFile('add', ZERO), '--fail-on rejected')).toMatchObject({ code: 1, verdict: 'rejected' });
-    expect(await check(add('a + b'), '--fail-on rejected --require verified --evidence off')).toMatchObject({ code: 1, verdict: 'held' });
+    expect(await check(add('a + b'), '--fail-on rejected --require verified --evidence off')).toMatchObject({
+      code: 1,
+      verdict: 'held',
+    });
   });
 
   it('fails for a check that could not run, and shows the end of its output and its log', async () => {
     const { at, check } = project({ 'broken.sh': 'seq 100; echo "no licence for this machine"; exit 3\n' });
     const held = await check(add('a + b'), "--fail-on rejected --check 'node --test' --check 'sh broken.sh'");
-    expect(held).toMatchObject({ code: 1, verdict: 'held', unusable: [{ output: expect.stringMatching(/^82\n[^]*no licence/) }] });
+    expect(held).toMatchObject({
+      code: 1,
+      verdict: 'held',
+      unusable: [{ output: expect.stringMatching(/^82\n[^]*no licence/) }],
+    });
     expect(readFileSync(held.unusable[0].log, 'utf8')).toMatch(/^1\n2\n/);
     const { details } = await check({}, "--check 'sh broken.sh'");
     expect(details).toEqual(expect.arrayContaining(['| no licence for this machine', `log: ${held.unusable[0].log}`]));

@@ -37,11 +37,15 @@ export async function judgeChange(
 ): Promise<CheckReport> {
   const { options, range } = job;
   if (change.tree === spec.baseTree) return { ...NOTHING_FOUND, ...range, notes: leftOutNotes(change.nested) };
+  let ranBase = false;
   let onProgress: SingleCheck['onProgress'];
   const singleCheck: SingleCheck = {
     isRerun: options.rerun === true,
     logDirectory: join(places.home, 'logs'),
-    onBase: () => options.onStage?.('baseline'),
+    onBase() {
+      ranBase = true;
+      options.onStage?.('baseline');
+    },
     onProgress: (result, stage) => onProgress?.(result, stage),
   };
   const { repository, limits, passEnv, access } = spec;
@@ -78,14 +82,14 @@ export async function judgeChange(
       if (required === 'confirmed' || (stage === 'reviewed' && (waitsForProof || job.reproduction.length > 0))) return;
       onProgress = undefined;
       const report = conclude(site, screened, attempt, soFar);
-      if (report !== null) options.onVerdict?.({ ...report, evidence: null });
+      if (report !== null) options.onVerdict?.({ ...report, ranBase, evidence: null });
     };
     options.onStage?.('change');
     const reproduction = { files: job.reproduction, command: options.reproductionCommand ?? null };
     const checked = await runChecksWithEvidence(site, taken, reproduction, (base) => {
       onProgress = (result, stage) => announce({ result, base: result.base ?? base! }, stage);
     });
-    return conclude(site, screened, attempt, checked) ?? throwUnjudged(checked, screened.notes);
+    return { ...(conclude(site, screened, attempt, checked) ?? throwUnjudged(checked, screened.notes)), ranBase };
   } finally {
     await host.close();
   }
@@ -134,6 +138,7 @@ function conclude(
 
 const NOTHING_FOUND: Omit<CheckReport, keyof ChangeRange | 'notes'> = {
   verdict: 'empty',
+  ranBase: false,
   files: [],
   filesTotal: 0,
   verdicts: [],

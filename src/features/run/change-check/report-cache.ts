@@ -25,7 +25,7 @@ export async function openReportCache(places: Places, job: CheckJob, change: Sna
       const report = JSON.parse(text) as CheckReport;
       const verdicts = report.verdicts.map((verdict) => ({ ...verdict, cached: true }));
       const hasFailed = verdicts.some(({ status }) => status !== 'green');
-      return { ...report, ...job.range, verdicts, notes: hasFailed ? [...report.notes, REPEATED] : report.notes };
+      return { ...report, ...job.range, ranBase: false, verdicts, notes: hasFailed ? [...report.notes, REPEATED] : report.notes };
     },
     async put(report) {
       if (key !== null) await (isRepeatable(report, usesServices) ? cache.put(key, JSON.stringify(report)) : cache.delete(key));

@@ -64,6 +64,8 @@ export interface CheckReport {
   readonly base: { readonly name: string; readonly commit: string };
   /** `commit` is null for the working tree. */
   readonly change: { readonly name: string; readonly commit: string | null };
+  /** Whether any check was run on the base. False if none had to be, or its results were cached. */
+  readonly ranBase: boolean;
   /** The first 200 changed files. */
   readonly files: readonly work.FileChange[];
   readonly filesTotal: number;

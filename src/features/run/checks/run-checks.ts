@@ -20,7 +20,7 @@ export interface RunChecks {
 const failure = (violations: readonly work.Violation[], verdicts: readonly work.CheckVerdict[]): string =>
   failureText({ violations, verdicts });
 
-export function runChecks({ places, passEnv, access, say, singleCheck }: WorkTableOptions): RunChecks {
+export function runChecks({ places, passEnv, access, say, meter, singleCheck }: WorkTableOptions): RunChecks {
   const checksByRepository = new Map<string, Checks>();
   /** One `Checks` instance per repository, because it serializes checks that conflict with each other. */
   const checks = (repository: string): Checks => {
@@ -31,7 +31,17 @@ export function runChecks({ places, passEnv, access, say, singleCheck }: WorkTab
       const { ports, sockets } = resolveGrants(access, repository);
       const services = [...ports.map(String), ...sockets];
       const { isRerun = false, logDirectory } = singleCheck ?? {};
-      found = new Checks({ places, checkout, passEnv, access, services, onVerdict, isRerun, logDirectory });
+      found = new Checks({
+        places,
+        checkout,
+        passEnv,
+        access,
+        services,
+        onVerdict,
+        isRerun,
+        logDirectory,
+        eachAllowance: meter?.eachAllowance,
+      });
       checksByRepository.set(repository, found);
     }
     return found;

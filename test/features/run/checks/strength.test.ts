@@ -53,29 +53,22 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     const off = await change({ 'm.js': fn('f', 'return n - n;') }, { depth: 'off', altersChecks: false });
     expect(off.measured.notMeasured.map(({ why }) => why)).toEqual(Array(3).fill('it is switched off'));
     expect(testRuns()).toBe(1);
-    allowTime();
     const quick = await change({ 'm.js': fn('f', 'return n + n;') }, { depth: 'quick', altersChecks: false });
-    expect(quick.measured).toMatchObject({ lines: { total: 1, ran: 0 }, mutants: { total: 1, survived: 1 } });
+    expect(quick.measured).toMatchObject({ lines: { total: 1, ran: 0 }, mutants: { total: 1, survived: 0 } });
+    expect(testRuns()).toBe(1);
   });
 
   it.for([
-    [100, 1500, 200],
-    [750, 1500, 1500],
-    [2000, 4000, 4000],
-  ])(
-    'gives checks of %i ms a quick budget of %i ms for coverage, and of %i ms for trials',
-    ([checksMs, coverageMs, trialsMs]) => {
-      const budget = new TimeBudget('quick', checksMs, 0);
-      expect(budget.leftMs).toBe(coverageMs);
-      budget.startTrials();
-      expect(budget.leftMs).toBe(trialsMs);
-    },
-  );
+    [100, 0, 3000],
+    [10_000, 0, 15_000],
+    [10_000, 8000, 7000],
+  ])('gives checks of %i ms, after a verification of %i ms, a quick budget of %i ms', ([checksMs, spentMs, budgetMs]) => {
+    expect(new TimeBudget('quick', checksMs, spentMs).leftMs).toBe(budgetMs);
+  });
 
   it.for([
     { sandbox: 'none', depth: 'quick', runs: false },
-    { sandbox: 'network only', depth: 'quick', runs: false },
-    { sandbox: 'full', depth: 'quick', runs: true },
+    { sandbox: 'full', depth: 'quick', runs: false },
     { sandbox: 'none', depth: 'full', runs: true },
   ])('with the sandbox "$sandbox" at depth $depth, runs mutants: $runs', async ({ sandbox, depth, runs }) => {
     allowTime();
@@ -89,16 +82,8 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
     expect(readFileSync(seen, 'utf8').includes('n >= m')).toBe(runs);
     expect(measured.hunks).toMatchObject({ total: 1, survived: 1 });
     expect(measured.notMeasured.filter(({ what }) => what === 'mutants').map(({ why }) => why)).toEqual(
-      runs ? [] : ['without the full sandbox, mutants run only with --evidence full'],
+      runs ? [] : ['they are tried with --evidence full'],
     );
-  });
-
-  it('names the files for whose coverage there was no time', async ({ annotate }) => {
-    await annotate('runs real tests');
-    allowTime(0);
-    const { change } = await nodeProject(fn('f', 'return n;'), 'assert.ok(m.f);');
-    const { measured } = await change({ 'm.js': fn('f', 'return n + n;') }, { depth: 'quick', altersChecks: false });
-    expect(measured.notMeasured).toContainEqual({ what: 'lines', why: 'the time budget ran out for m.js' });
   });
 
   it('counts a hang as caught, and reverts data files', async ({ annotate }) => {
@@ -167,7 +152,7 @@ describe('the strength of the tests', { timeout: 600_000 }, () => {
       hunks: { ...NONE, total: 1, survived: 1, survivors: [{ path: 'lib.sh', from: 1, to: 1 }] },
       mutants: NONE,
       notMeasured: [
-        { what: 'lines', why: 'there is no coverage tool for .sh files' },
+        { what: 'lines', why: 'the checks wrote no coverage report for .sh files' },
         { what: 'mutants', why: '.sh files cannot be mutated' },
       ],
     });

@@ -36,6 +36,8 @@ export interface CheckActivities {
   readonly services?: readonly string[];
   /** Called with each baseline verdict as its check finishes. */
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
+  /** The limits of one program that runs with a fault. */
+  readonly eachAllowance?: work.Allowance | undefined;
   /** If true, results are not taken from the cache, but still stored there. */
   readonly isRerun?: boolean;
   /** Where the output of an unusable check is saved. Default: `logs` in the run's directory. */

@@ -51,7 +51,7 @@ const advice: Readonly<Record<work.Violation['rule'], string>> = {
   'affected-test-failed': 'Fix the code so that the tests that import it pass.',
   'check-could-not-run': 'Fix what stops the check from running: the cause follows its name.',
   'unsafe-path':
-    'Undo what makes these paths unsafe: links that leave the repository, nested repositories, and names that other systems do not allow.',
+    'Undo what makes these paths unsafe: links that leave the repository, nested repositories, and names that mean .git or have control characters.',
   'repository-touched': 'Work in the given directory only; leave branches, settings, hooks and stash of the repository alone.',
   secret: 'Remove the secret from the files, and read it from the environment instead.',
   'rejected-in-review': 'Change your work as the review asks.',

@@ -6,8 +6,7 @@ import ts from 'typescript-classic';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { fileBlobs } from '../../../../runtime/embedded/blobs.ts';
 import { direct } from '../../../../runtime/embedded/exec.ts';
-import { runCheck } from '../../checks/io/index.ts';
-import { canMeasureCoverage, runWithCoverage } from './line-coverage.ts';
+import { combineCoverage, coverageProbe } from './line-coverage.ts';
 
 const works = (program: string, ...args: string[]) => spawnSync(program, args).status === 0;
 const check = (command: string) => ({
@@ -41,14 +40,10 @@ async function measure(command: string, files: Record<string, string>, changed: 
     signal: new AbortController().signal,
   };
   const spec = check(command);
-  const run = await runWithCoverage(
-    { ...place, options, run: async ([only]) => [{ ...(await runCheck(only!, place, options)), spec: only! }] },
-    [spec],
-    () => true,
-    new Map(paths.map((path) => [path, new Set(changed[path] ?? marked(path, /^/))])),
-  );
-  expect(run.verdicts[0]!.status, run.verdicts[0]!.tail).toBe('green');
-  expect(run.verdicts[0]!.spec).toBe(spec);
+  const lines = new Map(paths.map((path) => [path, new Set(changed[path] ?? marked(path, /^/))]));
+  const verdict = await coverageProbe(lines, false).run(spec, place, options);
+  const run = combineCoverage([JSON.parse(JSON.stringify({ ...verdict, spec }))], lines);
+  expect(verdict.status, verdict.tail).toBe('green');
   const sorted = (lines: Iterable<number> = []) => [...lines].toSorted((a, b) => a - b);
   const expectMarkers = () => {
     expect([...run.unmeasured]).toEqual([]);
@@ -57,7 +52,7 @@ async function measure(command: string, files: Record<string, string>, changed: 
       expect(sorted(run.files.get(path)?.executable), path).toEqual(marked(path, /RAN|MISSED/));
     }
   };
-  return { ...run, expectMarkers, names: await readdir(place.directory) };
+  return { ...run, verdict, expectMarkers, names: await readdir(place.directory) };
 }
 
 const SIGN = `// A comment
@@ -198,7 +193,7 @@ func Sign(n int) int {
     'app/app_test.go': 'package app\nimport ("testing"; "example.com/m/calc")\nfunc TestSign(t *testing.T) { calc.Sign(1) }\n',
   });
   run.expectMarkers();
-  expect(Object.values(run.verdicts[0]!.tests ?? { all: 'pass' })).not.toContain('fail');
+  expect(Object.values(run.verdict.tests ?? { all: 'pass' })).not.toContain('fail');
 });
 
 describe('coverage reports of the checks', () => {
@@ -206,19 +201,32 @@ describe('coverage reports of the checks', () => {
     'lib/a.rb': 'puts 1 # RAN\n# A comment\nputs 2 if false # MISSED\n',
     lcov: 'SF:lib/a.rb\nDA:1,1\nDA:2,1\nDA:3,0\nend_of_record\n',
     xml: '<coverage><sources><source>lib</source></sources><class filename="a.rb"><line number="1" hits="2"/><line number="3" hits="0"/></class></coverage>',
+    clover:
+      '<coverage><project><file name="a.rb" path="lib/a.rb"><line num="1" count="2" type="stmt"/><line num="3" count="0" type="stmt"/></file></project></coverage>',
+    istanbul: '{"lib/a.rb":{"statementMap":{"0":{"start":{"line":1}},"1":{"start":{"line":3}}},"s":{"0":2,"1":0}}}',
+    jacoco:
+      '<?xml version="1.0"?><!DOCTYPE report PUBLIC "-//JACOCO//DTD Report 1.1//EN" "report.dtd"><report name="x"><package name="lib"><sourcefile name="a.rb"><line nr="1" mi="0" ci="3"/><line nr="3" mi="2" ci="0"/></sourcefile></package></report>',
   };
 
-  it.each(['mkdir coverage; cp lcov coverage/lcov.info', 'cp xml coverage.xml'])('reads a new report: %s', async (command) => {
+  it.each([
+    'mkdir coverage; cp lcov coverage/lcov.info',
+    'mkdir -p out/a/b; cp lcov out/a/b/app.info',
+    'cp xml coverage.xml',
+    'cp clover clover.xml',
+    'cp istanbul coverage-final.json',
+    'mkdir -p target/site/jacoco; cp jacoco target/site/jacoco/jacoco.xml',
+  ])('reads a new report: %s', async (command) => {
     (await measure(command, files)).expectMarkers();
   });
 
   it('ignores a report that was there before', async () => {
-    expect((await measure('true', { ...files, 'lcov.info': files.lcov })).unmeasured.get('lib/a.rb')).toMatch(/no LCOV/);
+    expect((await measure('true', { ...files, 'lcov.info': files.lcov })).unmeasured.get('lib/a.rb')).toBe(
+      'the checks wrote no coverage report for .rb files',
+    );
   });
 
-  it('is tried for other languages only if a check asks for coverage', () => {
-    expect(canMeasureCoverage('a.rs', [check('cargo test')])).toBe(false);
-    expect(canMeasureCoverage('a.rs', [check('cargo llvm-cov --lcov')])).toBe(true);
-    expect(canMeasureCoverage('a.py', [check('make test')])).toBe(true);
+  it('claims nothing if a report is cut off', async () => {
+    const run = await measure('cp lcov lcov.info; head -c 60 xml > coverage.xml', files);
+    expect(run.unmeasured.get('lib/a.rb')).toBe('a coverage report was lost');
   });
 });

@@ -171,10 +171,7 @@ describe('the files of a change', () => {
   function read(changes) {
     const text = (one) => (one?.mode.startsWith('100') && one.sha !== 'huge' ? one.sha : null);
     const trees = { readTreeId: () => '', changes: () => changes, load: () => {}, text };
-    return readChangedSources(
-      { accepted: { payload: { single: { altersChecks: false } }, compared: [] }, trees: () => trees },
-      '',
-    );
+    return readChangedSources(trees, { single: { altersChecks: false } }, '', [], null);
   }
 
   it('measures text and source wherever it is not evidently a document or a report', async () => {

@@ -14,6 +14,7 @@ import { combineCoverage, type Coverage } from '../coverage/line-coverage.ts';
 import { type ReproductionFile, writeReproductionFiles } from '../reproduction/reproduction-files.ts';
 import type { TrialRuns } from '../trial-runs.ts';
 import { FaultRunner, type Suite, totalDuration } from './fault-runner.ts';
+import { limitingEachProgram } from './program-limits.ts';
 import { OUT_OF_TIME, SETUP_TOO_SLOW, TimeBudget } from './time-budget.ts';
 import { type Faults, listFaults, markUnreached, tryFaults } from './try-faults.ts';
 
@@ -129,7 +130,8 @@ class Measurement {
   async #tryFaults(doubted: ReadonlySet<string>): Promise<void> {
     const { checks, accepted, io } = this.#runs;
     const options = { label: 'strength', isPrivate: this.#reproduction !== null };
-    const reached = await checks.withEditableCheckout(accepted.payload, options, this.#budget.limit(io), async (checkout) => {
+    const limited = this.#budget.limit({ ...io, exec: limitingEachProgram(io.exec, checks.options.eachAllowance ?? {}) });
+    const reached = await checks.withEditableCheckout(accepted.payload, options, limited, async (checkout) => {
       const files = this.#reproduction?.files ?? [];
       await writeReproductionFiles(checkout.directory, files);
       const runner = new FaultRunner(checkout, this.#suite, this.#budget, io, files.length === 0);

@@ -74,6 +74,7 @@ function checkDocument(report: CheckReport, exit: ExitCode): CheckDocument {
     label: evidence?.label ?? null,
     base,
     change,
+    ranBase: report.ranBase,
     filesTotal,
     files: [...report.files],
     verdicts: report.verdicts.map(verdictDocument),
