@@ -148,7 +148,7 @@ install_runners() {
   npm install --prefix "$prefix" --ignore-scripts --loglevel=error jest@30.5.2 vitest@4.1.12 @vitest/coverage-v8@4.1.12 \
     mocha@12.0.3 ts-node@10.9.2 typescript@5.9.3 &&
     python3 -m venv --clear --without-pip "$prefix/python" &&
-    python3 -m pip --python "$prefix/python/bin/python" install --quiet pytest-cov==7.0.0 pytest-xdist==3.8.0 &&
+    python3 -m pip --python "$prefix/python/bin/python" install --quiet pytest-cov==7.0.0 pytest-xdist==3.8.0 django==5.2.7 &&
     touch "$prefix/ready"
 }
 

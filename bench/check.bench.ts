@@ -4,13 +4,13 @@
  * each commit's result is kept there and not measured again.
  */
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { type CommitResult, measureCommit } from './check/measure-commit.ts';
+import { type CommitResult, measureCommit, type Repeat, repeatCheck } from './check/measure-commit.ts';
 import { readRepositorySet, type Repository } from './check/repository-set.ts';
 
-type Row = CommitResult & { readonly repository: Repository };
+type Row = CommitResult & { readonly repository: Repository; readonly commit: string };
 
 export default async function checkBench(): Promise<readonly Measurement[]> {
   const { SKEIN_CHECK_SET: file, SKEIN_CHECK_RESULTS: kept } = process.env;
@@ -21,18 +21,25 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
   const results = resolve(kept ?? scratch);
   mkdirSync(results, { recursive: true });
   const rows: Row[] = [];
-  try {
-    for (const repository of repositories)
+  const waiting = repositories.values();
+  // CPU time does not count waiting, so each core takes a repository. Elapsed times are taken afterwards, one at a time.
+  const worker = async (): Promise<void> => {
+    for (const repository of waiting)
       for (const commit of repository.commits) {
         const saved = join(results, `${commit}.json`);
         if (!existsSync(saved)) writeFileSync(saved, JSON.stringify(await measureCommit(repository, commit, scratch, env)));
-        rows.push({ ...(JSON.parse(readFileSync(saved, 'utf8')) as CommitResult), repository });
+        rows.push({ ...(JSON.parse(readFileSync(saved, 'utf8')) as CommitResult), repository, commit });
         console.error(`${repository.name} ${commit.slice(0, 9)}: ${describe(rows.at(-1)!)}`);
       }
+  };
+  try {
+    await Promise.all(Array.from({ length: availableParallelism() }, worker));
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-  return figures(repositories, rows);
+  const repeats: Repeat[] = [];
+  for (const { repository, commit, cpu } of rows) if (cpu !== undefined) repeats.push(await repeatCheck(repository, commit, env));
+  return figures(repositories, rows, repeats);
 }
 
 function describe({ document, cpu, comparison }: Row): string {
@@ -41,7 +48,7 @@ function describe({ document, cpu, comparison }: Row): string {
   return [document.verdict, seconds, ...(comparison?.disagreements ?? [])].join('; ');
 }
 
-function figures(repositories: readonly Repository[], rows: readonly Row[]): Measurement[] {
+function figures(repositories: readonly Repository[], rows: readonly Row[], repeats: readonly Repeat[]): Measurement[] {
   const isJudged = ({ cpu, document }: Row): boolean => cpu !== undefined && document.unusable === undefined;
   const working = repositories.filter(
     (each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
@@ -78,12 +85,12 @@ function figures(repositories: readonly Repository[], rows: readonly Row[]): Mea
     {
       name: 'Time for an unchanged tree',
       unit: 'ms',
-      samples: rows.flatMap(({ unchanged }) => unchanged?.wallMs ?? []),
+      samples: repeats.map(({ wallMs }) => wallMs),
       target: { value: 1000 },
     },
     count(
       'Unchanged trees that ran a check',
-      rows.filter(({ unchanged }) => unchanged?.ranChecks === true),
+      repeats.filter(({ ranChecks }) => ranChecks),
     ),
     count(
       `Commits without measured lines, of ${withCoverage.length} whose runner has coverage`,

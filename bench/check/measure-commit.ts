@@ -1,49 +1,52 @@
 /** Checks one commit as its author would have: as uncommitted work on its parent. */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import type { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { detectChecks } from '../../src/features/run/checks/io/index.ts';
 import { readTree } from '../../src/features/run/workspace/io/index.ts';
 import { direct } from '../../src/runtime/embedded/index.ts';
 import type { CheckDocument } from '../../src/surfaces/shared/schema.ts';
-import { type Ran, run } from '../../tools/bench/command.ts';
+import { cpuSecondsIn } from '../../tools/bench/command.ts';
 import { type Comparison, compareWithDiffCover } from './diff-cover.ts';
 import type { Repository } from './repository-set.ts';
 
 /** Changes the tree but no result, so that only the base is cached. */
 const EXTRA_DOCUMENT = 'BENCHMARK-NOTE.md';
 
+interface Ran {
+  readonly stdout: string;
+  readonly cpuSeconds: number;
+  readonly wallMs: number;
+}
+
 export interface CommitResult {
   /** The JSON of `skein check`, which is a problem if it could not check the commit. */
   readonly document: Partial<CheckDocument>;
   /** CPU seconds. Absent if the commit could not be checked. */
   readonly cpu?: { readonly plain: number; readonly uncached: number; readonly baseCached: number };
-  readonly unchanged?: { readonly wallMs: number; readonly ranChecks: boolean };
   readonly comparison?: Comparison;
 }
 
-export async function measureCommit(
+export interface Repeat {
+  readonly wallMs: number;
+  readonly ranChecks: boolean;
+}
+
+export function measureCommit(
   repository: Repository,
   commit: string,
   scratch: string,
   env: NodeJS.ProcessEnv,
 ): Promise<CommitResult> {
-  const { directory, flags = [], coverage } = repository;
-  const git = (...args: string[]): void => void execFileSync('git', args, { cwd: directory, stdio: 'ignore' });
-  const check = async (...more: string[]): Promise<Ran & { document: Partial<CheckDocument> }> => {
-    const ran = await run(['skein', 'check', '--json', ...flags, ...more], directory, env);
-    return { ...ran, document: JSON.parse(ran.stdout) as Partial<CheckDocument> };
-  };
-  git('checkout', '--quiet', '--force', '--detach', commit);
-  git('reset', '--soft', 'HEAD^');
-  try {
-    const uncached = await check('--rerun');
+  const { directory, coverage } = repository;
+  return asUncommitted(directory, commit, async () => {
+    const uncached = await check(repository, env, '--rerun');
     const { document } = uncached;
     if (document.verdict === undefined) return { document };
-    const again = await check();
-    const unchanged = { wallMs: again.wallMs, ranChecks: again.document.verdicts?.some(({ cached }) => !cached) ?? true };
     writeFileSync(join(directory, EXTRA_DOCUMENT), `${commit} ${Date.now()}\n`);
-    const baseCached = document.ranBase === true ? await check() : uncached;
+    const baseCached = document.ranBase === true ? await check(repository, env) : uncached;
     rmSync(join(directory, EXTRA_DOCUMENT));
     const cpu = {
       plain: await runPlainly(repository, commit, env),
@@ -51,15 +54,44 @@ export async function measureCommit(
       baseCached: baseCached.cpuSeconds,
     };
     const lines = document.evidence?.lines;
-    if (coverage === undefined || lines === undefined || lines.total === 0) return { document, cpu, unchanged };
-    rmSync(join(directory, coverage.report), { force: true });
+    if (coverage === undefined || lines === undefined || lines.total === 0) return { document, cpu };
+    const report = join(directory, coverage.report);
+    rmSync(report, { force: true });
     await run(['sh', '-c', coverage.command], directory, projectEnv(directory, '', env));
-    if (!existsSync(join(directory, coverage.report))) throw new Error(`${repository.name}: ${coverage.command} wrote no report`);
-    return { document, cpu, unchanged, comparison: compareWithDiffCover(directory, coverage.report, lines.notRun, scratch, env) };
+    if (!existsSync(report)) throw new Error(`${repository.name}: ${coverage.command} wrote no report`);
+    const comparison = compareWithDiffCover(directory, report, lines, join(scratch, `${commit}.diff-cover`), env);
+    rmSync(report);
+    return { document, cpu, comparison };
+  });
+}
+
+/** Checks a commit that has been checked before. */
+export function repeatCheck(repository: Repository, commit: string, env: NodeJS.ProcessEnv): Promise<Repeat> {
+  return asUncommitted(repository.directory, commit, async () => {
+    const { wallMs, document } = await check(repository, env);
+    return { wallMs, ranChecks: document.verdicts?.some(({ cached }) => !cached) ?? true };
+  });
+}
+
+async function asUncommitted<T>(directory: string, commit: string, job: () => Promise<T>): Promise<T> {
+  const git = (...args: string[]): void => void execFileSync('git', args, { cwd: directory, stdio: 'ignore' });
+  rmSync(join(directory, EXTRA_DOCUMENT), { force: true });
+  git('checkout', '--quiet', '--force', '--detach', commit);
+  git('reset', '--soft', 'HEAD^');
+  try {
+    return await job();
   } finally {
-    rmSync(join(directory, EXTRA_DOCUMENT), { force: true });
     git('reset', '--quiet', '--hard', commit);
   }
+}
+
+async function check(
+  { directory, flags = [] }: Repository,
+  env: NodeJS.ProcessEnv,
+  ...more: string[]
+): Promise<Ran & Pick<CommitResult, 'document'>> {
+  const ran = await run(['skein', 'check', '--json', ...flags, ...more], directory, env);
+  return { ...ran, document: JSON.parse(ran.stdout) as CommitResult['document'] };
 }
 
 /** Runs the same checks in the working tree, with the caches that the previous commit left, and returns their CPU seconds. */
@@ -73,6 +105,22 @@ async function runPlainly({ directory, flags = [] }: Repository, commit: string,
       await run(['sh', '-c', check.command], join(directory, check.directory), projectEnv(directory, check.directory, env))
     ).cpuSeconds;
   return seconds;
+}
+
+/** The shell's `times` reports the CPU time of everything that ran below it. */
+function run(argv: readonly string[], cwd: string, env: NodeJS.ProcessEnv): Promise<Ran> {
+  const startedAt = performance.now();
+  const child = spawn('/bin/sh', ['-c', '"$@" 3>&-; times >&3', 'sh', ...argv], {
+    cwd,
+    env,
+    stdio: ['ignore', 'pipe', 'ignore', 'pipe'],
+  });
+  const texts = [text(child.stdout!), text(child.stdio[3] as Readable)] as const;
+  return Promise.all(texts).then(([stdout, times]) => ({
+    stdout,
+    cpuSeconds: cpuSecondsIn(times),
+    wallMs: performance.now() - startedAt,
+  }));
 }
 
 /** `-count=1` keeps Go from reporting cached results instead of running the tests. */

@@ -71,6 +71,13 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     expect([result.label, notRun(result)]).toEqual(['verified', ['[id].js:1']]);
   });
 
+  it('Jest: measures files outside its root directory', async () => {
+    const files = { 'fee.js': JEST['fee.js'], 'test/fee.test.js': JEST['fee.test.js'].replace('./', '../') };
+    const at = nodeProject({ test: 'jest --rootDir=test' }, files);
+    const result = await check(at, { 'fee.js': commonJs(FEE + REFUND), 'unused.js': commonJs(REFUND) });
+    expect(notRun(result)).toEqual(['fee.js:5', 'unused.js:1']);
+  });
+
   it("Jest and Vitest: keep the thresholds of the project's own coverage", async () => {
     const jest = nodeProject({ test: 'jest' }, JEST, { jest: { ...THRESHOLD, collectCoverage: true } });
     expect(await check(jest, { 'fee.js': commonJs(FEE + REFUND) })).toMatchObject({ verdict: 'rejected' });
@@ -109,6 +116,29 @@ describe.skipIf(!existsSync(join(RUNNERS, 'ready')))('the changed lines (needs t
     const tsconfig = '{"compilerOptions":{"module":"commonjs","target":"es2022"}}';
     const at = nodeProject({ test: script }, { [file]: convert(FEE), 'test/fee.js': test, 'tsconfig.json': tsconfig });
     expect(notRun(await check(at, { [file]: convert(FEE + REFUND) }))).toEqual([`${file}:5`]);
+  });
+
+  it('Django: is detected, with the names of its tests', async () => {
+    const at = scratchProject({
+      git: true,
+      files: {
+        'manage.py':
+          "import os, sys\nfrom django.core.management import execute_from_command_line\nos.environ['DJANGO_SETTINGS_MODULE'] = 'settings'\nexecute_from_command_line(sys.argv)\n",
+        'settings.py': "SECRET_KEY = 'x'\n",
+        'shop/__init__.py': '',
+        'shop/fee.py': 'def fee(n):\n    return n + 1\n',
+        'shop/tests.py':
+          "from unittest import TestCase, skip\nfrom shop.fee import fee\nclass Fees(TestCase):\n    def test_fee(self):\n        assert fee(1) == 2\n    @skip('later')\n    def test_later(self):\n        pass\n",
+      },
+    });
+    at.write({ 'shop/fee.py': `${at.read('shop/fee.py')}\n\ndef refund(n):\n    return n\n` });
+    const env = { PATH: `${join(RUNNERS, 'python/bin')}:${at.env.PATH}` };
+    const { stdout } = await at.run(`skein check --sandbox-read '${RUNNERS}'`, { env });
+    const result = JSON.parse(stdout);
+    expect([result.verdicts, notRun(result)], stdout).toMatchObject([
+      [{ check: 'manage.py test', passed: 1, skipped: 1 }],
+      ['shop/fee.py:6'],
+    ]);
   });
 
   it.for(['pytest', 'pytest --cov', 'pytest --cov=. --cov-report=term-missing -n 2', 'coverage run -m pytest'])(

@@ -40,7 +40,7 @@ function snapshot(directory: string): Record<string, string> {
   return Object.fromEntries(readdirSync(directory, { recursive: true }).map((name) => [name, hash(join(directory, name))]));
 }
 
-const leftovers = (at: Project) => globSync(['*/runs/check-*', '*/check/runs/*'], { cwd: at.env.SKEIN_CACHE });
+const leftovers = (at: Project) => globSync(['*/runs/check*', '*/check/runs/*'], { cwd: at.env.SKEIN_CACHE });
 
 /** Every call also asserts the schema, that the repository is unchanged, and that nothing is left behind. */
 async function check(at: Project, args = '', options: RunOptions = {}) {

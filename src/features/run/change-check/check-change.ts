@@ -2,13 +2,13 @@
  * Judges a change with the activities of a run, and writes nothing to the user's repository: git objects go to a private git
  * directory, and state goes to Skein's cache. Cached check results are shared with the repository's runs.
  */
-import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { existsSync, mkdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Halts } from '../../../platform/halt/halts.ts';
 import { failure, ProblemError } from '../../../platform/problem.ts';
 import type { Problem } from '../../../platform/types.ts';
+import { type Lock, lockFile } from '../../../runtime/embedded/file-lock.ts';
 import { isHaltPending } from '../../../runtime/embedded/halt/pending.ts';
 import {
   ActivityError,
@@ -25,7 +25,9 @@ import { createPrivateRepository, snapshotWorkingTree } from './private-reposito
 import { openReportCache } from './report-cache.ts';
 import type { CheckJob, CheckReport } from './types.ts';
 
-const RUN_PREFIX = 'check-';
+/** The prefix of the random names that 0.4.0 gave its checks, whose directories may remain. */
+const OLD_RUN_PREFIX = 'check-';
+const CONCURRENT_CHECKS_MAX = 256;
 const HALT_POLL_MS = 200;
 const INTERRUPTED: Problem = { kind: 'policy', what: 'the check was interrupted', details: [], next: 'repeat the command' };
 
@@ -34,17 +36,18 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   const repository = job.request.cwd;
   const shared = repositoryPlaces(repository);
   const places = repositoryPlaces(repository, process.env, join(dirname(shared.verdicts), 'check'));
-  const run = `${RUN_PREFIX}${randomBytes(4).toString('hex')}`;
   const readHalt = haltReader(shared);
   const halted = await readHalt();
   if (halted !== null) throw new ProblemError(halted);
 
+  createStateDirectory(places.home);
+  const { run, lock } = claimRunName(places);
   const stop = new AbortController();
   const signal = AbortSignal.any([stop.signal, ...(job.options.signal === undefined ? [] : [job.options.signal])]);
   const watching = waitForHalt(readHalt, signal).finally(() => stop.abort());
   try {
-    createStateDirectory(places.home);
-    await removeOrphanedRuns(repository, RUN_PREFIX, places);
+    await removeOrphanedRuns(repository, OLD_RUN_PREFIX, places);
+    if (existsSync(places.runDirectory(run))) await removeUnrecordedRun(repository, run, places); // a killed check left it
     await createUnrecordedRun(run, places);
     const io = { exec: direct, signal };
     const own = createPrivateRepository(await repositoryAt(io, repository), join(places.workspaces(run), 'repository.git'));
@@ -74,8 +77,23 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
   } finally {
     stop.abort();
     await watching;
-    await removeUnrecordedRun(repository, run, places);
+    await removeUnrecordedRun(repository, run, places).finally(() => lock.close());
   }
+}
+
+/**
+ * Takes the first name that no other check is using. The name is part of the path of each checkout, and build caches such as Go's
+ * only hit if that path is the same as last time.
+ */
+function claimRunName({ home }: Places): { readonly run: string; readonly lock: Lock } {
+  const locks = join(home, 'locks');
+  mkdirSync(locks, { recursive: true });
+  for (let slot = 0; slot < CONCURRENT_CHECKS_MAX; slot += 1) {
+    const lock = lockFile(join(locks, String(slot)), 0);
+    if (lock !== null) return { run: `checking-${slot}`, lock };
+  }
+  const what = `no lock in ${locks} is free: ${CONCURRENT_CHECKS_MAX} checks are running, or its files cannot be written`;
+  throw failure('missing', what, 'wait for the other checks, or correct the permissions or the space on that disk');
 }
 
 /** The halt record is polled, because registering in it like a run would create or modify `.skein`. */

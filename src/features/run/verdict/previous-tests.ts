@@ -101,7 +101,7 @@ async function runEditedFiles(
     if (paths.length === 0) return { ...after, status: 'green', exitCode: 0, tests: {} };
     const command = narrowToFiles(check, paths, false);
     if (command === null) return null;
-    const narrowed = specs.map((spec) => (spec.name === after.check ? { ...spec, command } : spec));
+    const narrowed = specs.map((spec) => (spec.name === after.check ? { ...check, command } : spec));
     const verdict = (await runs.verdicts(onTree, narrowed, { ...trial, wants: ({ name }) => name === after.check, blames }))?.get(
       after.check,
     );

@@ -16,7 +16,7 @@ import {
   type Examined,
   inspectsFiles,
   isSetAside,
-  narrowToFailures,
+  narrowToTests,
   withRunnerCommand,
   testsInState,
   type Verdict,
@@ -114,9 +114,9 @@ export class Proof {
   async #reproduced(old: Verdict, now: VerdictWithSpec, tests: readonly string[]): Promise<readonly string[]> {
     if (tests.length === 0) return [];
     const { check } = now;
-    const command = narrowToFailures(await withRunnerCommand(now.spec, this.#runs.accepted.payload, this.#runs.io), old);
+    const narrowed = narrowToTests(await withRunnerCommand(now.spec, this.#runs.accepted.payload, this.#runs.io), old, 'fail');
     // Tests that need the others may behave differently alone.
-    const alone = command === null ? [] : await this.#stableOnBothTrees(check, tests, command);
+    const alone = narrowed === null ? [] : await this.#stableOnBothTrees(check, tests, narrowed);
     const stable = alone.length === tests.length ? alone : await this.#stableOnBothTrees(check, tests, null);
     this.#runs.flaky.push(
       ...qualifiedNames(
@@ -127,8 +127,8 @@ export class Proof {
     return stable;
   }
 
-  /** `command` replaces that of the check, unless it is null. */
-  async #stableOnBothTrees(check: string, tests: readonly string[], command: string | null): Promise<readonly string[]> {
+  /** `narrowed` replaces the check, unless it is null. */
+  async #stableOnBothTrees(check: string, tests: readonly string[], narrowed: work.CheckSpec | null): Promise<readonly string[]> {
     const { compared } = this.#runs.accepted;
     const { oldTree, newTree } = await this.#change();
     const sides = [
@@ -140,8 +140,8 @@ export class Proof {
     // Alternate between the old tree (even runs) and the new tree (odd runs).
     for (let run = 0; run < 2 * rounds && stable.length > 0; run += 1) {
       const { tree, specs } = sides[run % 2]!;
-      const narrowed = specs.map((spec) => (spec.name === check && command !== null ? { ...spec, command } : spec));
-      const verdicts = await this.#runs.verdicts(tree, narrowed, {
+      const replaced = specs.map((spec) => (spec.name === check ? (narrowed ?? spec) : spec));
+      const verdicts = await this.#runs.verdicts(tree, replaced, {
         wants: ({ name }) => name === check,
         blames: () => false,
         again: true,

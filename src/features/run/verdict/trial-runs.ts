@@ -72,8 +72,9 @@ export class TrialRuns {
 
   /** Returns the check with a command that runs only these test files, or null if there is no such command. */
   async narrowed(spec: work.CheckSpec, files: readonly string[]): Promise<work.CheckSpec | null> {
-    const command = narrowToFiles(await withRunnerCommand(spec, this.accepted.payload, this.io), files, false);
-    return command === null ? null : { ...spec, command };
+    const check = await withRunnerCommand(spec, this.accepted.payload, this.io);
+    const command = narrowToFiles(check, files, false);
+    return command === null ? null : { ...check, command };
   }
 
   trees(): Promise<TreeEditor> {

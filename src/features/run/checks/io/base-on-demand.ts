@@ -7,7 +7,9 @@ import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import { seedingCaches } from '../../workspace/io/environment/build-caches.ts';
 import { describeBaseline, isClean, mergeVerdicts } from './baseline.ts';
 import type { Checks, Measured, TreeOfRun } from './checker.ts';
-import { CheckRuns } from './retry.ts';
+import { narrowToTests } from './narrow-tests.ts';
+import { CheckRuns, runChecks } from './retry.ts';
+import { withRunnerCommand } from './runner-command.ts';
 import { checksStyle, inspectsFiles } from './script.ts';
 import { asTestCheck, summarizeVerdict, testsInState, type Verdict } from './verdicts.ts';
 
@@ -29,18 +31,33 @@ export async function baselineOnDemand(
   io: ActivityIo,
 ): Promise<work.BaselineResult> {
   const specs = target.checks;
+  let hasStarted = false;
+  const start = (): void => {
+    if (!hasStarted) onStart?.();
+    hasStarted = true;
+  };
   const cached = await checks.cachedVerdicts(await checks.keys(target, specs, io), specs, { despiteServices: true });
-  const known = specs.map((spec, index): Verdict | null => {
+  const known: (Verdict | null)[] = [];
+  for (const [index, spec] of specs.entries()) {
     const now = change?.results.find((result) => isSameCheck(result.spec, spec))?.verdict;
     const earlier = cached[index] ?? null;
     const hasPassed = now !== undefined && isClean(now);
+    const mayStandIn = async (verdict: Verdict): Promise<boolean> =>
+      // Clippy still runs on a base that is needed, because that fills the cache of its compiled dependencies.
+      (checksStyle(spec.command) && !(isNeeded && /\bclippy\b/.test(spec.command))) ||
+      (!isNeeded &&
+        earlier === null &&
+        reportsTests(asTestCheck(spec, verdict), verdict) &&
+        (await skipsAlike(checks, target, spec, verdict, start, io)));
+    // A linter's findings do not vary between runs.
+    const isSettled =
+      earlier !== null && (isClean(earlier) || (asTestCheck(spec, earlier).kind !== 'tests' && earlier.findings.length > 0));
     // A failure may come from the state of a service, which an earlier result does not reflect.
-    if (earlier !== null && isClean(earlier) && (hasPassed || !checks.usesServices)) return earlier;
-    const isOpen = isNeeded || earlier !== null;
-    return hasPassed && (checksStyle(spec.command) || (!isOpen && ranAllTests(asTestCheck(spec, now), now))) ? now : null;
-  });
+    if (isSettled && (hasPassed || !checks.usesServices)) known.push(earlier);
+    else known.push(hasPassed && (await mayStandIn(now)) ? now : null);
+  }
   const open = change?.problem == null ? specs.filter((_, index) => known[index] === null) : [];
-  if (open.length > 0) onStart?.();
+  if (open.length > 0) start();
   const { verdicts, unstable, notes } = await runBase(checks, target, open, io);
   const all = specs.flatMap((spec, index) => {
     const verdict = known[index] ?? verdicts.get(spec.name);
@@ -54,12 +71,30 @@ function isSameCheck(a: work.CheckSpec, b: work.CheckSpec): boolean {
   return a.name === b.name && a.command === b.command && a.directory === b.directory;
 }
 
-/** False if the changed code may have kept tests from running, which only the base can show. */
-function ranAllTests({ kind, command }: work.CheckSpec, verdict: Verdict): boolean {
+/** False if the changed code may have ended a test check before its tests, which only the base can show. */
+function reportsTests({ kind, command }: work.CheckSpec, verdict: Verdict): boolean {
   if (kind !== 'tests' || inspectsFiles(command)) return true;
-  const { passed, skipped } = summarizeVerdict(verdict);
   // node:test reports a file that exits before its tests as one passing test.
-  return passed > 0 && skipped === 0 && !testsInState(verdict, 'pass').some((name) => /^\S+\.[cm]?[jt]s$/.test(name));
+  return summarizeVerdict(verdict).passed > 0 && !testsInState(verdict, 'pass').some((name) => /^\S+\.[cm]?[jt]s$/.test(name));
+}
+
+/** Whether the tests that are skipped with the change are known to be skipped on the base too. Only they are run there. */
+async function skipsAlike(
+  checks: Checks,
+  target: Base,
+  spec: work.CheckSpec,
+  now: Verdict,
+  onRun: () => void,
+  io: ActivityIo,
+): Promise<boolean> {
+  if (summarizeVerdict(now).skipped === 0) return true;
+  const narrowed = narrowToTests(await withRunnerCommand(spec, target, io), now, 'skip');
+  if (narrowed === null) return false;
+  const specs = target.checks.map((check) => (check === spec ? narrowed : check));
+  const request = { checks: specs, wants: (check: work.CheckSpec) => check === narrowed, serial: false };
+  const [result] = (await runChecks(checks, target, { ...request, unstable: [], blames: () => false }, io)).results;
+  if (result?.verdict.cached === false) onRun();
+  return testsInState(now, 'skip').every((test) => result?.verdict.tests?.[test] === 'skip');
 }
 
 interface BaseResults {

@@ -1,5 +1,5 @@
 /**
- * Detects a repository's checks from its files: package scripts, pytest, go, cargo, Maven, Gradle, CMake, make, just and CI
+ * Detects a repository's checks from its files: package scripts, pytest, Django, go, cargo, Maven, Gradle, CMake, make, just and CI
  * workflows. `checks:` in skein.yaml replaces detection. No check is run here, so they can be shown to the user first.
  */
 import { existsSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { pythonEnvironment, projectManager } from '../../workspace/io/environmen
 import type { Env } from '../../workspace/io/environment/query-tool.ts';
 import { type BuildProject, cmakeProjects, gradleProjects } from './build-projects.ts';
 import { packagesToBuild } from './built-packages.ts';
+import { djangoProjects } from './django-projects.ts';
 import { addFurtherChecks, SkippedChecks, withoutLauncher } from './further-checks.ts';
 import {
   dependenciesCommand,
@@ -118,8 +119,9 @@ export async function detectChecks(
     check: string,
     tests?: Pick<UntestedSystem, 'directory' | 'need'>,
     todo: string = INSTALL[tool] ?? `install ${tool}`,
+    searchPath: string = path,
   ): Promise<boolean> => {
-    if (await onPath(tool, path)) return true;
+    if (await onPath(tool, searchPath)) return true;
     const missing = { check, cause: `${tool} is not on PATH`, todo };
     if (tests !== undefined) untested.push({ ...missing, ...tests });
     if (!unavailable.some((other) => other.check === check && other.cause.startsWith(`${tool} `))) unavailable.push(missing);
@@ -183,9 +185,29 @@ export async function detectChecks(
             notes,
           );
     const steps = await workflowSteps(tree, notes);
+    const django = await djangoProjects(tree, files, steps);
+    for (const { directory, command } of django)
+      if (
+        await requireTool(
+          'python',
+          'manage.py test',
+          { directory, need: 'required' },
+          'create the virtual environment as .venv',
+          await searchPathFor(directory),
+        )
+      )
+        add({
+          name: checkLabel(directory, 'manage.py test'),
+          command,
+          directory,
+          kind: 'tests',
+          source: pathInDirectory(directory, 'manage.py'),
+        });
+    const otherFiles = tree.treeFiles.filter((file) => !django.some(({ directory }) => isWithin(file, directory)));
     for (const root of pythonProjects(files)) {
       const before = checks.length;
-      for (const run of await pytestRuns(tree, files, root, steps)) await addPytestCheck(run);
+      const runs = await pytestRuns({ treeFiles: otherFiles, readFile: (file) => tree.readFile(file) }, files, root, steps);
+      for (const run of runs) await addPytestCheck(run);
       if (checks.length > before) pytestRoots.push(root);
     }
     for (const directory of goModules(files))

@@ -13,19 +13,18 @@ export function fileInTestName(name: string): string | null {
 }
 
 /**
- * Returns paths relative to the checkout. Where the names of the tests have no file, these are the files to which the `output`
- * points, which may include other code.
+ * Returns the files to which the `output` of failing tests points, relative to the checkout. They may include other code. Returns
+ * none if the names of those tests have their files.
  */
 export function findFailingFiles(verdict: work.CheckVerdict, output: string, checkout: string, directory: string): string[] {
-  const failing = testsInState(verdict, 'fail');
-  if (failing.length === 0) return [];
-  const named = failing.flatMap((name) => fileInTestName(name) ?? []);
-  const paths = named.length === failing.length ? named : [...output.matchAll(LOCATION)].map(([, path]) => path!);
-  const distinct = [...new Set(paths)].filter((path) => !path.includes('node_modules/'));
-  if (distinct.length > FILES_MAX) return [];
+  if (testsInState(verdict, 'fail').every((name) => fileInTestName(name) !== null)) return [];
+  const paths = [...new Set([...output.matchAll(LOCATION)].map(([, path]) => path!))].filter(
+    (path) => !path.includes('node_modules/'),
+  );
+  if (paths.length > FILES_MAX) return [];
   const locate = (path: string): string | undefined =>
     [posix.join(directory, path), posix.normalize(path)].find(
       (each) => !each.startsWith('..') && existsSync(join(checkout, each)),
     );
-  return [...new Set(distinct.flatMap((path) => locate(path) ?? []))];
+  return [...new Set(paths.flatMap((path) => locate(path) ?? []))];
 }

@@ -7,7 +7,7 @@ export { type ChecksConfig, detectChecks, NO_CHECKS } from './detect.ts';
 export { type ChangedFile, type FileVersion, TreeEditor } from './mixed-trees.ts';
 export { affectedTests, type ModuleGraph, moduleGraph, narrow, plain, readTests, runnerOf, testFiles } from './for-programs.ts';
 export { fileInTestName } from './failing-files.ts';
-export { loadedTestFiles, narrowToFailures, narrowToFiles, stopAtFirstFailure } from './narrow-tests.ts';
+export { loadedTestFiles, narrowToFiles, narrowToTests, stopAtFirstFailure } from './narrow-tests.ts';
 export { isWithin } from './projects.ts';
 export { withRunnerCommand } from './runner-command.ts';
 export { detectForRun } from './preflight.ts';

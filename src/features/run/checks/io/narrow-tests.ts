@@ -2,9 +2,11 @@
  * Narrows a test command to some of its files or tests, for pytest, unittest, Django, Go, Maven and Cargo as well as the JavaScript
  * runners of `narrow`. Callers of `narrow` itself rely on its null result to recognise a runner that is not JavaScript.
  */
+import { posix } from 'node:path';
 import type { work } from '../../../../core/contracts/index.ts';
 import { shellWord } from '../../../../core/kernel/shell-quote.ts';
 import { narrow, runnerOf, shellWords, testFiles } from './affected.ts';
+import { fileInTestName } from './failing-files.ts';
 import { isWithin } from './projects.ts';
 import { splitChain } from './script.ts';
 import { testsInState, type Verdict } from './verdicts.ts';
@@ -97,10 +99,15 @@ export function narrowToFiles(check: Check, files: readonly string[], untilFailu
   return [start, ...[...options, ...(untilFailure ? [runner.stop] : []), ...chosen].map(shellWord)].join(' ');
 }
 
-/** Returns the check's command restricted to the failing tests of its verdict, or to their files. Returns null if it cannot be. */
-export function narrowToFailures(check: Check, verdict: Verdict): string | null {
-  const { command } = check;
-  const tests = testsInState(verdict, 'fail');
+/** Returns the check restricted to the tests that have this state in its verdict, or to their files. Returns null if it cannot be. */
+export function narrowToTests(check: work.CheckSpec, verdict: Verdict, state: 'fail' | 'skip'): work.CheckSpec | null {
+  const command = commandForTests(check, testsInState(verdict, state), state === 'fail' ? (verdict.failingFiles ?? []) : []);
+  return command === null ? null : { ...check, command };
+}
+
+/** `files` are those of the tests whose names have none. */
+function commandForTests(check: Check, tests: readonly string[], files: readonly string[]): string | null {
+  const { command, directory } = check;
   if (tests.length === 0 || tests.length > NAMES_MAX) return null;
   if (MAVEN.test(command))
     return narrowMaven(
@@ -111,7 +118,8 @@ export function narrowToFailures(check: Check, verdict: Verdict): string | null 
   if (CARGO.test(command))
     return tests.every((test) => /^[\w:]+$/.test(test)) ? `${command} -- --exact ${tests.join(' ')}` : null;
   const parsed = parse(command);
-  if (parsed?.runner.named === undefined) return narrowToFiles(check, verdict.failingFiles ?? [], false);
+  const named = tests.flatMap((test) => fileInTestName(test) ?? []).map((file) => posix.join(directory, file));
+  if (parsed?.runner.named === undefined) return narrowToFiles(check, [...new Set([...named, ...files])], false);
   return [parsed.start, ...[...parsed.options, ...parsed.runner.named(tests)].map(shellWord)].join(' ');
 }
 

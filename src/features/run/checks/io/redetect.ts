@@ -13,7 +13,7 @@ import { WORKFLOW } from './workflows.ts';
 /** `PACKAGE_SCRIPT_SOURCE`, `PROJECT_FILE_SOURCE` and the imported `WORKFLOW` match a check's `source`, which says where the check was found. */
 const PACKAGE_SCRIPT_SOURCE = /(?:^|\/)package\.json scripts\./;
 const PROJECT_FILE_SOURCE =
-  /(?:^|\/)(?:go\.mod|Cargo\.toml|pom\.xml|CMakeLists\.txt|(?:build|settings)\.gradle(?:\.kts)?)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
+  /(?:^|\/)(?:manage\.py|go\.mod|Cargo\.toml|pom\.xml|CMakeLists\.txt|(?:build|settings)\.gradle(?:\.kts)?)$|^(?:pytest settings|test_\*\.py|(?:GNUm|[Mm])akefile|\.?[Jj]ustfile)$/;
 const TEXT_BYTES_MAX = 4 * 1024 * 1024; // the same limit as for a tree read from git
 
 /** Whether a check was auto-detected. A check defined by the user, a task or a goal has the same command on every tree. */

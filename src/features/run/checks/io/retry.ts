@@ -7,7 +7,7 @@
 import type { work } from '../../../../core/contracts/index.ts';
 import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
-import { narrowToFailures } from './narrow-tests.ts';
+import { narrowToTests } from './narrow-tests.ts';
 import { withRunnerCommand } from './runner-command.ts';
 import { testsInState, type Verdict } from './verdicts.ts';
 
@@ -165,8 +165,8 @@ export class CheckRuns {
   async #confirm(failures: readonly { spec: work.CheckSpec; verdict: Verdict }[]): Promise<Map<string, Verdict>> {
     const narrowed: work.CheckSpec[] = [];
     for (const { spec, verdict } of failures) {
-      const command = await this.#narrowed(spec, verdict);
-      if (command !== null) narrowed.push({ ...spec, command });
+      const check = await this.#narrowed(spec, verdict);
+      if (check !== null) narrowed.push(check);
     }
     const recurs = (again: Verdict): boolean =>
       again.status === 'red' &&
@@ -177,9 +177,9 @@ export class CheckRuns {
     return new Map(verdicts.filter(recurs).map((verdict) => [verdict.check, verdict]));
   }
 
-  async #narrowed(spec: work.CheckSpec, verdict: Verdict): Promise<string | null> {
+  async #narrowed(spec: work.CheckSpec, verdict: Verdict): Promise<work.CheckSpec | null> {
     if (verdict.status !== 'red' || verdict.findings.length > 0 || testsInState(verdict, 'fail').length === 0) return null;
-    return narrowToFailures(await withRunnerCommand(spec, this.#target, this.#io), verdict);
+    return narrowToTests(await withRunnerCommand(spec, this.#target, this.#io), verdict, 'fail');
   }
 
   /** Runs these versions of some of the checks, without coverage or the cache. */

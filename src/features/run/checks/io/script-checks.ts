@@ -37,7 +37,7 @@ const STYLE_SCRIPT = /lint|format|fmt|prettier/;
 
 /** A root script that contains one of these already runs in the workspace's packages. */
 const VISITS_PACKAGES =
-  /--workspaces?\b|\s-ws\b|\s-w\s|\s-r\b|--recursive|--filter|\b(?:turbo|nx|lerna|wsrun|workspaces|ultra|moon|bazel)\b/;
+  /--workspaces?\b|\s-ws\b|\s-w\s|\s-[rF]\b|--recursive|--filter|\b(?:turbo|nx|lerna|wsrun|workspaces|ultra|moon|bazel)\b/;
 /** Tools that search all files below their working directory, and so cover the workspace's packages. */
 const VISITS_FILES = /^(?:vitest|jest|tsc|eslint|oxlint|oxfmt|biome|prettier|ava|mocha|borp)$/;
 

@@ -33,11 +33,19 @@ export interface Observation {
   readonly testFiles?: ReadonlySet<string>;
 }
 
+export interface CheckOutput {
+  readonly verdict: work.CheckVerdict;
+  /** The possible reports that the check wrote, as absolute paths. */
+  readonly written: readonly string[];
+  /** The files that those reports have. */
+  readonly reported: ReadonlySet<string>;
+}
+
 export interface Collector {
   /** Returns the shell line that runs `command` with coverage. */
   instrument(command: string): Promise<string>;
-  /** Returns, for each file, what was observed, or why nothing was. `written` has the possible reports that the check wrote. */
-  collect(verdict: work.CheckVerdict, written: readonly string[]): Promise<Map<string, Observation | string>>;
+  /** Returns, for each file, what was observed, or why nothing was. */
+  collect(output: CheckOutput): Promise<Map<string, Observation | string>>;
   /** Stops any work in the background. */
   close?(): Promise<void>;
 }

@@ -27,7 +27,7 @@ fi`;
   const shims = await shimPrograms(directory, ['go'], script);
   return {
     instrument: (command) => Promise.resolve(shims + command),
-    async collect({ status }, written) {
+    async collect({ verdict: { status }, written }) {
       const texts: string[] = [];
       for (const name of await readdir(profiles).catch(() => [])) texts.push((await readRegularFile(join(profiles, name))) ?? '');
       for (const path of written)
@@ -43,6 +43,7 @@ fi`;
       return new Map(
         files.map(({ path, text }) => {
           const own = blocks.filter(([, name]) => name === names.get(path));
+          if (!/\bfunc\b/.test(text)) return [path, observe(text, [], null)];
           return [
             path,
             own.length === 0 ? (doubt ?? "Go's coverage has no statement of it") : { ...observe(text, own, doubt), ...caveat },

@@ -109,7 +109,8 @@ async function runWithCoverage(
     const reports = (await Promise.all(watches.map((written) => written()))).flat();
     // A report is the project's own view of its coverage, so it comes first.
     const observed: ReadonlyMap<string, Observation | string>[] = [await readReports(reports, root, check.directory, sources)];
-    for (const collector of collectors) observed.push(await collector.collect(verdict, reports));
+    const output = { verdict, written: reports, reported: new Set(observed[0]!.keys()) };
+    for (const collector of collectors) observed.push(await collector.collect(output));
     const recording: Recording[number][] = [];
     for (const { path, text } of sources) {
       const found = observed.flatMap((byPath) => byPath.get(path) ?? []);

@@ -6,7 +6,7 @@
  * the changed files are instrumented.
  */
 import { existsSync } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { readRegularFile } from '../../checks/io/index.ts';
 import type { CollectorInput } from './collector.ts';
 
@@ -30,10 +30,9 @@ export class NodeRunners {
   }
 
   get preload(): string {
-    const { directory, files, mayEnableVitestCoverage } = this.#input;
-    // A runner resolves patterns against a root of its own, and `[id].tsx` must not be read as a pattern.
-    const patterns = [...new Set(files.map(({ path }) => `**/${basename(path).replaceAll(/[^\w.-]+/g, '*')}`))];
-    return `const SETTINGS = ${JSON.stringify({ log: this.#log, directory, patterns, mayEnableVitestCoverage })};${RUNNER_HOOKS}`;
+    const { root, directory, files, mayEnableVitestCoverage } = this.#input;
+    const paths = files.map(({ path }) => join(root, path));
+    return `const SETTINGS = ${JSON.stringify({ log: this.#log, directory, paths, mayEnableVitestCoverage })};${RUNNER_HOOKS}`;
   }
 
   /** Call this after the check has ended. */
@@ -49,11 +48,16 @@ export class NodeRunners {
 
   /** Why the runners recorded nothing at all, with the remedy. Null if each was asked for a report. */
   get obstacle(): string | null {
-    const [, , state, version = '', cwd = ''] = this.#events.find(([, , each]) => each !== 'on') ?? [];
+    const [, , state, version = '', cwd = ''] = this.#events.find(([, , each]) => each === 'off' || each === 'missing') ?? [];
     if (state === undefined) return null;
     if (state === 'off') return "Vitest's command switches coverage off";
     const release = /^\d[\w.-]{0,30}$/.test(version) ? `@${version}` : '';
     return `Vitest has no coverage package; add it with: ${this.#addCommand(cwd)} @vitest/coverage-v8${release}`;
+  }
+
+  /** Whether a file that is in no report was not loaded. Jest lists such a file only if it lies below its `rootDir`. */
+  get reportsAllLoaded(): boolean {
+    return this.#events.length > 0 && this.#events.every(([, runner, state]) => runner === 'jest' && state === 'changed');
   }
 
   /** Why a file that is in no report was not measured, or null if no runner was started. */
@@ -80,6 +84,9 @@ const RUNNER_HOOKS: string = String.raw`
 const fs = require('fs'), path = require('path'), Module = require('module');
 const reportDirectory = path.join(SETTINGS.directory, 'report-' + process.pid);
 
+// A name such as [id].tsx must not be read as a pattern.
+const toPattern = (file) => file.replace(/[^\w./-]+/g, '*');
+
 function takeOver(...event) {
   fs.appendFileSync(SETTINGS.log, [process.pid, ...event, process.cwd()].join('\t') + '\n');
   if (process.env.NODE_V8_COVERAGE) require('v8').stopCoverage();
@@ -94,15 +101,16 @@ function withJestCoverage(result) {
   const { globalConfig, configs } = result;
   const isOwn = [globalConfig, ...configs].some((config) => config.collectCoverage);
   const file = path.relative(globalConfig.coverageDirectory, path.join(reportDirectory, 'coverage-final.json'));
-  const files = { collectCoverage: true, collectCoverageFrom: SETTINGS.patterns };
+  const patterns = configs.flatMap(({ rootDir }) => SETTINGS.paths.map((file) => toPattern(path.relative(rootDir, file))));
+  const files = { collectCoverage: true, collectCoverageFrom: [...new Set(patterns)] };
   const settings = isOwn
     ? { coverageReporters: [...globalConfig.coverageReporters, ['json', { file }]] }
     : { ...files, coverageReporters: ['json'], coverageDirectory: reportDirectory, coverageThreshold: undefined };
-  takeOver('jest', 'on', '');
+  takeOver('jest', isOwn ? 'own' : 'changed', '');
   return {
     ...result,
     globalConfig: Object.freeze({ ...globalConfig, ...settings }),
-    configs: isOwn ? configs : configs.map((config) => Object.freeze({ ...config, ...files })),
+    configs: isOwn ? configs : configs.map((config) => Object.freeze({ ...config, ...files, coveragePathIgnorePatterns: [] })),
   };
 }
 
@@ -139,7 +147,8 @@ function hookVitest(entry) {
   }
   if (!SETTINGS.mayEnableVitestCoverage && !args.some((arg) => arg.startsWith('--coverage')))
     added.push(
-      ...SETTINGS.patterns.map((pattern) => '--coverage.include=' + pattern),
+      // Vitest resolves patterns against a root that only its configuration knows.
+      ...SETTINGS.paths.map((file) => '--coverage.include=**/' + toPattern(path.basename(file))),
       ...['lines', 'functions', 'branches', 'statements'].map((kind) => '--coverage.thresholds.' + kind + '=0'),
     );
   args.splice(args.includes('--') ? args.indexOf('--') : args.length, 0, ...added);

@@ -7,7 +7,14 @@ import { join, parse } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { singleQuoted } from '../../../../core/kernel/shell-quote.ts';
 import { isTestFile } from '../core/screening/file-roles.ts';
-import { type Collector, type CollectorInput, LOST_REPORT, type Observation, type SourceFile } from './collector.ts';
+import {
+  type CheckOutput,
+  type Collector,
+  type CollectorInput,
+  LOST_REPORT,
+  type Observation,
+  type SourceFile,
+} from './collector.ts';
 import { javascriptLines } from './javascript-lines.ts';
 import { NodeProcesses } from './node-processes.ts';
 import { NodeRunners } from './node-runners.ts';
@@ -89,11 +96,22 @@ class NodeCollector implements Collector {
     return this.#reports.end().catch(() => undefined);
   }
 
-  async collect(): Promise<Map<string, Observation | string>> {
+  async collect({ written, reported }: CheckOutput): Promise<Map<string, Observation | string>> {
     await this.#processes.read();
     await this.#runners.read();
     for (const pid of this.#runners.pids) this.#processes.markReported(pid);
-    return new Map([...this.#targets.values()].map((target) => [target.path, this.#observe(target)]));
+    const hasReport = written.some((path) => path.startsWith(`${this.#input.directory}/report-`));
+    const observed = new Map<string, Observation | string>();
+    for (const target of this.#targets.values()) {
+      const { path, text, present } = target;
+      const isUnloaded = present === null && this.#runners.reportsAllLoaded && hasReport && !reported.has(path);
+      const lines = isUnloaded && /[jt]sx?$/.test(path) ? await javascriptLines(path, text) : null;
+      observed.set(
+        path,
+        lines === null ? this.#observe(target) : { executable: new Set(lines.keys()), ran: new Set(), doubt: null },
+      );
+    }
+    return observed;
   }
 
   #observe(target: Target): Observation | string {

@@ -41,6 +41,7 @@ export async function readReports(
 ): Promise<Map<string, Observation>> {
   const found = new Map(files.map(({ path }) => [join(root, path), { executable: new Set<number>(), ran: new Set<number>() }]));
   const wanted = new Set(found.keys());
+  const listed = new Set<string>();
   let doubt: string | null = null;
   for (const report of reports) {
     const text = await readRegularFile(report);
@@ -49,7 +50,9 @@ export async function readReports(
     const inside = report.startsWith(`${root}/`) ? ancestors(relative(root, report)) : [];
     const around = [...inside, directory, '.'].map((each) => join(root, each));
     for (const file of reported ?? []) {
-      const lines = found.get(locate(file, around, wanted) ?? '');
+      const path = locate(file, around, wanted) ?? '';
+      const lines = found.get(path);
+      listed.add(path);
       for (const [line, count] of lines === undefined ? [] : file.counts) {
         lines!.executable.add(line);
         if (count > 0) lines!.ran.add(line);
@@ -59,7 +62,8 @@ export async function readReports(
   return new Map(
     files.flatMap(({ path, text }) => {
       const { executable, ran } = found.get(join(root, path))!;
-      if (executable.size === 0) return [];
+      // A file that is listed without lines has only declarations.
+      if (!listed.has(join(root, path))) return [];
       const hasCode = codeTest(path, text);
       return [[path, { executable: new Set([...executable].filter(hasCode)), ran: new Set([...ran].filter(hasCode)), doubt }]];
     }),
