@@ -42,11 +42,11 @@ export function measureCommit(
 ): Promise<CommitResult> {
   const { directory, coverage } = repository;
   return asUncommitted(directory, commit, async () => {
-    const uncached = await check(repository, env, '--rerun');
+    const uncached = await runSkein(repository, env, '--rerun');
     const { document } = uncached;
     if (document.verdict === undefined) return { document };
     writeFileSync(join(directory, EXTRA_DOCUMENT), `${commit} ${Date.now()}\n`);
-    const baseCached = document.ranBase === true ? await check(repository, env) : uncached;
+    const baseCached = document.ranBase === true ? await runSkein(repository, env) : uncached;
     rmSync(join(directory, EXTRA_DOCUMENT));
     const cpu = {
       plain: await runPlainly(repository, commit, env),
@@ -68,7 +68,7 @@ export function measureCommit(
 /** Checks a commit that has been checked before. */
 export function repeatCheck(repository: Repository, commit: string, env: NodeJS.ProcessEnv): Promise<Repeat> {
   return asUncommitted(repository.directory, commit, async () => {
-    const { wallMs, document } = await check(repository, env);
+    const { wallMs, document } = await runSkein(repository, env);
     return { wallMs, ranChecks: document.verdicts?.some(({ cached }) => !cached) ?? true };
   });
 }
@@ -85,7 +85,7 @@ async function asUncommitted<T>(directory: string, commit: string, job: () => Pr
   }
 }
 
-async function check(
+async function runSkein(
   { directory, flags = [] }: Repository,
   env: NodeJS.ProcessEnv,
   ...more: string[]

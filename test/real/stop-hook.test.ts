@@ -19,11 +19,20 @@ async function turn(files: Record<string, string>, steps: readonly Step[]) {
   return { reports, hookExits, state: readFileSync(join(machine.repository, 'state.txt'), 'utf8') };
 }
 
-async function play({ model, run }: IsolatedMachine, steps: readonly Step[], ...flags: string[]) {
+async function play(machine: IsolatedMachine, steps: readonly Step[], ...flags: string[]) {
+  const { model } = machine;
   const first = model.requests.length;
   model.script = () => steps[model.requests.length - first - 1] ?? DONE;
   const output = ['--verbose', '--output-format', 'stream-json', '--include-hook-events'];
-  const { code, stdout, stderr } = await run(['claude', '-p', 'Do the work', '--allowedTools', 'Bash', ...output, ...flags]);
+  const { code, stdout, stderr } = await machine.run([
+    'claude',
+    '-p',
+    'Do the work',
+    '--allowedTools',
+    'Bash',
+    ...output,
+    ...flags,
+  ]);
   expect(code, stdout + stderr).toBe(0);
   const reports = model.requests.slice(first).map(({ body }) => JSON.stringify(body.messages).includes('skein check: '));
   const events = stdout

@@ -38,6 +38,8 @@ export interface WorkTableOptions {
 
 /** The settings of `skein check`, which checks one change outside a run. */
 export interface SingleCheck extends Pick<CheckRules, 'onBase' | 'onProgress'> {
+  /** Identifies this check, since the name of its run is reused. */
+  readonly origin: string;
   /** If true, no result is taken from the cache. */
   readonly isRerun: boolean;
   /** Where the output of an unusable check is kept, since the directory of the run is not. */

@@ -1,4 +1,5 @@
 /** Takes one change through the stages of a run: screening, the baseline, the checks with their evidence, and the review rules. */
+import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { work } from '../../../core/contracts/index.ts';
 import { ProblemError } from '../../../platform/problem.ts';
@@ -40,6 +41,7 @@ export async function judgeChange(
   let ranBase = false;
   let onProgress: SingleCheck['onProgress'];
   const singleCheck: SingleCheck = {
+    origin: randomUUID(),
     isRerun: options.rerun === true,
     logDirectory: join(places.home, 'logs'),
     onBase() {

@@ -30,7 +30,7 @@ export function runChecks({ places, passEnv, access, say, meter, singleCheck }: 
       const onVerdict = (verdict: work.VerdictSummary): void => say({ kind: 'verdict', verdict });
       const { ports, sockets } = resolveGrants(access, repository);
       const services = [...ports.map(String), ...sockets];
-      const { isRerun = false, logDirectory } = singleCheck ?? {};
+      const { isRerun = false, logDirectory, origin } = singleCheck ?? {};
       found = new Checks({
         places,
         checkout,
@@ -40,6 +40,7 @@ export function runChecks({ places, passEnv, access, say, meter, singleCheck }: 
         onVerdict,
         isRerun,
         logDirectory,
+        origin,
         eachAllowance: meter?.eachAllowance,
       });
       checksByRepository.set(repository, found);

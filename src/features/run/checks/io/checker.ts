@@ -38,6 +38,8 @@ export interface CheckActivities {
   readonly onVerdict?: (verdict: work.VerdictSummary) => void;
   /** The limits of one program that runs with a fault. */
   readonly eachAllowance?: work.Allowance | undefined;
+  /** Marks the cached failures that this run produced. Default: the run's name, which must then be unique. */
+  readonly origin?: string | undefined;
   /** If true, results are not taken from the cache, but still stored there. */
   readonly isRerun?: boolean;
   /** Where the output of an unusable check is saved. Default: `logs` in the run's directory. */

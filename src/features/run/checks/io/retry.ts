@@ -104,7 +104,7 @@ export class CheckRuns {
     await this.#checks.cacheVerdicts(
       stable.map(({ key }) => key),
       stable.map(({ verdict }) =>
-        verdict.status === 'green' ? verdict : { ...verdict, origin: { run: this.#target.run, output: verdict.output } },
+        verdict.status === 'green' ? verdict : { ...verdict, origin: { run: this.#origin, output: verdict.output } },
       ),
     );
     return { ...this.#first, results };
@@ -118,6 +118,10 @@ export class CheckRuns {
     return separable;
   }
 
+  get #origin(): string {
+    return this.#checks.options.origin ?? this.#target.run;
+  }
+
   #select(isSelected: (verdict: Verdict, spec: work.CheckSpec, runs: readonly Verdict[]) => boolean): work.CheckSpec[] {
     return this.measured.results.flatMap(({ spec, verdict }) =>
       isSelected(verdict, spec, this.#runs.get(spec.name)!) ? spec : [],
@@ -128,7 +132,7 @@ export class CheckRuns {
   async #renewCachedFailures(request: Request): Promise<void> {
     const { checks, results } = this.#first;
     const failures = results.filter(({ verdict }) => verdict.cached && verdict.status !== 'green');
-    const stale = failures.filter(({ verdict }) => verdict.origin?.run !== this.#target.run);
+    const stale = failures.filter(({ verdict }) => verdict.origin?.run !== this.#origin);
     const renewed = new Map<string, Verdict>();
     for (const { verdict } of failures) renewed.set(verdict.check, { ...verdict, output: verdict.origin?.output ?? null });
     const recurring = await this.#confirm(stale);

@@ -44,7 +44,7 @@ async function measure(command: string, files: Record<string, string>, changed: 
   const verdict = await coverageProbe(lines, false).run(spec, place, options);
   const run = combineCoverage([JSON.parse(JSON.stringify({ ...verdict, spec }))], lines);
   expect(verdict.status, verdict.tail).toBe('green');
-  const sorted = (lines: Iterable<number> = []) => [...lines].toSorted((a, b) => a - b);
+  const sorted = (numbers: Iterable<number> = []) => [...numbers].toSorted((a, b) => a - b);
   const expectMarkers = () => {
     expect([...run.unmeasured]).toEqual([]);
     for (const path of paths) {
