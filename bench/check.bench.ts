@@ -7,10 +7,10 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { availableParallelism, tmpdir } from 'node:os';
 import { delimiter, join, resolve } from 'node:path';
 import type { Measurement } from '../tools/bench/measurement.ts';
-import { type CommitResult, measureCommit, type Repeat, repeatCheck } from './check/measure-commit.ts';
+import { type CommitResult, measureCommit, measureWithCachedBase, type Repeat, repeatCheck } from './check/measure-commit.ts';
 import { readRepositorySet, type Repository } from './check/repository-set.ts';
 
-type Row = CommitResult & { readonly repository: Repository; readonly commit: string };
+type Row = CommitResult & { readonly repository: Repository; readonly commit: string; readonly baseCached: number | undefined };
 
 export default async function checkBench(): Promise<readonly Measurement[]> {
   const { SKEIN_CHECK_SET: file, SKEIN_CHECK_RESULTS: kept } = process.env;
@@ -20,31 +20,64 @@ export default async function checkBench(): Promise<readonly Measurement[]> {
   const scratch = mkdtempSync(join(tmpdir(), 'skein-bench-'));
   const results = resolve(kept ?? scratch);
   mkdirSync(results, { recursive: true });
-  const rows: Row[] = [];
-  const waiting = repositories.values();
-  // CPU time does not count waiting, so each core takes a repository. Elapsed times are taken afterwards, one at a time.
-  const worker = async (): Promise<void> => {
-    for (const repository of waiting)
-      for (const commit of repository.commits) {
-        const saved = join(results, `${commit}.json`);
-        if (!existsSync(saved)) writeFileSync(saved, JSON.stringify(await measureCommit(repository, commit, scratch, env)));
-        rows.push({ ...(JSON.parse(readFileSync(saved, 'utf8')) as CommitResult), repository, commit });
-        console.error(`${repository.name} ${commit.slice(0, 9)}: ${describe(rows.at(-1)!)}`);
-      }
+  const saved = async <T>(name: string, measure: () => Promise<T>): Promise<T> => {
+    const place = join(results, name);
+    if (!existsSync(place)) writeFileSync(place, JSON.stringify(await measure()));
+    return JSON.parse(readFileSync(place, 'utf8')) as T;
   };
+  const commits = repositories.flatMap((repository) =>
+    repository.commits.map((commit, index) => ({ repository, commit, index })),
+  );
   try {
-    await Promise.all(Array.from({ length: availableParallelism() }, worker));
+    const measured = await onEachCore(
+      commits.toSorted((a, b) => a.index - b.index),
+      async ({ repository, commit }) => {
+        const result = await saved(`${commit}.json`, () => measureCommit(repository, commit, scratch, env));
+        console.error(`${repository.name} ${commit.slice(0, 9)}: ${describe(result)}`);
+        return { ...result, repository, commit };
+      },
+    );
+    // Elapsed time needs an idle machine.
+    const repeats: Repeat[] = [];
+    for (const { repository, commit, cpu } of measured)
+      if (cpu !== undefined) repeats.push(await saved(`${commit}.repeat`, () => repeatCheck(repository, commit, env)));
+    const rows = await onEachCore(measured, async (row): Promise<Row> => {
+      const { repository, commit, document, cpu } = row;
+      // A check that ran nothing on the base gains nothing from its cache.
+      if (document.ranBase !== true) return { ...row, baseCached: cpu?.uncached };
+      return { ...row, baseCached: await saved(`${commit}.cached`, () => measureWithCachedBase(repository, commit, env)) };
+    });
+    return figures(repositories, rows, repeats);
   } finally {
     rmSync(scratch, { recursive: true, force: true });
   }
-  const repeats: Repeat[] = [];
-  for (const { repository, commit, cpu } of rows) if (cpu !== undefined) repeats.push(await repeatCheck(repository, commit, env));
-  return figures(repositories, rows, repeats);
 }
 
-function describe({ document, cpu, comparison }: Row): string {
+/** CPU time does not count waiting, so each core takes a commit, but never two of one repository. */
+async function onEachCore<Item extends { readonly repository: Repository }, Result>(
+  items: readonly Item[],
+  job: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const waiting = new Set(items);
+  const busy = new Set<Repository>();
+  const results: Result[] = [];
+  const worker = async (): Promise<void> => {
+    for (;;) {
+      const item = [...waiting].find(({ repository }) => !busy.has(repository));
+      if (item === undefined) return;
+      waiting.delete(item);
+      busy.add(item.repository);
+      results.push(await job(item));
+      busy.delete(item.repository);
+    }
+  };
+  await Promise.all(Array.from({ length: availableParallelism() }, worker));
+  return results;
+}
+
+function describe({ document, cpu, comparison }: CommitResult): string {
   if (cpu === undefined) return `not checked: ${JSON.stringify(document)}`;
-  const seconds = `${cpu.uncached.toFixed(1)} s uncached, ${cpu.baseCached.toFixed(1)} s with the base cached, ${cpu.plain.toFixed(1)} s plain`;
+  const seconds = `${cpu.uncached.toFixed(1)} s of CPU time, and ${cpu.plain.toFixed(1)} s for a plain run`;
   return [document.verdict, seconds, ...(comparison?.disagreements ?? [])].join('; ');
 }
 
@@ -54,7 +87,9 @@ function figures(repositories: readonly Repository[], rows: readonly Row[], repe
     (each) => each.flags === undefined && rows.every((row) => row.repository !== each || isJudged(row)),
   );
   const cost = (name: string, state: 'baseCached' | 'uncached', median: number, worst: number): Measurement[] => {
-    const samples = rows.flatMap(({ cpu }) => (cpu === undefined ? [] : cpu[state] / cpu.plain));
+    const samples = rows.flatMap(({ cpu, baseCached }) =>
+      cpu === undefined ? [] : (state === 'uncached' ? cpu.uncached : baseCached!) / cpu.plain,
+    );
     return [
       { name: `CPU time of a check, ${name}`, unit: 'plain runs', samples, target: { value: median } },
       { name: `The worst of those`, unit: 'plain runs', samples: [Math.max(...samples)], target: { value: worst } },

@@ -25,7 +25,7 @@ export interface CommitResult {
   /** The JSON of `skein check`, which is a problem if it could not check the commit. */
   readonly document: Partial<CheckDocument>;
   /** CPU seconds. Absent if the commit could not be checked. */
-  readonly cpu?: { readonly plain: number; readonly uncached: number; readonly baseCached: number };
+  readonly cpu?: { readonly plain: number; readonly uncached: number };
   readonly comparison?: Comparison;
 }
 
@@ -45,14 +45,7 @@ export function measureCommit(
     const uncached = await runSkein(repository, env, '--rerun');
     const { document } = uncached;
     if (document.verdict === undefined) return { document };
-    writeFileSync(join(directory, EXTRA_DOCUMENT), `${commit} ${Date.now()}\n`);
-    const baseCached = document.ranBase === true ? await runSkein(repository, env) : uncached;
-    rmSync(join(directory, EXTRA_DOCUMENT));
-    const cpu = {
-      plain: await runPlainly(repository, commit, env),
-      uncached: uncached.cpuSeconds,
-      baseCached: baseCached.cpuSeconds,
-    };
+    const cpu = { plain: await runPlainly(repository, commit, env), uncached: uncached.cpuSeconds };
     const lines = document.evidence?.lines;
     if (coverage === undefined || lines === undefined || lines.total === 0) return { document, cpu };
     const report = join(directory, coverage.report);
@@ -62,6 +55,15 @@ export function measureCommit(
     const comparison = compareWithDiffCover(directory, report, lines, join(scratch, `${commit}.diff-cover`), env);
     rmSync(report);
     return { document, cpu, comparison };
+  });
+}
+
+/** Returns the CPU seconds of a check whose base `measureCommit` has cached. */
+export function measureWithCachedBase(repository: Repository, commit: string, env: NodeJS.ProcessEnv): Promise<number> {
+  return asUncommitted(repository.directory, commit, async () => {
+    const extra = join(repository.directory, EXTRA_DOCUMENT);
+    writeFileSync(extra, `${commit} ${Date.now()}\n`);
+    return (await runSkein(repository, env).finally(() => rmSync(extra))).cpuSeconds;
   });
 }
 

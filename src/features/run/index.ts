@@ -99,7 +99,7 @@ export { lastEvents, RunTranscripts, type Transcript, type TranscriptEvent } fro
 export type { Goal, GoalPack, GoalPlan, GoalScene } from './goals/engine/goal-types.ts';
 export { checkChange } from './change-check/check-change.ts';
 export { resolveChange } from './change-check/resolve-change.ts';
-export type { CheckOptions, CheckReport } from './change-check/types.ts';
+export type { CheckJob, CheckOptions, CheckReport } from './change-check/types.ts';
 export { readUserReproduction } from './change-check/user-reproduction.ts';
 export { NO_CHECKS } from './checks/io/detect.ts';
 export { landRun } from './delivery/land-run.ts';
@@ -128,6 +128,7 @@ export {
   shortened,
   shortfallReasons,
   uncheckedLines,
+  unusableOutputLines,
 } from './verdict/evidence-display.ts';
 export { readPullRequestTemplate } from './delivery/pull-request-template.ts';
 export { pullRequestText } from './delivery/pull-request-text.ts';

@@ -19,7 +19,7 @@ import { createServices } from './goals/io/index.ts';
 import { openCheckoutPool } from './workspace/io/repository/checkout-pool.ts';
 import { createPureThread, createWorkActivities } from './activities.ts';
 import type { WorkTable, WorkTableOptions } from './activity-options.ts';
-import { createUnrecordedRun } from './unrecorded-run-files.ts';
+import { createUnrecordedRun } from './workspace/unrecorded-run-files.ts';
 
 export interface UnrecordedOptions extends Pick<
   WorkTableOptions,

@@ -18,7 +18,7 @@ import {
   type Places,
   repositoryPlaces,
 } from '../../../runtime/embedded/index.ts';
-import { createUnrecordedRun, removeOrphanedRuns, removeUnrecordedRun } from '../unrecorded-run-files.ts';
+import { createUnrecordedRun, removeOrphanedRuns, removeUnrecordedRun } from '../workspace/unrecorded-run-files.ts';
 import { readCommit } from '../workspace/io/repository/commits.ts';
 import { repositoryAt, withRepository } from '../workspace/io/repository/git.ts';
 import { createPrivateRepository, snapshotWorkingTree } from './private-repository.ts';

@@ -66,8 +66,14 @@ export {
 export type { Versions } from '../verdict/core/screening/manifest-changes.ts';
 export { type Mixer, mixerForPath } from '../verdict/core/screening/mixed-files.ts';
 export { type CheckHistory, lostTests, missesCoverageOnly, previousFailures, findProof } from '../verdict/core/test-review.ts';
-export { isReadByTests, mayBeCode, mayAffectChecks, referencesTo } from '../verdict/core/screening/ambiguous-files.ts';
-export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
+export {
+  containsTestCases,
+  isReadByTests,
+  mayBeCode,
+  mayAffectChecks,
+  referencesTo,
+} from '../verdict/core/screening/ambiguous-files.ts';
+export { endsProcess, withFailingExits } from '../verdict/core/screening/early-exits.ts';
 export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
 export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
 export { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../tasks/core/task-edits.ts';
@@ -83,7 +89,7 @@ export { describeRefusal, RateLimits } from '../agents/core/rate-limits.ts';
 export { allReviewReasons, boundedReasons, mayInstallOnline, pendingReasons } from '../verdict/core/review.ts';
 export { heldFlags } from '../verdict/core/holds.ts';
 export { shortfallReasons } from '../verdict/core/shortfalls.ts';
-export { toTipBaseline } from '../verdict/core/tip-baseline.ts';
+export { toTipBaseline, unusableOutputLines } from '../verdict/core/tip-baseline.ts';
 export { escapeMarkdown, fenced, oneLine, shortened } from '../verdict/core/markdown-text.ts';
 export { searchTerms, specialCases, type Branch } from '../verdict/core/screening/special-cases.ts';
 export { asksOnlyForComments, stillFailing } from '../verdict/core/task-wording.ts';

@@ -23,7 +23,7 @@ import { createPack, importPack, listTips } from '../../workspace/io/index.ts';
 import { MachineConnection } from '../io/index.ts';
 import { AGENT_MEMORY_BYTES } from '../../plan/prepare.ts';
 import { takeTranscript } from '../../history/transcripts.ts';
-import { removeOrphanedRuns, removeUnrecordedRun } from '../../unrecorded-run-files.ts';
+import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';
 import { openUnrecordedRun } from '../../unrecorded-run.ts';
 import type { OnUsage } from '../../activity-options.ts';
 

@@ -3,6 +3,7 @@ export { baselineOnDemand } from './base-on-demand.ts';
 export { baselineActivity } from './baseline.ts';
 export { checkActivity, type Accepted, type Examined, type CheckRules, type Stage } from './candidate.ts';
 export { Checks, type CoverageProbe, type EditableCheckout, type TreeOfRun } from './checker.ts';
+export { checkConditions, queryNodeVersion } from './conditions.ts';
 export { type ChecksConfig, detectChecks, NO_CHECKS } from './detect.ts';
 export { type ChangedFile, type FileVersion, TreeEditor } from './mixed-trees.ts';
 export { affectedTests, type ModuleGraph, moduleGraph, narrow, plain, readTests, runnerOf, testFiles } from './for-programs.ts';

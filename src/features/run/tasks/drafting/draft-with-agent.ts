@@ -28,7 +28,7 @@ import { agentScopes } from '../../agents/core/halted-agents.ts';
 import { interruptedSpending, agentSpending, describeAgentFailure } from '../../core/outcomes.ts';
 import { describeRefusal, RateLimits } from '../../agents/core/rate-limits.ts';
 import type { Prepared } from '../../types.ts';
-import { removeOrphanedRuns, removeUnrecordedRun } from '../../unrecorded-run-files.ts';
+import { removeOrphanedRuns, removeUnrecordedRun } from '../../workspace/unrecorded-run-files.ts';
 import { openUnrecordedRun, type UnrecordedRun } from '../../unrecorded-run.ts';
 import { PassedSecrets } from '../../workspace/passed-secrets.ts';
 import { type Output, readDraft, type Spec, writeOutput } from './files.ts';

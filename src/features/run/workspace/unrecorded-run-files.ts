@@ -9,9 +9,9 @@ import {
   type Places,
   type ProcessIdentity,
   repositoryPlaces,
-} from '../../runtime/embedded/index.ts';
-import { removeRun } from './workspace/io/repository/remove-run.ts';
-import { removeInBackground } from './workspace/io/repository/remove-tree.ts';
+} from '../../../runtime/embedded/index.ts';
+import { removeRun } from './io/repository/remove-run.ts';
+import { removeInBackground } from './io/repository/remove-tree.ts';
 
 /** The file in the run's directory that identifies the process which owns the run. */
 const OWNER_FILE = 'worker.json';
