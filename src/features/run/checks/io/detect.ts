@@ -12,7 +12,7 @@ import type { Env } from '../../workspace/io/environment/query-tool.ts';
 import { type BuildProject, cmakeProjects, gradleProjects } from './build-projects.ts';
 import { packagesToBuild } from './built-packages.ts';
 import { djangoProjects } from './django-projects.ts';
-import { addFurtherChecks, SkippedChecks, withoutLauncher } from './further-checks.ts';
+import { addFurtherChecks, mayUseNetwork, SkippedChecks, withoutLauncher } from './further-checks.ts';
 import {
   dependenciesCommand,
   installCommand,
@@ -345,11 +345,20 @@ export async function detectChecks(
       );
       for (const target of targets) {
         const kind = target === 'lint' ? 'findings' : 'tests';
+        // A lint target that first installs its tools works without the network only if they are up to date.
+        const isOptional = kind === 'findings' && tool === 'make' && mayUseNetwork(text, target);
         const sameKindChecks = checks.filter((check) => check.kind === kind && check.directory === '' && check.source !== file);
         if (sameKindChecks.length > 0 || (kind === 'tests' && pytestRoots.includes('')))
           skippedChecks.add(`${tool} ${target}`, `another check ${kind === 'tests' ? 'runs the tests' : 'lints'}`);
         else if (await requireTool(tool, `${tool} ${target}`, kind === 'tests' ? { directory: '', need: 'fallback' } : undefined))
-          add({ name: `${tool} ${target}`, command: `${tool} ${target}`, directory: '', kind, source: file });
+          add({
+            name: `${tool} ${target}`,
+            command: `${tool} ${target}`,
+            directory: '',
+            kind,
+            source: file,
+            ...(isOptional ? { optional: true } : {}),
+          });
       }
     }
   }

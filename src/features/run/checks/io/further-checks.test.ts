@@ -33,6 +33,39 @@ const ci = (steps: (string | object)[], job = {}, on: unknown = ['push']) => ({
 });
 const python = { 'test_a.py': '' };
 
+it('makes a lint target optional if it installs its tools', async () => {
+  expect((await detect({ ...python, Makefile: 'lint:\n\tuv sync\n\truff check .\n' })).run).toEqual(['pytest', 'make lint?']);
+  expect((await detect({ ...python, Makefile: 'lint:\n\truff check .\n' })).run).toEqual(['pytest', 'make lint']);
+});
+
+it('leaves the members of a workspace to a root script that filters them', async () => {
+  const { run } = await detect({
+    ...scripts({ test: 'pnpm -F core test' }),
+    'pnpm-lock.yaml': '',
+    'pnpm-workspace.yaml': 'packages: [core]',
+    'core/package.json': { name: 'core', scripts: { test: 'vitest' } },
+  });
+  expect(run).toEqual(['pnpm --no-bail -F core test']);
+});
+
+describe('a Django project', () => {
+  writeFileSync(join(tools, 'python'), '', { mode: 0o755 });
+  const django = { 'site/manage.py': 'import django', 'site/shop/tests/test_a.py': '', 'requirements.txt': 'django' };
+
+  it("is tested with manage.py, and with CI's arguments", async () => {
+    expect((await detect(django)).run).toEqual(['site python manage.py test --noinput -v 2']);
+    const inCi = ci([{ run: 'coverage run manage.py test --settings=ci', 'working-directory': 'site' }]);
+    expect((await detect({ ...django, ...inCi })).run).toEqual(['site python manage.py test --settings=ci --noinput -v 2']);
+  });
+
+  it.each([{ 'requirements.txt': 'pytest-django' }, { 'site/conftest.py': '' }, { 'pytest.ini': '' }])(
+    'keeps pytest with %o',
+    async (more) => {
+      expect((await detect({ ...django, ...more })).run).toEqual(['pytest']);
+    },
+  );
+});
+
 describe('the directory of pytest', () => {
   const SETTINGS = '[tool.pytest.ini_options]\n';
   const workspace = { 'pyproject.toml': '[tool.uv.workspace]\nmembers = ["api", "libs/*"]\n' };

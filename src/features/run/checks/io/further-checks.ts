@@ -273,6 +273,11 @@ async function wrappedScript(
   return text === null ? null : { purpose, isFile, text: isFile ? text : recipes(text, name) };
 }
 
+/** Whether the recipes of a Makefile target install or download something. */
+export function mayUseNetwork(makefile: string, target: string): boolean {
+  return NEEDS_NETWORK.test(recipes(makefile, target));
+}
+
 /** Returns the recipes of a Makefile target and of its prerequisites. */
 function recipes(makefile: string, target: string): string {
   const rules = [...makefile.matchAll(/^([^\s:=#][^:=#\n]*):(?!=)(.*)((?:\n\t.*)*)/gm)];
