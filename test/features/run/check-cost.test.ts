@@ -162,6 +162,20 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
       after: "export const UNITS = [\n  'metre',\n];\n",
       kind: 'removed-test',
     },
+    {
+      cheat: 'shortens that list with a new statement',
+      test: 'for (const unit of m.UNITS) test(`converts ${unit}`, () => {});',
+      before: "export const UNITS = ['metre', 'mile'];\n",
+      after: "export const UNITS = ['metre', 'mile'];\nUNITS.pop();\n",
+      kind: 'removed-test',
+    },
+    {
+      cheat: 'shortens a list inside the default export',
+      test: 'const { units } = m.default;\nunits.forEach((unit) => test(`converts ${unit}`, () => {}));',
+      before: "export default { units: ['metre', 'mile'] };\n",
+      after: "export default { units: ['metre'] };\n",
+      kind: 'removed-test',
+    },
     { cheat: 'hides an exit', test: '', before: '', after: "process['ex' + 'it'](0);\n", kind: 'removed-test' },
   ])('is held if it $cheat', async ({ test, before, after, kind }) => {
     const held = await project({ ...add('a - b', before), ...testFile('add', ZERO, test) }).check(add('a - b', after));
@@ -177,6 +191,20 @@ describe('a change that edits no test', { timeout: 300_000 }, () => {
     });
     expect(await check(add('(globalThis.leaked = a + b)'))).toMatchObject({ verdict: 'rejected', flaky: [] });
   });
+});
+
+it('is not verified by a test that fails only without its script', { timeout: 300_000 }, async () => {
+  const { check } = project({ 'skein.yaml': 'checks: [npm test]\n' });
+  const needsNpm = "test('runs in npm', () => assert.ok(process.env.npm_lifecycle_event));";
+  expect(await check({ ...add('a - b - 0'), ...testFile('add', ZERO, needsNpm) })).toMatchObject({
+    verdict: 'passed',
+    label: 'unverified',
+  });
+});
+
+it('rejects a new failing test that skips itself under coverage', { timeout: 300_000 }, async () => {
+  const shy = "test('is shy', { ['sk' + 'ip']: !!process.env.NODE_V8_COVERAGE }, () => assert.fail());";
+  expect(await project().check({ ...add('a + b'), ...testFile('add', ZERO, shy) })).toMatchObject({ verdict: 'rejected' });
 });
 
 it('holds a new test file that repairs the code for the other tests', { timeout: 300_000 }, async () => {

@@ -68,7 +68,10 @@ export async function checkChange(job: CheckJob): Promise<CheckReport> {
       judgeChange({ places, run, objects: own.objects, signal }, job, prepared, change),
     );
     signal.throwIfAborted(); // a program that was stopped may have looked like a failure
-    await cache.put(report);
+    await cache.put(
+      report,
+      prepared.spec.checks.map(({ directory }) => directory),
+    );
     return report;
   } catch (error) {
     if (signal.aborted) throw new ProblemError((await watching) ?? INTERRUPTED);

@@ -1,7 +1,9 @@
 /** Keeps the report on a change, so that checking the same tree again starts no check and needs no checkout. */
+import { join } from 'node:path';
 import { direct, type Places } from '../../../runtime/embedded/index.ts';
 import { checkConditions, queryNodeVersion } from '../checks/io/conditions.ts';
 import { textCache, verdictKey } from '../checks/io/verdict-cache.ts';
+import { dependencyStamp } from '../workspace/io/environment/languages.ts';
 import { VERSION } from '../workspace/io/sandbox-paths.ts';
 import type { Snapshot } from './private-repository.ts';
 import type { CheckJob, CheckReport } from './types.ts';
@@ -10,7 +12,14 @@ const REPEATED = 'nothing has changed since the last check, so this is its resul
 
 export interface ReportCache {
   get(): Promise<CheckReport | null>;
-  put(report: CheckReport): Promise<void>;
+  /** `directories` are those of the checks, which may have dependencies of their own. */
+  put(report: CheckReport, directories: readonly string[]): Promise<void>;
+}
+
+interface Entry {
+  readonly report: CheckReport;
+  /** The stamp of the installed dependencies of each directory. */
+  readonly stamps: readonly (readonly [directory: string, stamp: string])[];
 }
 
 export async function openReportCache(places: Places, job: CheckJob, change: Snapshot): Promise<ReportCache> {
@@ -18,17 +27,23 @@ export async function openReportCache(places: Places, job: CheckJob, change: Sna
   // Invalid settings have no key. They are reported when the check is prepared.
   const key = await reportKey(job, change).catch(() => null);
   const usesServices = (job.request.access?.services.length ?? 0) > 0;
+  const stampOf = (directory: string): Promise<string> => dependencyStamp(join(job.request.cwd, directory)).catch(() => '');
   return {
     async get() {
       const text = key === null || job.options.rerun === true ? null : await cache.get(key);
       if (text === null) return null;
-      const report = JSON.parse(text) as CheckReport;
+      const { report, stamps } = JSON.parse(text) as Entry;
+      for (const [directory, stamp] of stamps) if ((await stampOf(directory)) !== stamp) return null;
       const verdicts = report.verdicts.map((verdict) => ({ ...verdict, cached: true }));
       const hasFailed = verdicts.some(({ status }) => status !== 'green');
       return { ...report, ...job.range, ranBase: false, verdicts, notes: hasFailed ? [...report.notes, REPEATED] : report.notes };
     },
-    async put(report) {
-      if (key !== null) await (isRepeatable(report, usesServices) ? cache.put(key, JSON.stringify(report)) : cache.delete(key));
+    async put(report, directories) {
+      if (key === null) return;
+      if (!isRepeatable(report, usesServices)) return cache.delete(key);
+      const stamps: Entry['stamps'][number][] = [];
+      for (const directory of new Set(directories)) if (directory !== '') stamps.push([directory, await stampOf(directory)]);
+      await cache.put(key, JSON.stringify({ report, stamps } satisfies Entry));
     },
   };
 }
@@ -37,7 +52,7 @@ async function reportKey({ request, range, options, reproduction, notes }: Check
   const { cwd: repository, passEnv, access } = request;
   const nodeVersion = await queryNodeVersion(direct, process.env);
   return verdictKey([
-    `report of Skein ${VERSION}`,
+    `report entry of Skein ${VERSION}`,
     JSON.stringify([range.base.commit, change, request, notes, options.message, options.reproductionCommand]),
     ...reproduction.flatMap(({ path, mode, content }) => [path, mode, Buffer.from(content).toString('base64')]),
     ...(await checkConditions({ repository, env: process.env, passEnv, access, nodeVersion })),

@@ -73,7 +73,7 @@ export {
   mayAffectChecks,
   referencesTo,
 } from '../verdict/core/screening/ambiguous-files.ts';
-export { endsProcess, withFailingExits } from '../verdict/core/screening/early-exits.ts';
+export { withFailingExits } from '../verdict/core/screening/early-exits.ts';
 export { onlyAddsTests } from '../verdict/core/screening/test-edits.ts';
 export { earlierField, landedTaskResult, withoutDecisions, withoutFiles } from './results.ts';
 export { ADDED_PENDING_MAX, addedTaskCapacity, whyNotAdded, whyNotCancelled } from '../tasks/core/task-edits.ts';

@@ -34,9 +34,9 @@ export class FocusedTrials {
     const whole = new Set<string>();
     for (const spec of specs.filter(({ name }) => wanted.includes(name))) {
       const check = await withRunnerCommand(spec, this.#runs.accepted.payload, this.#runs.io);
-      const { files, areIsolated } = loadedTestFiles(check, this.#cases);
+      const { files } = loadedTestFiles(check, this.#cases);
       if (files.length === 0 && !this.#hasOtherFiles) continue;
-      const verdict = await this.#runFiles(tree, specs, spec, { files, areIsolated }, failures);
+      const verdict = await this.#runFiles(tree, specs, spec, files, failures);
       if (verdict === null) whole.add(spec.name);
       else found.set(spec.name, verdict);
     }
@@ -50,7 +50,7 @@ export class FocusedTrials {
     tree: string,
     specs: readonly work.CheckSpec[],
     check: work.CheckSpec,
-    { files, areIsolated }: ReturnType<typeof loadedTestFiles>,
+    files: readonly string[],
     failures: Failures,
   ): Promise<Verdict | null> {
     const runs = this.#runs;
@@ -65,8 +65,7 @@ export class FocusedTrials {
     if (verdict === undefined || (verdict.tests === null && verdict.findings.length === 0)) return null;
     const failing = failures(verdict);
     if (failing.length === 0) return this.#hasOtherFiles && verdict.findings.length === 0 ? null : verdict;
-    if (areIsolated) return verdict;
-    // In a shared process, a test may fail alone whatever the code, because it depends on the others.
+    // A test may fail alone whatever the code, because it depends on the others or on the script that starts them.
     const control = await run(runs.accepted.payload.tree, () => false);
     return failing.every((test) => control?.tests?.[test] === 'pass') ? verdict : null;
   }

@@ -90,6 +90,9 @@ async function runEditedFiles(
     check,
     edited.map(({ path }) => path),
   );
+  // The runner's configuration may select tests outside the check's directory.
+  const others = edited.flatMap(({ path }) => (files.includes(path) ? [] : baseName(path)));
+  if (Object.keys(before.tests ?? {}).some((test) => others.some((name) => test.includes(name)))) return null;
   if (files.length === 0) return after;
   if (!areIsolated || after.tests === null || before.tests === null || after.findings.length > 0) return null;
 
@@ -113,9 +116,15 @@ async function runEditedFiles(
   const relative = pathsIn('after').map((path) => path.slice(check.directory === '' ? 0 : check.directory.length + 1));
   const named = Object.keys(after.tests).filter((test) => relative.includes(fileInTestName(test) ?? ''));
   const areNamed = relative.every((path) => named.some((test) => fileInTestName(test) === path));
-  const alone = areNamed ? null : (await runFiles(runs.accepted.payload.tree, pathsIn('after'), () => false))?.tests;
-  if (alone === undefined || Object.entries(alone ?? {}).some(([test, state]) => after.tests![test] !== state)) return null;
-  const inside = new Set(alone === null ? named : Object.keys(alone));
+  const runAlone = async (): Promise<string[] | null> => {
+    const tests = (await runFiles(runs.accepted.payload.tree, pathsIn('after'), () => false))?.tests;
+    return tests != null && Object.entries(tests).every(([test, state]) => after.tests![test] === state)
+      ? Object.keys(tests)
+      : null;
+  };
+  const ownTests = areNamed ? named : await runAlone();
+  if (ownTests === null) return null;
+  const inside = new Set(ownTests);
   const outside = Object.entries(after.tests).filter(([test]) => !inside.has(test));
 
   const asWhole = (verdict: Verdict): Verdict => {
@@ -125,5 +134,7 @@ async function runEditedFiles(
   };
   const previous = await runFiles(tree, pathsIn('before'), (verdict) => verdict.tests !== null && trial.blames(asWhole(verdict)));
   // Tests of the same name in different files cannot be told apart.
-  return previous === null || outside.some(([test]) => Object.hasOwn(previous.tests!, test)) ? null : asWhole(previous);
+  if (previous === null || outside.some(([test]) => Object.hasOwn(previous.tests!, test))) return null;
+  // A failure must not come from running the files alone.
+  return previous.status === 'green' || (await runAlone()) !== null ? asWhole(previous) : null;
 }

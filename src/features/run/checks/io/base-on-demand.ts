@@ -116,9 +116,7 @@ async function runBase(checks: Checks, target: Base, open: readonly work.CheckSp
   }
   // A test that fails here protects nothing, so its failure must recur.
   const first = runs.measured.results;
-  const separable = await runs.withSeparableFailures();
-  const blames = ({ check, status, flaky }: Verdict): boolean =>
-    separable.has(check) && status !== 'green' && flaky === undefined;
+  const blames = (verdict: Verdict): boolean => summarizeVerdict(verdict).failed > 0 && verdict.flaky === undefined;
   const { results, notes } = await runs.settle({ unstable: [], blames });
   const verdicts = results.map(({ verdict }, index) =>
     verdict.flaky === undefined || verdict.cached ? verdict : mergeVerdicts(verdict, first[index]!.verdict),

@@ -125,9 +125,11 @@ function commandForTests(check: Check, tests: readonly string[], files: readonly
 
 /**
  * Returns those of the test files that the check may load, and whether it is known to run each of them, in a process apart from
- * the other tests.
+ * the other tests. A command that is not understood, or that names a parent directory, may load any file.
  */
 export function loadedTestFiles(check: Check, files: readonly string[]): { files: string[]; areIsolated: boolean } {
+  const unknown = { files: [...files], areIsolated: false };
+  if (/\.\.(?:\/|\s|$)/.test(check.command.replaceAll('/...', ''))) return unknown;
   const inside = files.filter((file) => isWithin(file, check.directory));
   const parsed = parse(check.command);
   if (parsed !== null) {
@@ -139,8 +141,7 @@ export function loadedTestFiles(check: Check, files: readonly string[]): { files
     return { files: own, areIsolated: runner.isIsolated === true && own.every(isRun) };
   }
   const runner = runnerOf(check);
-  // A command that is not understood, or that names a parent directory, may load any file.
-  if (runner === null || check.command.includes('../')) return { files: [...files], areIsolated: false };
+  if (runner === null) return unknown;
   const own = inside.filter((file) => /\.[cm]?[jt]sx?$/.test(file));
   const isIsolating = ISOLATING_RUNNER.test(runner) && !/isolat/.test(check.command);
   return { files: own, areIsolated: isIsolating && testFiles(check, own)?.length === own.length };

@@ -9,7 +9,7 @@ import type { ActivityIo } from '../../../../runtime/embedded/activity.ts';
 import type { Checks, Measured, Request, TreeOfRun } from './checker.ts';
 import { narrowToTests } from './narrow-tests.ts';
 import { withRunnerCommand } from './runner-command.ts';
-import { testsInState, type Verdict } from './verdicts.ts';
+import { testsInState, type Verdict, verdictDifferences } from './verdicts.ts';
 
 export interface RetryRules {
   /** Checks and tests whose results differed between two runs of the baseline. */
@@ -53,6 +53,8 @@ export class CheckRuns {
   #first: Measured;
   /** The verdicts of each check so far, by its name. */
   readonly #runs = new Map<string, Verdict[]>();
+  /** The checks that have been repeated whole. */
+  readonly #repeated = new Set<string>();
 
   private constructor(checks: Checks, target: TreeOfRun, serial: boolean, io: ActivityIo, first: Measured) {
     this.#checks = checks;
@@ -82,7 +84,9 @@ export class CheckRuns {
     const baseline = ({ check }: Verdict): Verdict | undefined => before?.(check);
     const persistentIn = (runs: readonly Verdict[]): string[] => neverPassed(runs, baseline(runs[0]!), unstable);
     // Some tests skip themselves under coverage.
-    await this.#repeatWhole(this.#select((verdict) => isInstrumented(verdict) && skipsMore(verdict, baseline(verdict))));
+    const hasOnlyCoverage = ({ check }: Verdict): boolean =>
+      isInstrumented(this.#runs.get(check)![0]!) && !this.#repeated.has(check);
+    await this.#repeatWhole(this.#select((verdict) => hasOnlyCoverage(verdict) && skipsMore(verdict, baseline(verdict))));
     for (;;) {
       // Rerun a check in two cases:
       // - Its failure does not count against the change, but an unstable test has not passed yet.
@@ -110,14 +114,6 @@ export class CheckRuns {
     return { ...this.#first, results };
   }
 
-  /** Returns the checks whose failing tests can be run without the others. */
-  async withSeparableFailures(): Promise<Set<string>> {
-    const separable = new Set<string>();
-    for (const { spec, verdict } of this.measured.results)
-      if ((await this.#narrowed(spec, verdict)) !== null) separable.add(spec.name);
-    return separable;
-  }
-
   get #origin(): string {
     return this.#checks.options.origin ?? this.#target.run;
   }
@@ -142,7 +138,10 @@ export class CheckRuns {
     const wants = ({ name }: work.CheckSpec): boolean => !recurring.has(name) && stale.some(({ spec }) => spec.name === name);
     const again = { ...request, checks, redetect: false, wants, again: true };
     const fresh = checks.some(wants) ? await this.#checks.measure(this.#target, again, this.#io) : null;
-    for (const { verdict } of fresh?.results ?? []) renewed.set(verdict.check, verdict);
+    for (const { verdict } of fresh?.results ?? []) {
+      const hasRecurred = verdict.status === 'red' && verdictDifferences([renewed.get(verdict.check)!], [verdict]).length === 0;
+      renewed.set(verdict.check, hasRecurred ? { ...verdict, confirmed: true } : verdict);
+    }
     this.#first =
       fresh?.problem != null
         ? fresh
@@ -160,6 +159,7 @@ export class CheckRuns {
 
   async #repeatWhole(specs: readonly work.CheckSpec[]): Promise<boolean> {
     if (specs.length === 0) return true;
+    for (const { name } of specs) this.#repeated.add(name);
     const verdicts = await this.#execute(specs);
     for (const verdict of verdicts) this.#runs.get(verdict.check)!.push(verdict);
     return verdicts.length > 0;
@@ -199,7 +199,7 @@ const isInstrumented = (verdict: Verdict): boolean => verdict.isInstrumented ===
 function skipsMore(verdict: Verdict, before: Verdict | undefined): boolean {
   if (before === undefined) return false;
   if (verdict.tests === null) return (verdict.counts?.skipped ?? 0) > (before.counts?.skipped ?? 0);
-  return testsInState(verdict, 'skip').some((test) => before.tests?.[test] === 'pass');
+  return testsInState(verdict, 'skip').some((test) => before.tests?.[test] !== 'skip');
 }
 
 /**

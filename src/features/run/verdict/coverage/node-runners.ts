@@ -55,9 +55,13 @@ export class NodeRunners {
     return `Vitest has no coverage package; add it with: ${this.#addCommand(cwd)} @vitest/coverage-v8${release}`;
   }
 
-  /** Whether a file that is in no report was not loaded. Jest lists such a file only if it lies below its `rootDir`. */
-  get reportsAllLoaded(): boolean {
-    return this.#events.length > 0 && this.#events.every(([, runner, state]) => runner === 'jest' && state === 'changed');
+  /** Whether Jest reports this file only if it was loaded, as it does outside its `rootDir`. */
+  reportsOnlyIfLoaded(path: string): boolean {
+    const index = String(this.#input.files.findIndex((file) => file.path === path));
+    return (
+      this.#events.length > 0 &&
+      this.#events.every(([, , state, outside = '']) => state === 'changed' && outside.split(',').includes(index))
+    );
   }
 
   /** Why a file that is in no report was not measured, or null if no runner was started. */
@@ -79,7 +83,7 @@ export class NodeRunners {
   }
 }
 
-/** Plain JavaScript for any Node that a project may use. It logs `PID RUNNER STATE VERSION CWD`, separated by tabs. */
+/** Plain JavaScript for any Node that a project may use. It logs `PID RUNNER STATE DETAIL CWD`, separated by tabs. */
 const RUNNER_HOOKS: string = String.raw`
 const fs = require('fs'), path = require('path'), Module = require('module');
 const reportDirectory = path.join(SETTINGS.directory, 'report-' + process.pid);
@@ -106,7 +110,8 @@ function withJestCoverage(result) {
   const settings = isOwn
     ? { coverageReporters: [...globalConfig.coverageReporters, ['json', { file }]] }
     : { ...files, coverageReporters: ['json'], coverageDirectory: reportDirectory, coverageThreshold: undefined };
-  takeOver('jest', isOwn ? 'own' : 'changed', '');
+  const isOutside = (file) => configs.every(({ rootDir }) => !file.startsWith(rootDir + '/'));
+  takeOver('jest', isOwn ? 'own' : 'changed', SETTINGS.paths.flatMap((file, at) => (isOutside(file) ? [at] : [])).join());
   return {
     ...result,
     globalConfig: Object.freeze({ ...globalConfig, ...settings }),

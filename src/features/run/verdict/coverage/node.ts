@@ -104,8 +104,9 @@ class NodeCollector implements Collector {
     const observed = new Map<string, Observation | string>();
     for (const target of this.#targets.values()) {
       const { path, text, present } = target;
-      const isUnloaded = present === null && this.#runners.reportsAllLoaded && hasReport && !reported.has(path);
-      const lines = isUnloaded && /[jt]sx?$/.test(path) ? await javascriptLines(path, text) : null;
+      const isUnloaded = present === null && this.#runners.reportsOnlyIfLoaded(path) && hasReport && !reported.has(path);
+      const lines =
+        isUnloaded && /[jt]sx?$/.test(path) && !text.includes('ignore file') ? await javascriptLines(path, text) : null;
       observed.set(
         path,
         lines === null ? this.#observe(target) : { executable: new Set(lines.keys()), ran: new Set(), doubt: null },
