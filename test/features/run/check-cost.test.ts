@@ -251,7 +251,7 @@ describe('--fail-on rejected', { timeout: 300_000 }, () => {
     const { details } = await check({}, "--check 'sh broken.sh'");
     expect(details).toEqual(expect.arrayContaining(['| no licence for this machine', `log: ${held.unusable[0].log}`]));
     at.commit();
-    const run = await at.run("skein run -m Add --agent true --check 'sh broken.sh'", { env: { SKEIN_OUTPUT: 'text' } });
+    const run = await at.run("skein run -m Add --agent sh:true --check 'sh broken.sh'", { env: { SKEIN_OUTPUT: 'text' } });
     expect(run.stdout + run.stderr).toMatch(/\| no licence for this machine\n +log: \S+\.skein\/runs\/1\/logs\//);
   });
 });
