@@ -86,7 +86,7 @@ export class FaultRunner {
       if (passed.has(stage.check)) continue;
       if (stage.normal === null && this.#isUsable(stage)) await this.#runUnmodified(stage);
       if (stage.normal === null) continue;
-      const refusal = this.#refusal(stage);
+      const refusal = this.#refusal(stage, passed.size > 0);
       if (refusal !== null) return refusal;
       const outcome = await this.#tryStage(stage, edits, imports);
       if (outcome.result === 'survived') {
@@ -124,10 +124,11 @@ export class FaultRunner {
     return stage.normal !== null || (!stage.isBroken && this.#fits(stage, 2));
   }
 
-  #refusal(stage: Stage): Outcome | null {
+  /** Once the fault `hasSurvived` other checks, giving up would waste their runs. */
+  #refusal(stage: Stage, hasSurvived = false): Outcome | null {
     if (stage.isBroken) return untried(NOT_REPEATABLE);
     // A failure needs a passing run after it, unless the checkout is fresh or that run is already reserved.
-    return this.#fits(stage, this.#isFresh || isPending(stage) ? 1 : 2) ? null : untried(OUT_OF_TIME);
+    return this.#fits(stage, this.#isFresh || hasSurvived || isPending(stage) ? 1 : 2) ? null : untried(OUT_OF_TIME);
   }
 
   async #tryStage(stage: Stage, edits: readonly FileEdit[], imports: ReadonlySet<string>): Promise<Outcome> {
