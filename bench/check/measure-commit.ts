@@ -45,7 +45,7 @@ export function measureCommit(
     const uncached = await runSkein(repository, env, '--rerun');
     const { document } = uncached;
     if (document.verdict === undefined) return { document };
-    const cpu = { plain: await runPlainly(repository, commit, env), uncached: uncached.cpuSeconds };
+    const cpu = { plain: await runPlainly(repository, commit, document, env), uncached: uncached.cpuSeconds };
     const lines = document.evidence?.lines;
     if (coverage === undefined || lines === undefined || lines.total === 0) return { document, cpu };
     const report = join(directory, coverage.report);
@@ -97,12 +97,18 @@ async function runSkein(
 }
 
 /** Runs the same checks in the working tree, with the caches that the previous commit left, and returns their CPU seconds. */
-async function runPlainly({ directory, flags = [] }: Repository, commit: string, env: NodeJS.ProcessEnv): Promise<number> {
+async function runPlainly(
+  { directory, flags = [] }: Repository,
+  commit: string,
+  { verdicts = [] }: CommitResult['document'],
+  env: NodeJS.ProcessEnv,
+): Promise<number> {
   const named = flags.flatMap((flag) => (flag.startsWith('--check=') ? flag.slice('--check='.length) : []));
   const tree = await readTree({ exec: direct }, directory, commit);
   const { checks } = await detectChecks(directory, tree, named.length === 0 ? {} : { checks: named }, env.PATH, env);
   let seconds = 0;
-  for (const check of checks)
+  // A check that cannot run in the sandbox is left out. It may be one that installs packages.
+  for (const check of checks.filter(({ name }) => !verdicts.some((each) => each.check === name && each.status === 'unavailable')))
     seconds += (
       await run(['sh', '-c', check.command], join(directory, check.directory), projectEnv(directory, check.directory, env))
     ).cpuSeconds;
