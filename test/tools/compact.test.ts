@@ -13,3 +13,9 @@ it('packed code loses the spaces around punctuation, except in strings and patte
     "const a=b?{c:'d, e'}:/f, g/??`h = ${i} }`;\n",
   );
 });
+
+it('packed code loses the spaces outside braces too', () => {
+  expect(compactJavaScript("import { a } from 'b';\ntry { a(); } finally { a('} {'); }")).toBe(
+    "import{a}from 'b';\ntry{\n\ta();\n}\nfinally{\n\ta('} {');\n}\n",
+  );
+});

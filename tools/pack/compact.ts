@@ -5,7 +5,7 @@ import ts from 'typescript-classic';
 const printer = ts.createPrinter({ removeComments: true, newLine: ts.NewLineKind.LineFeed });
 
 /** Tokens that need no space on either side, because none of them can join a neighbour to form another token. */
-const TIGHT = new Set([',', ':', '=', '=>', '===', '!==', '&&', '||', '??', '?']);
+const TIGHT = new Set([',', ':', '=', '=>', '===', '!==', '&&', '||', '??', '?', '{', '}']);
 
 /** Removes comments and the spaces around punctuation, and indents with tabs. Lines and names stay, for stack traces. */
 export function compactJavaScript(code: string): string {
@@ -23,8 +23,8 @@ function withoutSpaces(code: string): string {
     }
     const start = node.getStart(file);
     const [gap, token] = [code.slice(node.pos, start), code.slice(start, node.end)];
-    const isTight = TIGHT.has(previous) || TIGHT.has(token) || previous === '{' || token === '}';
-    const isBracket = (previous === ')' && token === '{') || (token === '(' && (previous === 'if' || previous === 'for'));
+    const isTight = TIGHT.has(previous) || TIGHT.has(token);
+    const isBracket = token === '(' && (previous === 'if' || previous === 'for');
     parts.push(gap === ' ' && (isTight || isBracket) ? '' : gap, token);
     previous = token;
   };
